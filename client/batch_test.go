@@ -228,7 +228,6 @@ func TestEnqueue_DrainingBalancer_RepeatsRefusedTasksOnly(t *testing.T) {
 }
 
 func TestEnqueue_RequestFails_ErrorSaysWhatIsKnown(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct {
 		name, reason string
 		answer       error
@@ -240,12 +239,14 @@ func TestEnqueue_RequestFails_ErrorSaysWhatIsKnown(t *testing.T) {
 		{"broken", "NO_CONNECTION", errBroken, codes.Unavailable, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			k := newFakeDurable(t)
-			k.before = func(context.Context, *pb.EnqueueRequest) error { return tt.answer }
-			id, err := k.client(WithConnectTimeout(time.Second)).Enqueue(t.Context(), DurableTask{Function: "f"})
-			if e := wantError(t, err, tt.reason); e.Code != tt.code || e.TaskID != id || errors.Is(e, ErrFateUnknown) != tt.unknown {
-				t.Errorf("%+v", e)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				k := newFakeDurable(t)
+				k.before = func(context.Context, *pb.EnqueueRequest) error { return tt.answer }
+				id, err := k.client(WithConnectTimeout(time.Second)).Enqueue(t.Context(), DurableTask{Function: "f"})
+				if e := wantError(t, err, tt.reason); e.Code != tt.code || e.TaskID != id || errors.Is(e, ErrFateUnknown) != tt.unknown {
+					t.Errorf("%+v", e)
+				}
+			})
 		})
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/store/file"
+	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit/grpconly"
 )
 
 // BenchmarkEnqueue measures the SDK with a balancer in the same process that stores tasks
-// on disk.
+// in memory.
 func BenchmarkEnqueue(b *testing.B) {
 	for _, callers := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprint("in-flight=", callers), func(b *testing.B) {
@@ -74,15 +74,10 @@ func BenchmarkEnqueueAlone(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 }
 
-// keeping returns a Client of a balancer that stores tasks in a directory.
+// keeping returns a Client of a balancer that stores tasks in memory.
 func keeping(b *testing.B) *Client {
 	b.Helper()
-	store, err := file.Open(b.Context(), b.TempDir(), file.Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { store.Close() })
-	c, err := Dial(grpconly.Start(b, "127.0.0.1:0", dispatch.Options{Store: store}).Address)
+	c, err := Dial(grpconly.Start(b, "127.0.0.1:0", dispatch.Options{Store: memory.New()}).Address)
 	if err != nil {
 		b.Fatal(err)
 	}

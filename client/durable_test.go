@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -57,50 +58,54 @@ func TestWait_TaskEnds_ReturnsOutcome(t *testing.T) {
 // context does. If the balancer answers at once that the task is not finished, Wait
 // pauses before it asks again.
 func TestWait_NoBalancer_OutlastsConnectTimeout(t *testing.T) {
-	t.Parallel()
-	k := newFakeDurable(t)
-	k.wait = func(n int) (*pb.WaitTaskResponse, error) {
-		switch {
-		case n < 3:
-			return nil, errBroken
-		case n < 5:
-			return &pb.WaitTaskResponse{}, nil
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeDurable(t)
+		k.wait = func(n int) (*pb.WaitTaskResponse, error) {
+			switch {
+			case n < 3:
+				return nil, errBroken
+			case n < 5:
+				return &pb.WaitTaskResponse{}, nil
+			}
+			return &pb.WaitTaskResponse{Done: true, Task: &pb.Task{TaskId: "t", State: pb.TaskState_TASK_STATE_SUCCEEDED}}, nil
 		}
-		return &pb.WaitTaskResponse{Done: true, Task: &pb.Task{TaskId: "t", State: pb.TaskState_TASK_STATE_SUCCEEDED}}, nil
-	}
-	began := time.Now()
-	if _, err := k.client(WithConnectTimeout(time.Millisecond)).Wait(t.Context(), "t"); err != nil {
-		t.Error(err)
-	}
-	if took := time.Since(began); took < 200*time.Millisecond {
-		t.Errorf("four pauses took %v in all", took)
-	}
+		began := time.Now()
+		if _, err := k.client(WithConnectTimeout(time.Millisecond)).Wait(t.Context(), "t"); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(began); took < 200*time.Millisecond {
+			t.Errorf("four pauses took %v in all", took)
+		}
+	})
 }
 
 // The balancer answers slightly before a short time limit: that must not cause repeated
 // calls.
 func TestWait_ShortContext_DoesNotRepeatCalls(t *testing.T) {
-	k := newFakeDurable(t)
-	k.wait = func(int) (*pb.WaitTaskResponse, error) { return &pb.WaitTaskResponse{}, nil }
-	ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond) // shorter than the margin by which answers are early
-	defer cancel()
-	_, err := k.client().Wait(ctx, "t")
-	if e := wantError(t, err, "CONTEXT_ENDED"); !errors.Is(e, context.DeadlineExceeded) || k.waits != 1 {
-		t.Errorf("%+v after %d calls", e, k.waits)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeDurable(t)
+		k.wait = func(int) (*pb.WaitTaskResponse, error) { return &pb.WaitTaskResponse{}, nil }
+		ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond) // shorter than the margin by which answers are early
+		defer cancel()
+		_, err := k.client().Wait(ctx, "t")
+		if e := wantError(t, err, "CONTEXT_ENDED"); !errors.Is(e, context.DeadlineExceeded) || k.waits != 1 {
+			t.Errorf("%+v after %d calls", e, k.waits)
+		}
+	})
 }
 
 // The balancer may notice a call's time limit before the client does.
 func TestWait_BalancerNoticesDeadlineFirst_ReturnsContextError(t *testing.T) {
-	t.Parallel()
-	k := newFakeDurable(t)
-	k.wait = func(int) (*pb.WaitTaskResponse, error) { return nil, status.Error(codes.DeadlineExceeded, "") }
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := k.client().Wait(ctx, "t")
-	if e := wantError(t, err, "CONTEXT_ENDED"); !errors.Is(e, context.DeadlineExceeded) {
-		t.Errorf("%+v", e)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeDurable(t)
+		k.wait = func(int) (*pb.WaitTaskResponse, error) { return nil, status.Error(codes.DeadlineExceeded, "") }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := k.client().Wait(ctx, "t")
+		if e := wantError(t, err, "CONTEXT_ENDED"); !errors.Is(e, context.DeadlineExceeded) {
+			t.Errorf("%+v", e)
+		}
+	})
 }
 
 func TestList_EmptyPage_Continues(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -80,11 +81,13 @@ func TestSubmit_NoBalancerYet_Waits(t *testing.T) {
 }
 
 func TestStream_SilentAtStart_IsClosed(t *testing.T) {
-	b := newBalancer(t)
-	b.limits = nil
-	c := newTestClient(t, b, WithConnectTimeout(100*time.Millisecond))
-	_, err := c.Submit(t.Context(), Task{Function: "f"})
-	wantError(t, err, "NO_CONNECTION")
+	synctest.Test(t, func(t *testing.T) {
+		b := newBalancer(t)
+		b.limits = nil
+		c := newTestClient(t, b, WithConnectTimeout(100*time.Millisecond))
+		_, err := c.Submit(t.Context(), Task{Function: "f"})
+		wantError(t, err, "NO_CONNECTION")
+	})
 }
 
 func TestStream_PermanentError_FailsTasksAtOnce(t *testing.T) {
@@ -124,7 +127,6 @@ func answering(t *testing.T, b *balancer, first func(*stream, *pb.SubmitStreamRe
 
 // Resubmitting an idempotent task must end at some point.
 func TestStream_BreaksRepeatedly_FailsTasks(t *testing.T) {
-	t.Parallel()
 	for name, first := range map[string]func(*stream, *pb.SubmitStreamRequest){
 		"torn": func(s *stream, _ *pb.SubmitStreamRequest) { s.end <- status.Error(codes.Unavailable, "torn") },
 		"refused": func(s *stream, f *pb.SubmitStreamRequest) {
@@ -133,10 +135,12 @@ func TestStream_BreaksRepeatedly_FailsTasks(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBalancer(t)
-			answering(t, b, first)
-			c := newTestClient(t, b, WithConnectTimeout(300*time.Millisecond))
-			wantError(t, wait(t, submitting(t.Context(), c, Task{Function: "f", Idempotent: true})).err, "NO_CONNECTION")
+			synctest.Test(t, func(t *testing.T) {
+				b := newBalancer(t)
+				answering(t, b, first)
+				c := newTestClient(t, b, WithConnectTimeout(300*time.Millisecond))
+				wantError(t, wait(t, submitting(t.Context(), c, Task{Function: "f", Idempotent: true})).err, "NO_CONNECTION")
+			})
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -69,48 +70,54 @@ func serve(t *testing.T, b *balancer) *admin.Admin {
 }
 
 func TestWorkers_SecondPageFails_YieldsTheFirstAndTheError(t *testing.T) {
-	a := serve(t, &balancer{workers: &pb.Worker{
-		WorkerId: "a", Slots: 4, FreeSlots: 3, Draining: true, ConnectedFor: durationpb.New(time.Minute), TasksDone: 7, MaxPayloadBytes: 997,
-		Running: []*pb.Running{{TaskId: "t", Attempt: 2, ProgressPercent: 50, RunningFor: durationpb.New(time.Second)}},
-	}})
-	want := []admin.Worker{{
-		ID: "a", Slots: 4, FreeSlots: 3, Draining: true, Connected: time.Minute, Done: 7, MaxPayload: 997,
-		Running: []admin.Assignment{{TaskID: "t", Attempt: 2, Percent: 50, Running: time.Second}},
-	}}
-	var got []admin.Worker
-	var last error
-	for w, err := range a.Workers(t.Context(), "f") {
-		if last = err; err == nil {
-			got = append(got, w)
+	synctest.Test(t, func(t *testing.T) {
+		a := serve(t, &balancer{workers: &pb.Worker{
+			WorkerId: "a", Slots: 4, FreeSlots: 3, Draining: true, ConnectedFor: durationpb.New(time.Minute), TasksDone: 7, MaxPayloadBytes: 997,
+			Running: []*pb.Running{{TaskId: "t", Attempt: 2, ProgressPercent: 50, RunningFor: durationpb.New(time.Second)}},
+		}})
+		want := []admin.Worker{{
+			ID: "a", Slots: 4, FreeSlots: 3, Draining: true, Connected: time.Minute, Done: 7, MaxPayload: 997,
+			Running: []admin.Assignment{{TaskID: "t", Attempt: 2, Percent: 50, Running: time.Second}},
+		}}
+		var got []admin.Worker
+		var last error
+		for w, err := range a.Workers(t.Context(), "f") {
+			if last = err; err == nil {
+				got = append(got, w)
+			}
 		}
-	}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, want %+v", got, want)
-	}
-	if e, ok := errors.AsType[*client.Error](last); !ok || e.Reason != "NO_CONNECTION" {
-		t.Errorf("ended with %v", last)
-	}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v, want %+v", got, want)
+		}
+		if e, ok := errors.AsType[*client.Error](last); !ok || e.Reason != "NO_CONNECTION" {
+			t.Errorf("ended with %v", last)
+		}
+	})
 }
 
 func TestFunctions_EmptyFirstPage_YieldsTheSecond(t *testing.T) {
-	want := admin.Function{Name: "f", Queued: 3, OldestAge: time.Hour, Paused: true, RunTime: admin.Latency{Count: 1, P99: time.Second}}
-	n := 0
-	for f, err := range serve(t, &balancer{}).Functions(t.Context()) {
-		n++
-		if err != nil || f != want {
-			t.Errorf("%+v, %v", f, err)
+	synctest.Test(t, func(t *testing.T) {
+		want := admin.Function{Name: "f", Queued: 3, OldestAge: time.Hour, Paused: true, RunTime: admin.Latency{Count: 1, P99: time.Second}}
+		n := 0
+		for f, err := range serve(t, &balancer{}).Functions(t.Context()) {
+			n++
+			if err != nil || f != want {
+				t.Errorf("%+v, %v", f, err)
+			}
 		}
-	}
-	if n != 1 {
-		t.Errorf("%d functions", n)
-	}
+		if n != 1 {
+			t.Errorf("%d functions", n)
+		}
+	})
 }
 
 func TestDrainWorker_Unknown_ReturnsAnError(t *testing.T) {
-	err := serve(t, &balancer{}).DrainWorker(t.Context(), "nobody")
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != codes.NotFound {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		err := serve(t, &balancer{}).DrainWorker(t.Context(), "nobody")
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != codes.NotFound {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestAdmin_PauseResumeDrain_ReachABalancer(t *testing.T) {

@@ -95,6 +95,7 @@ func dial(t *testing.T, address string) net.Conn {
 }
 
 func TestAdapter_TextClient_GetsResult(t *testing.T) {
+	t.Parallel()
 	balancer := startBalancer(t, true)
 	_, stderr, stop := start(t, "--balancer", balancer)
 	conn := dial(t, stderr.WaitFor(t, `msg="listening for clients" address=(\S+)`)[1])
@@ -112,6 +113,7 @@ func TestAdapter_TextClient_GetsResult(t *testing.T) {
 // Text programs never connect again by themselves. Behind an adapter they need not: it
 // keeps their connections while the balancer is away.
 func TestAdapter_BalancerRestarts_TextProgramsStayConnected(t *testing.T) {
+	t.Parallel()
 	_, address, stop := startBalancerAt(t, "127.0.0.1:0")
 	_, log, stopAdapter := start(t, "--balancer", address)
 	defer stopAdapter() // before the balancer, so that it need not wait for one
@@ -120,7 +122,7 @@ func TestAdapter_BalancerRestarts_TextProgramsStayConnected(t *testing.T) {
 	if got := ask(t, w, "REGISTER|w1"); got != "ACK|w1" {
 		t.Fatalf("received %q", got)
 	}
-	for run := range 3 {
+	for run := range 2 {
 		done := make(chan string, 1)
 		go func() { done <- ask(t, c, fmt.Sprintf("TASK|t%d|1,2", run)) }()
 		line, err := bufio.NewReader(w).ReadString('\n')

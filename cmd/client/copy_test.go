@@ -9,6 +9,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -47,6 +48,7 @@ func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
 }
 
 func TestStore_CopyFails_BalancersRefuseDatabaseUntilItSucceeds(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	f, err := postgres.Create(t.Context(), url, postgres.Options{Node: "copy"}) // as a killed copy leaves it

@@ -17,6 +17,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
@@ -178,6 +179,7 @@ func TestPause_HelpTellsOfThePrefetch(t *testing.T) {
 
 // The list of a hundred large workers exceeds gRPC's default limit for received messages.
 func TestWorkers_MoreThanAMessage_AreListed(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := &balancer{address: grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Heartbeat: time.Hour}).Address} // the workers are silent
 	conn, err := grpc.NewClient(b.address, grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -129,7 +129,7 @@ func TestInstalledProgram_HelpAndMessages_HaveItsName(t *testing.T) {
 	b := startBalancer(t, nil)
 	names := []string{}
 	every(newCommand(), func(c *cobra.Command) { names = append(names, c.Name()) })
-	wrong := regexp.MustCompile(`\bclient (` + strings.Join(names, "|") + `)\b`)
+	wrong := regexp.MustCompile(`client (` + strings.Join(names, "|") + `)\b`)
 	every(newCommand(), func(c *cobra.Command) {
 		var out bytes.Buffer
 		run(t.Context(), append(strings.Fields(c.CommandPath())[1:], "--help"), strings.NewReader(""), &out, &out)

@@ -124,6 +124,7 @@ func TestRelay_WrongToken_RowsWaitAndTheRelaySaysSo(t *testing.T) {
 }
 
 func TestRelay_QueueOfOneFunctionFull_OthersContinueAndDependentsWait(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newShop(t).startBalancer("--max-function-keys", "1")
 	s.enqueue("full", `{"task_id":"first","key":"1"}`)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestHealth_BeatsFail_StoreIsReportedUntilTheyWork(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	w := watch(t, Options{Store: url, Cluster: Cluster{Node: "a", Lease: 3 * time.Second}})

@@ -168,6 +168,7 @@ func TestReadOutput_ClientDoesNotRead_IsEndedAndSlowsNoWorker(t *testing.T) {
 }
 
 func TestWork_TooManyItemsInAFrame_EndsOnlyThatSession(t *testing.T) {
+	testkit.Slow(t)
 	s := withHTTP(t, Options{})
 	for _, n := range []int{16385, 1 << 18} { // the second is refused before it is decoded
 		stream, _ := testkit.Register(t.Context(), t, s.at.conn, &pb.Register{Functions: []string{"g"}, Slots: 1})

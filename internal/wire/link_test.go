@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/test/testkit"
 )
 
 // linkSamples returns messages that together have every field of Assign and Results.
@@ -66,6 +67,7 @@ func TestLink_Samples_MatchLibrary(t *testing.T) {
 }
 
 func TestLink_DamagedMessages_MatchesLibrary(t *testing.T) {
+	testkit.Slow(t)
 	var reader LinkReader
 	compare := func(b []byte) {
 		t.Helper()

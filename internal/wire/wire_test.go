@@ -314,6 +314,7 @@ func rejections() *pb.SubmitStreamResponse {
 
 // The codec decodes truncated and corrupted messages as the library does.
 func TestUnmarshal_DamagedMessages_MatchesLibrary(t *testing.T) {
+	testkit.Slow(t)
 	for _, m := range samples() {
 		whole, err := proto.Marshal(m)
 		if err != nil {

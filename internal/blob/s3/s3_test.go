@@ -72,12 +72,10 @@ func TestStore_Fake_Suite(t *testing.T) {
 	s := fake(t, time.Minute, nil)
 	s.createBucket(t)
 	for _, c := range blobtest.Cases {
-		t.Run(c.Name, func(t *testing.T) {
-			if strings.Contains(c.Name, "InParts") {
-				testkit.Slow(t) // the fake server handles 64 MiB in memory
-			}
-			c.Run(t, s)
-		})
+		// Only the long form uploads in parts, for which the fake server handles 64 MiB in memory.
+		if strings.Contains(c.Name, "InParts") == testkit.Scale(false, true) {
+			t.Run(c.Name, func(t *testing.T) { c.Run(t, s) })
+		}
 	}
 }
 

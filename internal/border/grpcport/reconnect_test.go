@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -223,32 +224,33 @@ func TestDrain_OpenWatchesAndPolls_EndWithTheReason(t *testing.T) {
 // TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed: the balancer ends the stream
 // of that one, and all others get the outcome.
 func TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed(t *testing.T) {
-	t.Parallel()
-	h := serve(t, dispatch.Options{Store: memory.New(), SendLimit: 2 * time.Second}, api.Options{})
-	h.enqueue(&pb.EnqueueTask{Function: "last", TaskId: "last"})
-	clients := make([]*watcher, 1999)
-	for i := range clients {
-		clients[i] = h.watch(&pb.WatchTasksRequest{TaskIds: []string{"last"}})
-		clients[i].recv()
-	}
-	slow := h.watch(&pb.WatchTasksRequest{All: true})
-	h.worker("w", 1, "f").Work(apitest.Echo)
-	for range 20 {
-		h.enqueue(&pb.EnqueueTask{Function: "f", Payload: make([]byte, 100<<10)})
-	}
-	h.worker("last", 1, "last").Work(apitest.Echo)
-	for _, c := range clients {
-		c.until("last", succeeded)
-	}
-	testkit.Eventually(t, "the balancer has ended the slow stream", func() bool {
-		calls, _ := h.s.services.RefusalCounts()
-		return len(calls) > 0
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{Store: memory.New(), SendLimit: 2 * time.Second}, api.Options{})
+		h.enqueue(&pb.EnqueueTask{Function: "last", TaskId: "last"})
+		clients := make([]*watcher, 1999)
+		for i := range clients {
+			clients[i] = h.watch(&pb.WatchTasksRequest{TaskIds: []string{"last"}})
+			clients[i].recv()
+		}
+		slow := h.watch(&pb.WatchTasksRequest{All: true})
+		h.worker("w", 1, "f").Work(apitest.Echo)
+		for range 20 {
+			h.enqueue(&pb.EnqueueTask{Function: "f", Payload: make([]byte, 100<<10)})
+		}
+		h.worker("last", 1, "last").Work(apitest.Echo)
+		for _, c := range clients {
+			c.until("last", succeeded)
+		}
+		testkit.Eventually(t, "the balancer has ended the slow stream", func() bool {
+			calls, _ := h.s.services.RefusalCounts()
+			return len(calls) > 0
+		})
+		var err error
+		for err == nil {
+			_, err = slow.stream.Recv()
+		}
+		wants(t, err, refused{codes.Aborted, "SEND_BLOCKED", "", true})
 	})
-	var err error
-	for err == nil {
-		_, err = slow.stream.Recv()
-	}
-	wants(t, err, refused{codes.Aborted, "SEND_BLOCKED", "", true})
 }
 
 func TestWatchTasks_InvalidRequest_IsRefused(t *testing.T) {

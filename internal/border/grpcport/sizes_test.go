@@ -17,6 +17,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/apitest"
 )
 
@@ -262,6 +263,7 @@ func (*fleet) Functions(after string, limit int) (infos []dispatch.FunctionInfo)
 }
 
 func TestPages_LargestEntries_FitAStockLibrary(t *testing.T) {
+	testkit.Slow(t)
 	h := serveInside(t, dispatch.Options{}, api.Options{}, newFleet)
 	ctx := t.Context() // it takes long under load
 	pages, n := pagesOf(t, func(token string, stock grpc.CallOption) (proto.Message, int, string, error) {

@@ -242,6 +242,7 @@ func TestNginx_Defaults_AdvisesLimits(t *testing.T) {
 
 // Each limit alone cuts idle streams, so both lines of the advice are needed.
 func TestNginx_EitherTimeout_IsReported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, limit := range []string{"grpc_read_timeout 1s;", "client_body_timeout 1s;"} {
 		b := freshBalancer(t).behind(t, "nginx", with(configOfNginx, limit))

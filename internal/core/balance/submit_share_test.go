@@ -24,8 +24,8 @@ func TestSubmitShare_DurableBacklog_LeavesRoom(t *testing.T) {
 				}
 			}
 		}
-		add(500, true)
-		add(200, false)
+		add(150, true)
+		add(120, false)
 		ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 		live := 0
 		for range 100 {

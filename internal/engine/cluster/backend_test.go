@@ -14,6 +14,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/mail"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 // pair starts two balancers on one store in a bubble.
@@ -73,6 +74,7 @@ func TestWaitTask_NoReport_ReturnsTheOutcomeSoon(t *testing.T) {
 
 // Many waits share one query at a time.
 func TestWaitTask_ManyTasks_ShareQueries(t *testing.T) {
+	testkit.Slow(t)
 	pair(t, func(t *testing.T, a, b *balancer) {
 		const tasks = 10_000
 		batch := make([]dispatch.Enqueuing, tasks)

@@ -15,48 +15,50 @@ import (
 // Many goroutines use all functions at once while the clock runs. Each accepted task that
 // was not abandoned has exactly one outcome, and nothing is left at the end.
 func TestDispatcher_ManyGoroutines_OneOutcomePerTask(t *testing.T) {
-	d := open(t, Options{Heartbeat: 10 * time.Millisecond, Balance: balance.Options{
-		MaxFunctionQueuedTasks: 200, Backoff: time.Millisecond, MaxBackoff: 10 * time.Millisecond, MaxLost: 1000, KeepFor: time.Millisecond}})
-	stop := make(chan struct{})
-	var workers, clients sync.WaitGroup
-	for i := range 6 {
-		workers.Go(func() { stressWorker(d, i, stop) })
-	}
-	var accepted, received atomic.Int64
-	for i := range 8 {
-		clients.Go(func() { stressClient(t, d, uint64(i), &accepted, &received) })
-	}
-	checks := make(chan struct{})
-	go func() {
-		defer close(checks)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-				d.mu.Lock()
-				if err := d.state.Check(); err != nil {
-					t.Error(err)
-				}
-				d.mu.Unlock()
-				d.Info()
-				d.Workers("", "", 10)
-				d.Functions("", 10)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Heartbeat: 10 * time.Millisecond, Balance: balance.Options{
+			MaxFunctionQueuedTasks: 200, Backoff: time.Millisecond, MaxBackoff: 10 * time.Millisecond, MaxLost: 1000, KeepFor: time.Millisecond}})
+		stop := make(chan struct{})
+		var workers, clients sync.WaitGroup
+		for i := range 6 {
+			workers.Go(func() { stressWorker(d, i, stop) })
 		}
-	}()
-	clients.Wait()
-	close(stop)
-	workers.Wait()
-	<-checks
-	if accepted.Load() == 0 || received.Load() == 0 {
-		t.Fatalf("%d accepted, %d outcomes: nothing was tried", accepted.Load(), received.Load())
-	}
-	checkEmpty(t, d)
-	if f := d.Functions("", 10); len(f) != 0 {
-		t.Errorf("functions are left: %+v", f)
-	}
-	t.Logf("%d accepted, %d outcomes", accepted.Load(), received.Load())
+		var accepted, received atomic.Int64
+		for i := range 8 {
+			clients.Go(func() { stressClient(t, d, uint64(i), &accepted, &received) })
+		}
+		checks := make(chan struct{})
+		go func() {
+			defer close(checks)
+			for {
+				select {
+				case <-stop:
+					return
+				case <-time.After(time.Millisecond):
+					d.mu.Lock()
+					if err := d.state.Check(); err != nil {
+						t.Error(err)
+					}
+					d.mu.Unlock()
+					d.Info()
+					d.Workers("", "", 10)
+					d.Functions("", 10)
+				}
+			}
+		}()
+		clients.Wait()
+		close(stop)
+		workers.Wait()
+		<-checks
+		if accepted.Load() == 0 || received.Load() == 0 {
+			t.Fatalf("%d accepted, %d outcomes: nothing was tried", accepted.Load(), received.Load())
+		}
+		checkEmpty(t, d)
+		if f := d.Functions("", 10); len(f) != 0 {
+			t.Errorf("functions are left: %+v", f)
+		}
+		t.Logf("%d accepted, %d outcomes", accepted.Load(), received.Load())
+	})
 }
 
 // stressWorker attaches, answers in every way, disappears and reconnects.
@@ -67,7 +69,7 @@ func stressWorker(d *Dispatcher, n int, stop chan struct{}) {
 		select {
 		case <-stop:
 			return
-		default:
+		case <-time.After(time.Millisecond): // or two workers of one name would replace each other while time stands still
 		}
 		ses, err := d.attach(Registration{WorkerID: name(n % 4), Slots: 4, Functions: []string{"a", "b"}, Running: claims})
 		if err != nil {
@@ -161,7 +163,7 @@ func stressClient(t *testing.T, d *Dispatcher, n uint64, accepted, received *ato
 				t.Errorf("task %s has had no outcome for %v", b.Task.ID, testTimeout)
 				return
 			}
-			<-time.After(100 * time.Microsecond)
+			<-time.After(time.Millisecond)
 		}
 		if n := c.count(b.Number); n > 1 {
 			t.Errorf("task %s has %d outcomes", b.Task.ID, n)

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 // lapsing is a store in which outcomes reach the end of their retention at a steady rate. Each write takes 10 ms.
@@ -39,6 +40,7 @@ func (s *lapsing) Write(_ context.Context, changes []task.Change) ([]task.Verdic
 }
 
 func TestRetention_FiftyThousandOutcomesASecond_KeepsUp(t *testing.T) {
+	testkit.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &lapsing{Store: memory.New(), began: time.Now(), every: time.Second / 50_000}
 		d := open(t, Options{Store: s})

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 )
 
 // TestTasks_SlotFreeAnywhere_HardlyWait: three balancers get tasks for 80 % of all slots,
 // each in bursts. While a slot for a task is free at any of them, 99 % of the tasks wait for
 // at most 100 ms.
 func TestTasks_SlotFreeAnywhere_HardlyWait(t *testing.T) {
+	testkit.Slow(t)
 	for _, c := range []struct {
 		name  string
 		slots [3]int // at each balancer

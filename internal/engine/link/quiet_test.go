@@ -9,6 +9,7 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 )
 
 // startIdle starts balancers, and waits until their reports have become rare.
@@ -41,6 +42,7 @@ func (b *node) wantPeers(t *testing.T, want int) {
 }
 
 func TestLink_Idle_DeliversAFewMessagesToEachBalancerHoweverManyThereAre(t *testing.T) {
+	testkit.Slow(t)
 	for _, balancers := range []int{2, 8, 32} {
 		synctest.Test(t, func(t *testing.T) {
 			const seconds = 320

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/forms"
 )
 
 func TestLocation(t *testing.T) {
@@ -13,7 +13,7 @@ func TestLocation(t *testing.T) {
 	if err := os.MkdirAll("~/old", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Forms(t, Location, map[string]string{
+	forms.Check(t, Location, map[string]string{
 		"POSTGRES://U:P@Host/D": "postgres://U:P@Host/D", "Memory:": "memory:", "FILE:Data": "file:Data", "file:///abs": "file:///abs", "": "",
 		"file:~/data": "file:/home/u/data", "file:~backup": "file:~backup", `C:\data`: `C:\data`,
 		"file://d3": "!file:d3 for a directory below this one, or file:/d3", "file:~/old": "file:./~/old",
@@ -29,7 +29,7 @@ func TestLocation_AmbiguousForm_IsTheOnlyDirectoryThatExists(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testkit.Forms(t, Location, map[string]string{
+	forms.Check(t, Location, map[string]string{
 		"file:~/both":             "!want ./~/both or " + home + "/both",
 		"file:/" + home + "/old":  "file:" + home + "/old",
 		"file:/" + home + "/both": "!two slashes are ambiguous",

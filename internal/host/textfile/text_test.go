@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 	"unicode/utf16"
 
-	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/forms"
 )
 
 func inUTF16(s string, big bool) (saved []byte) {
@@ -41,7 +41,7 @@ func TestText_SavedInAnyEncoding_IsTheCleanText(t *testing.T) {
 }
 
 func TestText_NotText_IsUnchangedOrRefused(t *testing.T) {
-	testkit.Forms(t, func(s string) (string, error) { b, err := Text([]byte(s)); return string(b), err }, map[string]string{
+	forms.Check(t, func(s string) (string, error) { b, err := Text([]byte(s)); return string(b), err }, map[string]string{
 		"\xFF": "\xFF", "\xFF\xD8\x80": "\xFF\xD8\x80", "\xEF\xBB": "\xEF\xBB", ByteOrderMark + "\x80": "\x80",
 		"\xFF\xFEa": "!damaged", "\xFF\xFE\x00\xD8": "!damaged", "\xFF\xFE\x00\xD8a\x00": "!damaged",
 	})

@@ -110,6 +110,7 @@ func flip(b []byte, at int) []byte {
 // TestOpen_DamagedFile_RefusedOrReported: this is what docs/reference/stores.md promises for
 // each kind of file. If Open refuses the directory, it deletes nothing.
 func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
+	t.Parallel()
 	const refused, reported, mended = "refused", "reported", "mended"
 	for _, c := range []struct {
 		file   string

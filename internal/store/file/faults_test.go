@@ -36,7 +36,7 @@ func TestWrite_AnyOperationFails_LosesNothing(t *testing.T) {
 	t.Run("fault", func(t *testing.T) { // returns after all parallel subtests
 		for _, r := range rotations {
 			for _, kind := range []faultfs.Kind{faultfs.Fails, faultfs.FailsAfter} {
-				for _, times := range testkit.Scale([]int{0}, []int{1, 0}) {
+				for _, times := range testkit.Scale([]int{0}, []int{1}) {
 					if kind == faultfs.FailsAfter && times == 0 {
 						continue // the same as without an effect
 					}

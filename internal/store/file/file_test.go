@@ -15,6 +15,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/faultfs"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // open opens a store and closes it when the test ends.
@@ -33,11 +34,15 @@ func openWith(t testing.TB, dir string, o Options) *Store {
 	return s
 }
 
-func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, false) }
+func TestStore_KeepsThePromise(t *testing.T) {
+	keepsThePromise(t, testkit.Scale(storetest.Cases, storetest.LargeCases), false)
+}
 
-func TestStore_BodiesApart_KeepsThePromise(t *testing.T) { keepsThePromise(t, true) }
+func TestStore_BodiesApart_KeepsThePromise(t *testing.T) {
+	keepsThePromise(t, testkit.Scale(storetest.Cases, storetest.LargeCases), true)
+}
 
-func keepsThePromise(t *testing.T, apart bool) {
+func keepsThePromise(t *testing.T, cases []storetest.Case, apart bool) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	large := storetest.Small("large", task.Queued)
 	large.Payload = make([]byte, 16<<20+1)
@@ -45,7 +50,7 @@ func keepsThePromise(t *testing.T, apart bool) {
 	result.Outcome.Result = large.Payload
 	message := storetest.Full("message", task.Failed)
 	message.Outcome.Failure.Message = string(large.Payload)
-	for _, c := range storetest.Cases {
+	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			disk := faultfs.New(vfs.NewMem())
 			o := Options{FS: disk.FS(), MaxValue: 16 << 20, alwaysApart: apart}

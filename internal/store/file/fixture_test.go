@@ -106,6 +106,7 @@ func TestOpen_LogCutAfterAnUpgrade_IsReported(t *testing.T) {
 
 // testdata/format-4 is of a balancer that was killed. One of its writes is only in Pebble's log.
 func TestOpen_FormatFour_ReplaysPebblesLogOnce(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(dir, os.DirFS("testdata/format-4")); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(4)
+	testkit.Overlap(8)
 	testkit.CollectRarely()
 	m.Run()
 }

@@ -33,6 +33,7 @@ func crash(mem *vfs.MemFS, percent int, seed uint64) *vfs.MemFS {
 // TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot runs a store on the disk that the last
 // power failure has left. The power fails at a random operation, also while the store is opened.
 func TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot(t *testing.T) {
+	t.Parallel()
 	chance := rand.New(rand.NewPCG(testkit.Scale[uint64](1, 2), 1))
 	mem, stored := vfs.NewCrashableMem(), map[string]*task.Record{}
 	if err := open(t, "data", mem).Close(); err != nil {
@@ -276,6 +277,7 @@ func TestOpen_ReadOnly_ServesTheLogAndChangesNothing(t *testing.T) {
 
 // On a real disk, writes bypass the page cache and reads use it.
 func TestGet_BesideWritesToTheSameBlock_ReadsThePayload(t *testing.T) {
+	t.Parallel()
 	s := openWith(t, t.TempDir(), Options{alwaysApart: true})
 	var readers sync.WaitGroup
 	defer readers.Wait()

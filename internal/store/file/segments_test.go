@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // sized returns a queued task with a payload that depends on its ID.
@@ -267,7 +268,7 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if n := int(acknowledged.Load()); n > 0 && isSync(op) {
-			for _, percent := range []int{0, 70} {
+			for _, percent := range testkit.Scale([]int{70}, []int{0}) {
 				crashes = append(crashes, crash{mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: chance}), n})
 			}
 		}
@@ -302,6 +303,7 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 
 // TestCollector_AnyOperationFails_LosesNothing fails each operation on segments in turn.
 func TestCollector_AnyOperationFails_LosesNothing(t *testing.T) {
+	t.Parallel()
 	for n := int64(1); ; n++ {
 		var count atomic.Int64
 		f := &faults{fails: errors.New("broken"), hits: func(op errorfs.Op) bool {

@@ -13,6 +13,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func setFree(mem *vfs.MemFS, bytes int64) {
@@ -118,7 +119,7 @@ func fillsAt(mem *vfs.MemFS, n int64) (fs vfs.FS, left *atomic.Int64) {
 func TestOpen_AwaitRoom_ServesReadsAndRecovers(t *testing.T) {
 	t.Parallel()
 	for _, stored := range [][]string{nil, {"one", "two"}} {
-		for n, interim := int64(0), true; interim; n++ {
+		for n, interim := int64(0), true; interim; n += testkit.Scale[int64](3, 1) {
 			t.Run(fmt.Sprintf("%d tasks, step %d", len(stored), n), func(t *testing.T) {
 				mem := vfs.NewCrashableMem()
 				if stored != nil {

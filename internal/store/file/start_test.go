@@ -33,6 +33,7 @@ func afterACrash(t *testing.T) *vfs.MemFS {
 // TestOpen_FullDisk_Fails: a write that fails while the store is opened is an error and
 // is not repeated endlessly. No data is lost.
 func TestOpen_FullDisk_Fails(t *testing.T) {
+	t.Parallel()
 	isWrite := func(op errorfs.Op) bool { return op.Kind.ReadOrWrite() == errorfs.OpIsWrite }
 	for name, hits := range map[string]func(errorfs.Op) bool{
 		"nothing can be written":        isWrite,

@@ -1,13 +1,14 @@
 package memory
 
 import (
+	"slices"
 	"testing"
 
 	"reparto/internal/store/storetest"
 )
 
 func TestStore_KeepsThePromise(t *testing.T) {
-	for _, c := range storetest.Cases {
+	for _, c := range slices.Concat(storetest.Cases, storetest.LargeCases) {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			s := New()

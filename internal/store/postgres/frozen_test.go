@@ -9,9 +9,11 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestAdopt_AdopterFreezes_HolderWritesAgain(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := database(t)
 	holder := open(t, url, "holder")

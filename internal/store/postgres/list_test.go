@@ -5,9 +5,11 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestList_BesideALargeRun_ReadsNoneOfItsRows(t *testing.T) {
+	testkit.Long(t)
 	for _, state := range []task.State{task.Scheduled, task.Succeeded} {
 		url := database(t)
 		s := open(t, url, "a")

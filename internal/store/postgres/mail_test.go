@@ -11,6 +11,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // received returns what wakes Receive next.
@@ -84,6 +85,7 @@ func TestReceive_MessageForAHeldJournal_ReturnsItUntilDone(t *testing.T) {
 // TestReceive_ManyOrLargeMessages_ReturnsSomeOfEachJournal: results of up to thousands of
 // workers may wait for a journal that is being adopted.
 func TestReceive_ManyOrLargeMessages_ReturnsSomeOfEachJournal(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestWrite_NotesOfAnotherBalancersTask_AreIgnored(t *testing.T) {
@@ -60,6 +61,7 @@ func wantNoteCount(t *testing.T, s *Store, id string, want int) {
 }
 
 func TestNotes_TenTimesTheOutput_EndingRetryingAndAPageCostTheSame(t *testing.T) {
+	testkit.Long(t)
 	url := database(t)
 	s := open(t, url, "a")
 	var rows []int

@@ -171,6 +171,7 @@ func rowsOf(plans []string) (sum int) {
 }
 
 func TestList_TenTimesTheBacklog_ReadsTheSameRows(t *testing.T) {
+	testkit.Long(t)
 	var rows []int
 	for _, n := range []int{300, 3000} {
 		url := database(t)

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -99,7 +100,9 @@ func relayed(t testing.TB, p *servers.Postgres, url string) (*servers.Relay, str
 
 func TestStore_KeepsThePromise(t *testing.T) {
 	t.Parallel()
-	for _, c := range storetest.Cases {
+	// The usual form has the cases with concurrency and faults, and the long form all others.
+	i := slices.IndexFunc(storetest.Cases, func(c storetest.Case) bool { return c.Name == "reads beside writes" })
+	for _, c := range testkit.Scale(storetest.Cases[i:], slices.Concat(storetest.Cases[:i], storetest.LargeCases)) {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			direct := database(t)

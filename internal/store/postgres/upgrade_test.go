@@ -99,6 +99,7 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 }
 
 func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url, old := versionOne(t)
 	execute(t, url, fillOutcomes)
@@ -151,6 +152,7 @@ func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
 }
 
 func TestWrite_OneChangeCanNeverSucceed_OthersAreStored(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	trigger := func(code string) string {
 		return fmt.Sprintf(`CREATE FUNCTION forbid() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no' USING ERRCODE = '%s'; END $$;

@@ -1,6 +1,7 @@
 package storetest_test
 
 import (
+	"slices"
 	"testing"
 
 	"reparto/internal/store/memory"
@@ -10,7 +11,7 @@ import (
 // TestFaulty_KeepsThePromise: the store in the dispatcher's tests must pass the same
 // suite as any other, including its faults.
 func TestFaulty_KeepsThePromise(t *testing.T) {
-	for _, c := range storetest.Cases {
+	for _, c := range slices.Concat(storetest.Cases, storetest.LargeCases) {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			m := memory.New()

@@ -77,7 +77,7 @@ type Case struct {
 	Run  func(T, Backend)
 }
 
-// Cases are all cases of the suite.
+// Cases are the cases with little data. A store must also pass LargeCases.
 var Cases = []Case{
 	{"every field comes back", everyField},
 	{"a later change leaves the payload", laterChange},
@@ -89,7 +89,6 @@ var Cases = []Case{
 	{"a new task replaces none", taken},
 	{"only unfinished tasks are forgotten on that condition", forgetUnfinished},
 	{"only tasks in the expected state are deleted", forgetInState},
-	{"large payloads and results", large},
 	{"payloads and results in the blob store", blobs},
 	{"keys of tasks", keys},
 	{"a callback is stored with its outcome", callbacks},
@@ -110,11 +109,7 @@ var Cases = []Case{
 	{"a listing searches", listSearches},
 	{"every order, with every filter, follows the changes", listOrders},
 	{"a listing leaves out what has reached the end of its retention", listKept},
-	{"a listing finds a rare task at once", listRare},
-	{"a listing finds the tasks behind a backlog at once", listBesideBacklog},
-	{"a listing finds the tasks behind a large run at once", listBesideRun},
 	{"previews of payloads", previews},
-	{"a short page has a next", listShort},
 	{"what may be forgotten", listForgettable},
 	{"a listing leaves out what is long", listLeavesOut},
 	{"load has what is not done, and no payloads", load},
@@ -122,7 +117,6 @@ var Cases = []Case{
 	{"many tasks at once", getMany},
 	{"many payloads at once", contents},
 	{"cold tasks are found by shelf, by time and by id", coldRanges},
-	{"pages end at a size", pagesEndAtASize},
 	{"a cold task is seen like any other", coldIsSeen},
 	{"tasks become cold and warm", coldChanges},
 	{"a cold task is forgotten only as itself", coldForget},
@@ -147,6 +141,16 @@ var Cases = []Case{
 	{"an adopted journal", adoption},
 	{"attempts are written as they change", attempts},
 	{"what may be forgotten, page by page", pagesForgettable},
+}
+
+// LargeCases store many megabytes or many thousand tasks.
+var LargeCases = []Case{
+	{"large payloads and results", large},
+	{"a listing finds a rare task at once", listRare},
+	{"a listing finds the tasks behind a backlog at once", listBesideBacklog},
+	{"a listing finds the tasks behind a large run at once", listBesideRun},
+	{"a short page has a next", listShort},
+	{"pages end at a size", pagesEndAtASize},
 }
 
 // Epoch is the time on which all tests are based.

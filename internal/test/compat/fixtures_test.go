@@ -35,8 +35,8 @@ func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 	for _, path := range fixtures(t, "*") {
 		name := strings.TrimSuffix(filepath.Base(path), ".zip")
 		parts := strings.Split(name, "-")
-		// The usual form has the fixtures of the last release, and the long form all others.
-		if parts[0] == "outbox" || (parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
+		// The usual form has the file store of the last release, and the long form all others.
+		if parts[0] == "outbox" || (parts[0] == "file" && parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -82,6 +82,7 @@ func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
 }
 
 func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	first, url := released(t, "598de77a"), servers.SharedPostgres(t).Database(t)
 	installOutbox(t, today(t), url)

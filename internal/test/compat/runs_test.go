@@ -102,6 +102,7 @@ func (b *balancer) wantRunsToContinue(tasks []*pb.Task) {
 }
 
 func TestRollback_StoreWithRuns_IsRefusedByTheLastReleaseWithout(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	old, dir := released(t, "598de77a"), t.TempDir()
 	for _, location := range []string{fileIn(t, dir), servers.SharedPostgres(t).Database(t)} {

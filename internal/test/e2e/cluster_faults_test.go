@@ -239,6 +239,7 @@ func TestCluster_KilledDuringEnqueue_RepeatedTasksRunOnce(t *testing.T) {
 // The database has stored tasks, but its answers are lost. The client may enqueue them
 // again: each runs once.
 func TestCluster_AnswersOfTheDatabaseAreLost_TasksRunOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	a := startRemote(t, servers.SharedPostgres(t).Database(t), "a")
 	r := newRuns(t)
@@ -318,6 +319,7 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 }
 
 func TestCluster_TwoProcessesOfOneName_BothWork(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a := startNode(t, database, "a")

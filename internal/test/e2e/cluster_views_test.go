@@ -84,6 +84,7 @@ func TestCluster_BalancerHangs_ViewsAndDrainNameIt(t *testing.T) {
 }
 
 func TestCluster_Console_HasOneSessionAndOnePictureAtAllBalancers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	token, hash := auth.NewToken()
 	dir, database := t.TempDir(), servers.SharedPostgres(t).Database(t)

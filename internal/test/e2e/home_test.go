@@ -19,6 +19,7 @@ import (
 // Only the home has a worker for the function, and all tasks arrive at the other balancer. So a task
 // that bypassed its home would never run.
 func TestHome_EveryWayToMakeATask_ReachesIt(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url, blobs, web := servers.SharedPostgres(t).Database(t), "file:"+t.TempDir(), testkit.FreePort(t)
 	home := startNode(t, url, "home", "--blobs", blobs, "--blob-min", "1000", "--http", testkit.FreePort(t))

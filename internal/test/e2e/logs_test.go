@@ -31,6 +31,7 @@ const marker = "hush5up"
 // TestLogs_LevelDebug_HoldNoData sends the marker in every place where a peer can send
 // data, and searches all logs for it.
 func TestLogs_LevelDebug_HoldNoData(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--log-level", "debug", "--http", "127.0.0.1:0")
 	own := new(testkit.Output)
@@ -212,6 +213,7 @@ func TestLogs_BadToken_HoldNoToken(t *testing.T) {
 // TestLogs_Garbage_AreSmallerThanIt sends garbage to the text ports. The log must grow
 // by less than the garbage, even if its lines are very short.
 func TestLogs_Garbage_AreSmallerThanIt(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const size = 1 << 20
 	b := startBalancer(t)

@@ -21,7 +21,7 @@ import (
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	t.Parallel()
 	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md", "docs/guides/limits.md"}
-	for _, page := range testkit.Scale(pages[:2], pages) {
+	for _, page := range testkit.Scale(pages[:1], pages[1:]) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
 			term := newTerminal(t)

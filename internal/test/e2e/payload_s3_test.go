@@ -15,7 +15,7 @@ import (
 // While S3 is slow, hangs or is away, tasks with large payloads wait and then have the right
 // result. Small ones continue beside them, at the same worker.
 func TestPayload_S3SlowOrAway_SmallTasksContinue(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	s3 := servers.SharedS3(t)
 	ofBalancer, ofPeers := servers.NewRelay(t, s3.Address), servers.NewRelay(t, s3.Address)

@@ -86,7 +86,7 @@ func TestSchedules_TwoBalancersAndOneIsKilled_EnqueueEachTickOnce(t *testing.T) 
 }
 
 func TestSchedules_FromAFile_SurviveKillAndBackupAndFollowChanges(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

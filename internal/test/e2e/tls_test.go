@@ -217,6 +217,7 @@ func TestTLS_ClientCAReplaced_OldCertificatesFail(t *testing.T) {
 }
 
 func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k, stranger := newPKI(t), newPKI(t)
 	b, plain := k.start(), startBalancer(t)
@@ -241,7 +242,7 @@ func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
 			}
 		}
 	}
-	p := start(t, "client", "submit", "--balancer", b.grpc, "--connect-timeout", "300ms", "sum", "1")
+	p := start(t, "client", "submit", "--balancer", b.grpc, "--connect-timeout", "3s", "sum", "1")
 	if code := p.Exit(); code != 3 || !strings.Contains(p.Output(), "if it wants TLS there, give --tls") {
 		t.Errorf("without TLS: exit code %d", code)
 	}

@@ -108,6 +108,7 @@ func (c *collector) traces() []string {
 
 // With only environment variables set, one trace covers all binaries.
 func TestTraces_Collector_GetsOneTrace(t *testing.T) {
+	testkit.Long(t)
 	c := startCollector(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+c.address)
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")

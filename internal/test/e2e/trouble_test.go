@@ -48,6 +48,7 @@ func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
 }
 
 func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--heartbeat", "2s")
 	dir := t.TempDir()

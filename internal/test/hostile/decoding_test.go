@@ -185,6 +185,7 @@ func zipped(message []byte) []byte {
 }
 
 func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
+	testkit.Slow(t)
 	g, tried := newGuarded(t), 0
 	for _, m := range methods() {
 		for some := range slices.Chunk(places(m.Input(), repeated), testkit.Scale(8, 1)) {
@@ -223,7 +224,9 @@ func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
 }
 
 func TestDecoding_WorstMessagesOfTheLink_TakeLittleMemory(t *testing.T) {
-	for _, p := range places(new(linkpb.Message).ProtoReflect().Descriptor(), repeated) {
+	testkit.Slow(t)
+	for some := range slices.Chunk(places(new(linkpb.Message).ProtoReflect().Descriptor(), repeated), testkit.Scale(8, 1)) {
+		p := some[0]
 		message := p.worst()
 		if p.last().Kind() == protoreflect.StringKind { // a balancer may offer millions of functions
 			message = bytes.Repeat(message, 4)
@@ -284,6 +287,7 @@ func TestDecoding_LargeRequestOfGRPCsOwnStreams_IsRefused(t *testing.T) {
 
 // INVALID_ARGUMENT would end the worker. After MESSAGE_TOO_LARGE it returns, and its task fails.
 func TestDecoding_ResultWithHugeMetadata_CountsAsTooLarge(t *testing.T) {
+	testkit.Slow(t)
 	w := newTown(t, func(*server.Options) {})
 	stream, err := pb.NewWorkerServiceClient(w.conn).Work(w.ctx)
 	if err != nil {
@@ -303,6 +307,7 @@ func TestDecoding_ResultWithHugeMetadata_CountsAsTooLarge(t *testing.T) {
 }
 
 func TestErrors_LongTextInEachField_StayShort(t *testing.T) {
+	testkit.Slow(t)
 	g, long := newGuarded(t), strings.Repeat("x", 50_000)
 	for _, m := range methods() {
 		for _, p := range places(m.Input(), func(f protoreflect.FieldDescriptor) bool { return f.Kind() == protoreflect.StringKind }) {

@@ -208,6 +208,7 @@ func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
 // TestPython_PayloadAtTheLimit: the largest payload passes in both directions and by
 // every call. By default, the Python library accepts only messages up to 4 MiB.
 func TestPython_PayloadAtTheLimit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	startPythonWorker(t, b)

@@ -162,6 +162,7 @@ func TestBufCurl_EachSourceOfTheAPI_MakesCalls(t *testing.T) {
 // TestBufCurl_Worker: a worker that is controlled by hand registers, gets a task,
 // answers it and leaves.
 func TestBufCurl_Worker(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	buf := testkit.Program(t, "buf")
 	b := startBalancer(t)

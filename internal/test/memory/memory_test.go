@@ -62,7 +62,7 @@ var things = []thing{
 
 func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
 	testkit.Slow(t)
-	for _, thing := range testkit.Scale(things[:2], things) {
+	for _, thing := range testkit.Scale(things[:1], things[1:]) {
 		t.Run(thing.name, func(t *testing.T) {
 			b := start(t)
 			idle := b.live()

@@ -50,6 +50,7 @@ func startTraefik(t *testing.T, balancer1, balancer2 string, rewrite func(string
 }
 
 func TestTraefik_AllCalls_Pass(t *testing.T) {
+	testkit.Long(t)
 	testkit.Program(t, "traefik")
 	t.Parallel()
 	b := startBalancer(t, dispatch.Options{})

@@ -58,11 +58,11 @@ func FreePort(t testing.TB) string {
 	return address
 }
 
-// Slow marks a test that takes over 5 s: it is skipped with -short, and so by
-// "make quick".
+// Slow marks a test that takes seconds, at least with the race detector. It is skipped with -short,
+// and so by "make quick" and .ci/race: use it for tests of size or cost, not of concurrency.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("SKIPPED: it takes over 5 s, and -short is set")
+		t.Skip("SKIPPED: it takes seconds, and -short is set")
 	}
 }

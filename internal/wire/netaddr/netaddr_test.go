@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
-	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/forms"
 )
 
 func TestTarget(t *testing.T) {
-	testkit.Forms(t, func(s string) (string, error) { target, by, err := Target(s); return fmt.Sprint(target, " ", by), err }, map[string]string{
+	forms.Check(t, func(s string) (string, error) { target, by, err := Target(s); return fmt.Sprint(target, " ", by), err }, map[string]string{
 		"host:9090": "host:9090 0", ":9090": "localhost:9090 0", "http://host:9090/": "host:9090 1", "HTTPS://host": "host:443 2", "grpc://[::1]": "[::1]:9090 1",
 		"unix:/run/r.sock": "unix:/run/r.sock 0", "dns:///host:1": "dns:///host:1 0", "http": "http 0",
 		"http://host:1/v1": "!only a host", "http://user:secret@host": "!only a host",

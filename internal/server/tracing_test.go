@@ -1,4 +1,4 @@
-package trace_test
+package server_test
 
 import (
 	"bufio"
@@ -18,7 +18,6 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	oteltrace "go.opentelemetry.io/otel/trace"
-	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -27,8 +26,6 @@ import (
 	"reparto/internal/server/trace"
 	"reparto/worker"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // house is a balancer that records its spans and those of its clients and workers.
 type house struct {

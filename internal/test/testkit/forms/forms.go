@@ -1,4 +1,5 @@
-package testkit
+// Package forms tests parsers. It is apart from testkit, whose users link gRPC.
+package forms
 
 import (
 	"fmt"
@@ -6,8 +7,8 @@ import (
 	"testing"
 )
 
-// Forms compares what read returns with want, by its text. A want that begins with ! is a part of an error.
-func Forms[T any](t *testing.T, read func(string) (T, error), cases map[string]string) {
+// Check compares what read returns with want, by its text. A want that begins with ! is a part of an error.
+func Check[T any](t *testing.T, read func(string) (T, error), cases map[string]string) {
 	t.Helper()
 	for text, want := range cases {
 		got, err := read(text)

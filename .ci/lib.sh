@@ -10,8 +10,6 @@ GOFLAGS=$(go env GOFLAGS)
 [[ $GOFLAGS == *-trimpath* ]] || GOFLAGS+=' -trimpath'
 # Go would reuse a test's result although a program that the test builds has changed.
 [[ $GOFLAGS == *-count=* ]] || GOFLAGS+=' -count=1'
-# The compiler and the linker spend a quarter of their time on collecting garbage.
-[[ $GOFLAGS == *-toolexec* ]] || GOFLAGS+=" '-toolexec=env GOGC=400'"
 export GOFLAGS
 # Releases are built without cgo. With it, Pebble would also compile a zstd in C that the store never uses.
 export CGO_ENABLED=0

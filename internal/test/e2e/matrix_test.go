@@ -16,7 +16,7 @@ import (
 
 var (
 	matrixSeed   = flag.Uint64("matrix.seed", 1, "the seed of the kill matrix; 0 takes a random one")
-	matrixRounds = flag.Int("matrix.rounds", 24, "how many cells of the kill matrix are tested")
+	matrixRounds = flag.Int("matrix.rounds", 36, "how many cells of the kill matrix are tested")
 	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds. The second and fourth use RabbitMQ, the third and fourth S3")
 	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
 )

@@ -50,7 +50,6 @@ func wantRun(t *testing.T, code int, pattern, program string, args ...string) {
 
 // TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients: both sides connect through the proxy.
 func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
-	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		interop := grpcGo(t, "interop-client")
 		b := startBalancer(t, dispatch.Options{})
@@ -83,7 +82,6 @@ func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
 }
 
 func TestProxy_ServicerOfGrpcioAsWorker_AnswersItsClient(t *testing.T) {
-	testkit.Long(t)
 	const python, sdk, example = "/usr/bin/python3", "../../../sdk/python", "../../../sdk/python/examples/services/"
 	plugin, err := exec.LookPath("grpc_python_plugin")
 	if err = errors.Join(err, exec.Command(python, "-c", "import grpc, google.protobuf").Run()); err != nil {

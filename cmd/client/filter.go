@@ -155,7 +155,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}
 			if r.Ordered > 0 {
-				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
+				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
 			}
 			switch {
 			case err != nil:

@@ -95,7 +95,7 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ 
 
 func outOfOrder(dependency string) error {
 	return NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
-		"its dependency "+dependency+" would run after newer tasks of its key; if it should, retry that task first")
+		"its dependency "+dependency+", or a child of it, would run after newer tasks of its key; if it should, retry that task first")
 }
 
 // mayRetryChild refuses a child that the end of its parent would cancel again. A bulk retry leaves all

@@ -79,9 +79,9 @@ func (k *durableSimulation) resolve(oneIn int) {
 		for i, in := range k.inputs(id) {
 			r, stored := k.disk[in.TaskID]
 			switch {
-			case in.State == task.None && k.s.Blocks(ref, in.TaskID):
+			case in.State == task.None && k.s.FirstBefore(in.TaskID) == id:
 				k.note("%s learns that %s stands behind it", id, in.TaskID)
-				k.s.Resolve(k.now, ref, i, task.RetriedEnding(in.TaskID))
+				k.s.Resolve(k.now, ref, i, task.CycleEnding(in.TaskID))
 			case in.State != task.None || k.s.tasks.byID[in.TaskID].isUnsettled() || k.rng.IntN(oneIn) > 0:
 			case !stored:
 				k.s.Resolve(k.now, ref, i, task.MissingEnding(in.TaskID))

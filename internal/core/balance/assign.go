@@ -109,6 +109,9 @@ func (s *State) become(e *entry, next task.State) {
 		s.illegalChange = fmt.Sprintf("task %s went from %v to %v", e.task.ID, e.state, next)
 	}
 	e.state = next
+	if e.marked && next != task.Running && (next != task.Scheduled || e.awaitedAttempt == 0) {
+		s.unmarkRunning(e)
+	}
 	if e.task.HasSaves && next != task.Scheduled {
 		e.endSuspension()
 	}

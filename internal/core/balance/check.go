@@ -21,7 +21,7 @@ func (s *State) Check() error {
 	running := map[*function]int{}
 	tasks := map[*function]int{}
 	held := map[string]ownerUsage{}
-	over, durables, unsettled, resident, live := 0, 0, 0, 0, 0
+	over, durables, unsettled, resident, live, foreign := 0, 0, 0, 0, 0, 0
 	for i, e := range s.tasks.entries {
 		if e == nil {
 			continue
@@ -47,6 +47,7 @@ func (s *State) Check() error {
 		}
 		if e.d == nil {
 			c.Bytes += e.bytes
+			foreign += btoi(e.foreign()) * e.bytes
 		}
 		switch e.state {
 		case task.Queued:
@@ -80,6 +81,9 @@ func (s *State) Check() error {
 	}
 	if s.changes.postponed > len(s.changes.changed) {
 		return fmt.Errorf("%d changes are postponed, but only %d are to be written", s.changes.postponed, len(s.changes.changed))
+	}
+	if foreign != s.counts.foreignBytes {
+		return fmt.Errorf("%d bytes in foreign tasks are counted; the tables hold %d", s.counts.foreignBytes, foreign)
 	}
 	if live != s.counts.queuedSubmitted {
 		return fmt.Errorf("%d tasks for which a client waits are counted as queued; the tables hold %d", s.counts.queuedSubmitted, live)

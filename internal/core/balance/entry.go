@@ -19,6 +19,7 @@ type entry struct {
 	replaced       bool  // a newer task of its key has started, so it gets no further attempt
 	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
 	ownerSaves     bool  // see ForwardSaves
+	marked         bool  // markRunning has handled its present attempt
 	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	timer          int32 // its place in taskTable.timers, from 1; 0: none
 	size           int32 // bytes of the payload, even if that is not in memory
@@ -58,6 +59,9 @@ type attemptHistory struct {
 	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
 	trialTime time.Duration // how long a suspect runs apart from others
 
+	stopped string       // why a foreign task was asked to stop
+	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
+
 	ledger *ledger // what the attempts have saved; nil if nothing, or if that was not read yet
 }
 
@@ -79,10 +83,15 @@ func (e *entry) past() []pastAttempt {
 
 // addLate records a past attempt that still occupies a slot.
 func (e *entry) addLate(a *assignment) {
+	h := e.ensureHistory()
+	h.late = append(h.late, a)
+}
+
+func (e *entry) ensureHistory() *attemptHistory {
 	if e.history == nil {
 		e.history = &attemptHistory{}
 	}
-	e.history.late = append(e.history.late, a)
+	return e.history
 }
 
 type pastAttempt struct {

@@ -37,7 +37,9 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	s.owners.remove(e)
 	f := e.fn
 	f.tasks--
-	if !e.foreign() {
+	if e.foreign() {
+		s.counts.foreignBytes -= e.bytes
+	} else {
 		f.finished.add(now)
 		f.totals.count(o.State)
 		s.measures.all.count(o.State)

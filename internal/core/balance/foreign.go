@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -17,24 +18,39 @@ var ErrNoFreeSlot = errors.New("no worker here has a free slot for the task")
 
 func (e *entry) foreign() bool { return e.task.Foreign > 0 }
 
-// Stop asks the worker of a foreign task to stop. The task ends with the worker's answer,
-// since its owner may still accept a late result; it ends at once if no worker has it.
+// fitsForeignReserve reports whether a foreign task gets in whatever the limits and quotas are. The tasks
+// that fill these may wait for it, and its owner may have no other worker. One task of any size fits.
+func (s *State) fitsForeignReserve(bytes int) bool {
+	most := s.opt.MaxBytes
+	if s.opt.MaxMemory > 0 {
+		most = min(most, s.opt.MaxMemory)
+	}
+	return s.counts.foreignBytes == 0 || s.counts.foreignBytes+bytes <= most/16
+}
+
+// Stop asks the worker of a foreign task to stop, or does so when that reconnects. The task ends with
+// the worker's answer or loss. Until then its owner may accept a late result, and keeps its place in
+// the limits.
 func (s *State) Stop(now time.Time, ref Ref, reason string) {
-	e := s.tasks.get(ref)
-	switch {
-	case e == nil || !e.foreign():
-	case e.current != nil:
-		s.sendCancel(now, e.current, reason)
-	default:
-		s.Cancel(now, ref, reason)
+	if e := s.tasks.get(ref); e != nil && e.foreign() {
+		s.stopForeign(now, e, reason)
 	}
 }
 
-// stopExpired is Stop for a running foreign task at its deadline. If the task ended now, its owner
-// would give its place in the limits to another while the handler still runs.
-func (s *State) stopExpired(now time.Time, e *entry) {
-	s.sendCancel(now, e.current, task.CancelDeadline)
-	s.tasks.timers.set(e, now.Add(time.Hour)) // nothing is due then, but each unfinished task has a timer
+func (s *State) stopForeign(now time.Time, e *entry, reason string) {
+	h := e.ensureHistory()
+	h.stopped = cmp.Or(h.stopped, reason)
+	if a := e.current; a != nil {
+		s.sendCancel(now, a, h.stopped)
+		a.timedOut = h.stopped == task.CancelAttemptTimeout
+	}
+}
+
+// stopOverdue stops a foreign task that has run out of time.
+func (s *State) stopOverdue(now time.Time, e *entry, reason string) {
+	s.stopForeign(now, e, reason)
+	e.task.AttemptTimeout, e.task.Deadline = 0, now.Add(time.Hour) // each unfinished task has a timer
+	s.setTimer(e)
 }
 
 // ForwardSaves records that the owner of a foreign task takes the saves of its handler.

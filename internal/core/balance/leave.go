@@ -65,7 +65,6 @@ func (s *State) remove(now time.Time, l Leaving) {
 			token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal,
 			began: a.started(), lastHeard: l.Heard, lossNoticed: now, notBlamed: stopping || trial && !a.onTrial(),
 		}
-		stopped := a.cancelSent
 		s.recycle(a)
 		switch {
 		case e == nil: // the answer is not needed
@@ -79,7 +78,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 			s.losePeer(now, e, p, ses.Node)
 			back = append(back, e)
 		default:
-			s.awaitWorker(now, e, p, l.Broken && !stopped)
+			s.awaitWorker(now, e, p, l.Broken)
 		}
 	}
 	for _, e := range slices.Backward(back) { // the owner of the first task gets the next turn
@@ -151,6 +150,9 @@ func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
 	s.run(e, a)
 	if a.trial {
 		a.session.setTrial(a)
+	}
+	if reason := e.history.stopped; reason != "" {
+		s.stopForeign(now, e, reason)
 	}
 }
 

@@ -114,10 +114,7 @@ func (e *entry) ledger() *ledger {
 }
 
 func (e *entry) addLedger() *ledger {
-	if e.history == nil {
-		e.history = &attemptHistory{}
-	}
-	e.history.ledger = &ledger{byName: map[string]int{}}
+	e.ensureHistory().ledger = &ledger{byName: map[string]int{}}
 	return e.history.ledger
 }
 

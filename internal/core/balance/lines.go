@@ -266,17 +266,6 @@ func (s *State) InLine(id string) bool {
 	return e.isUnsettled() && e.member() != nil
 }
 
-// Blocks reports whether a task must end before the one with this ID can start, which stands
-// behind it in its line.
-func (s *State) Blocks(ref Ref, id string) bool {
-	first, second := s.tasks.get(ref), s.tasks.byID[id]
-	if !first.isUnsettled() || !second.isUnsettled() || second.state != task.Scheduled || !second.behind() {
-		return false
-	}
-	a, b := first.member(), second.member()
-	return a != nil && a.line == b.line && compareMembers(a, b) < 0
-}
-
 // LinePlace describes the place of a task in the line of its key.
 type LinePlace struct {
 	// Debounced says that a newer task of the key would replace this one.

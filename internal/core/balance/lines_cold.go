@@ -74,7 +74,7 @@ func (m *member) coldAhead() int {
 }
 
 // needsMemory reports whether the member must stay warm. m may be nil. A task that was retried does,
-// because one before it may wait for it; see Blocks.
+// because one before it may wait for it; see Overtakes.
 func (m *member) needsMemory() bool {
 	if m == nil {
 		return false

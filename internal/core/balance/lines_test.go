@@ -376,13 +376,3 @@ func benchmarkRounds(b *testing.B, l task.FunctionLimits) {
 		s.Take()
 	}
 }
-
-func TestBlocks_TaskHasEndedMeanwhile_IsFalse(t *testing.T) {
-	r := newRig(t, Options{}, strict)
-	id := r.submit("a", 1, enqueued, func(t *task.Task) { t.OwnID, t.Durable = true, &task.Durable{Retention: time.Hour} })
-	ref, behind := r.ref(id), r.submit("a", 2, enqueued)
-	r.cancel(id)
-	if r.write(); r.s.tasks.get(ref) == nil || r.s.Blocks(ref, behind) {
-		t.Error("want a task that is kept for repeats, and blocks none")
-	}
-}

@@ -19,6 +19,9 @@ type marks struct {
 // maxUnwrittenMarks bounds the marks of submitted tasks, which go on while the store fails.
 const maxUnwrittenMarks = 10_000
 
+// hasRoom reports whether a submitted task may get another mark.
+func (m *marks) hasRoom() bool { return m.enabled && m.unwritten < maxUnwrittenMarks }
+
 func (m *marks) put(c task.Change) {
 	if !m.enabled {
 		return
@@ -53,7 +56,7 @@ func (s *State) PendingMark(name string) *task.Setting { return s.marks.pending[
 // tasks need the later starts too, since the first may have preceded the limit; see StartsToRead.
 func (s *State) markStart(now time.Time, r *rival) {
 	e, since := r.entry, now
-	if !s.marks.enabled || e.attempt > 1 && len(e.fn.shelves) == 0 || r.standing == reporting || e.d == nil && s.marks.unwritten >= maxUnwrittenMarks {
+	if !s.marks.enabled || e.attempt > 1 && len(e.fn.shelves) == 0 || r.standing == reporting || e.d == nil && !s.marks.hasRoom() {
 		return
 	}
 	if !r.retried {

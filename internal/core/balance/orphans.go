@@ -11,13 +11,14 @@ import (
 
 // An attempt that the balancer has ended is an orphan until its handler has returned or its worker is
 // lost. It counts against the limits of its key, and its worker must learn of the end. Both must
-// outlast a broken stream, a restart and an adoption, so the orphans of durable tasks are stored.
+// outlast a broken stream, a restart and an adoption, so orphans are stored; marks_running.go has more.
 
 // orphan is in one of three phases: a session holds it, a session was asked to stop it elsewhere,
 // or it waits for its worker.
 type orphan struct {
 	task.Orphan
-	durable bool
+	durable bool        // its task was
+	stored  bool        // it has a mark
 	held    *assignment // has its place, if set
 	key     *keyQueue   // its place otherwise; nil without limits
 	asked   *Session
@@ -61,15 +62,27 @@ func (s *State) newOrphan(now time.Time, e *entry, p *pastAttempt, reason string
 	if s.orphans.byWorker[p.worker][p.token] != nil {
 		return nil
 	}
-	o := &orphan{durable: e.d != nil, Orphan: task.Orphan{
-		TaskID: e.task.ID, Function: e.fn.name, Owner: e.task.Owner, Key: e.task.Key,
-		Token: p.token, WorkerID: p.worker, Principal: p.principal, Reason: reason, Ended: task.ListTime(s.Wall(now)),
-	}}
-	if s.orphans.add(o); o.durable {
-		o.Journal = cmp.Or(e.d.journal.ID, s.marks.journal)
+	o := &orphan{Orphan: s.describeOrphan(now, e, p, reason), durable: e.d != nil}
+	o.stored = o.durable || e.fn.limitsRunning() && s.marks.hasRoom()
+	if s.orphans.add(o); o.stored {
 		s.marks.put(task.Change{Setting: o.Mark()})
 	}
 	return o
+}
+
+func (s *State) describeOrphan(now time.Time, e *entry, p *pastAttempt, reason string) task.Orphan {
+	o := task.Orphan{
+		TaskID: e.task.ID, Function: e.fn.name, Owner: e.task.Owner, Key: e.task.Key, Journal: s.marks.journal,
+		Token: p.token, WorkerID: p.worker, Principal: p.principal, Reason: reason, Ended: task.ListTime(s.Wall(now)),
+	}
+	if e.d != nil {
+		o.Journal = cmp.Or(e.d.journal.ID, o.Journal)
+	}
+	return o
+}
+
+func (a *assignment) asPast() *pastAttempt {
+	return &pastAttempt{token: a.token, worker: a.session.WorkerID, principal: a.session.Principal}
 }
 
 // leavesOrphan reports whether an attempt that ends for this reason must be followed. Without limits
@@ -81,7 +94,7 @@ func (e *entry) leavesOrphan(reason string) bool {
 // orphanAssignment is for an assignment whose session is being asked to stop it.
 func (s *State) orphanAssignment(now time.Time, a *assignment, reason string) {
 	if e := a.entry; e != nil && e.leavesOrphan(reason) {
-		if o := s.newOrphan(now, e, &pastAttempt{token: a.token, worker: a.session.WorkerID, principal: a.session.Principal}, reason); o != nil {
+		if o := s.newOrphan(now, e, a.asPast(), reason); o != nil {
 			o.held = a
 		}
 	}
@@ -108,7 +121,7 @@ func (s *State) orphanUnclaimed(now time.Time, e *entry, p *pastAttempt) {
 // RestoreOrphan adds an orphan from its mark, unless it is known. It waits until claimUntil for its worker.
 func (s *State) RestoreOrphan(now time.Time, stored *task.Orphan, claimUntil time.Time) {
 	if s.orphans.byWorker[stored.WorkerID][stored.Token] == nil {
-		o := &orphan{Orphan: *stored, durable: true}
+		o := &orphan{Orphan: *stored, durable: true, stored: true}
 		s.orphans.add(o)
 		s.placeOrphan(o, claimUntil)
 		s.assignReopened(now)
@@ -141,7 +154,7 @@ func (s *State) reachOrphan(o *orphan, ses *Session) bool {
 		}
 		s.uncount(o.key)
 		o.held, o.key = a, nil
-	case ses.StopsElsewhere:
+	case ses.StopsElsewhere && !o.Running: // its balancer may be alive, and only cut off from the store
 		o.asked = ses
 		s.effects = append(s.effects, Effect{
 			Kind: CancelAssignment, Session: ses, Token: o.Token, Reason: o.Reason, TaskID: o.TaskID, Durable: o.durable, Elsewhere: true,
@@ -163,6 +176,9 @@ func (s *State) claimOrphans(ses *Session) {
 
 // leaveOrphans is for a session that is about to lose its assignments.
 func (s *State) leaveOrphans(now time.Time, l Leaving) {
+	if s.draining {
+		s.orphanSubmitted(now, l.Session)
+	}
 	for _, o := range s.orphans.of(l.Session.WorkerID) {
 		switch a := o.held; {
 		case a == nil && o.asked == nil:
@@ -224,7 +240,7 @@ func (s *State) endOrphan(o *orphan) {
 	if delete(all[o.WorkerID], o.Token); len(all[o.WorkerID]) == 0 {
 		delete(all, o.WorkerID)
 	}
-	if s.uncount(o.key); o.durable {
+	if s.uncount(o.key); o.stored {
 		s.marks.put(task.Change{Setting: o.Mark(), Unset: true})
 	}
 }

@@ -315,9 +315,7 @@ func (s *State) due(now time.Time, e *entry) {
 func (s *State) timeOut(now time.Time, e *entry) {
 	a := e.current
 	if e.foreign() { // its owner decides what follows
-		s.sendCancel(now, a, task.CancelAttemptTimeout)
-		a.timedOut, e.task.AttemptTimeout = true, 0
-		s.setTimer(e)
+		s.stopOverdue(now, e, task.CancelAttemptTimeout)
 		return
 	}
 	worker, attempt := a.worker(), int(a.attempt)

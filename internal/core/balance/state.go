@@ -5,6 +5,7 @@
 // effects that follow and carries them out in order:
 //
 //	ref, err := s.Submit(now, t)
+//	s.EndFacts(now)
 //	for _, e := range s.Take() {
 //		switch e.Kind { case balance.Assign: …; case balance.Finish: … }
 //	}
@@ -195,14 +196,16 @@ func (s *State) Tick(now time.Time) {
 	s.deferAssigning()
 	for e := s.tasks.timers.due(now); e != nil; e = s.tasks.timers.due(now) {
 		switch {
-		case !e.task.Deadline.After(now) && e.foreign() && e.current != nil:
-			s.stopExpired(now, e)
+		case !e.task.Deadline.After(now) && e.foreign():
+			s.stopOverdue(now, e, task.CancelDeadline)
 		case !e.task.Deadline.After(now):
 			s.expire(now, e)
 		case e.state == task.Scheduled:
 			s.due(now, e)
 		case e.state == task.Running && e.attemptEnds(now):
 			s.timeOut(now, e)
+		case s.needsMark(e) && !e.markAt().After(now):
+			s.markRunning(now, e)
 		case e.state == task.Running:
 			s.endTrial(e)
 		default:
@@ -251,6 +254,9 @@ func (s *State) setTimer(e *entry) {
 		}
 	case e.tooLarge() && e.failsAt().Before(wake):
 		wake = e.failsAt()
+	}
+	if s.needsMark(e) && e.markAt().Before(wake) {
+		wake = e.markAt()
 	}
 	s.tasks.timers.set(e, wake)
 }

@@ -41,11 +41,13 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if t.Foreign > 0 && free == nil {
 		return Ref{}, ErrNoFreeSlot
 	}
-	if err := s.checkLimits(now, t, f, bytes, free); err != nil {
-		return Ref{}, err
-	}
-	if err := s.admitMemory(t, f); err != nil {
-		return Ref{}, err
+	if t.Foreign == 0 || !s.fitsForeignReserve(bytes) {
+		if err := s.checkLimits(now, t, f, bytes, free); err != nil {
+			return Ref{}, err
+		}
+		if err := s.admitMemory(t, f); err != nil {
+			return Ref{}, err
+		}
 	}
 	if f == nil {
 		f = s.function(t.Function)
@@ -66,6 +68,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	f.tasks++
 	if t.Foreign > 0 {
 		e.attempt = t.Foreign - 1
+		s.counts.foreignBytes += bytes
 	} else {
 		f.totals.Submitted++
 		s.measures.all.Submitted++

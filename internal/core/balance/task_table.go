@@ -119,10 +119,7 @@ func (t *taskTable) addPast(e *entry, p pastAttempt) {
 	} else {
 		t.index(e)
 	}
-	if e.history == nil {
-		e.history = &attemptHistory{}
-	}
-	if past := e.history.past; len(past) >= task.MaxAttemptsKept {
+	if past := e.ensureHistory().past; len(past) >= task.MaxAttemptsKept {
 		e.history.past = slices.Delete(past, 0, 1)
 	}
 	e.history.past = append(e.history.past, p)
@@ -166,6 +163,7 @@ type taskCounts struct {
 	queued, scheduled, running int
 	queuedSubmitted            int // the queued tasks that are not durable
 	bytes                      int // of all tasks without an outcome that are not durable
+	foreignBytes               int // the part of bytes that belongs to other balancers
 
 	durables        int // durable tasks that have no outcome on disk
 	unsettled       int // those of them that have an outcome

@@ -29,7 +29,7 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.tx
 //	result t1 from=w1 [attempt=n] [output=…] [fail=REASON] [retry] [after=…]
 //	offers · pause a · resume a
 //	slots w1 3 · return t1 … from=w1 · lost t1 from=w1 worker=NAME [counted]   of another balancer
-//	leave w1 · drain w1 · cancel t1 · tick 5s · expect-workers 5s · shutdown
+//	leave w1 · drain w1 · cancel t1 · stop t1 · tick 5s · expect-workers 5s · shutdown
 func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -167,6 +167,8 @@ func (p *transcript) fact(line []string) {
 		p.s.Drain(p.sessions[names[0]])
 	case "cancel":
 		p.s.Cancel(p.now, p.refs[names[0]], task.CancelClientGone)
+	case "stop":
+		p.s.Stop(p.now, p.refs[names[0]], task.ReasonCancelled)
 	case "tick":
 		p.now = p.now.Add(p.span(map[string]string{"": names[0]}, "", 0))
 		p.s.Tick(p.now)

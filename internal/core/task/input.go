@@ -136,12 +136,6 @@ func MissingEnding(id string) *Ending {
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
 
-// RetriedEnding returns the outcome of a dependency that was retried before its failure was copied.
-func RetriedEnding(id string) *Ending {
-	f := &Failure{Reason: string(reason.DependencyMissing), Message: "the task was retried before its failure was copied, and now follows this task of its key"}
-	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
-}
-
 // CycleEnding returns the outcome of a dependency that can't end before the task that waits for it.
 func CycleEnding(id string) *Ending {
 	f := &Failure{Reason: string(reason.DependencyMissing), Message: "since a retry or the reuse of an id, it can't run before this task has ended: retry this task"}

@@ -37,6 +37,8 @@ type Orphan struct {
 	Principal string `json:"principal,omitempty"` // of the worker
 	Reason    string `json:"reason"`
 	Ended     int64  `json:"ended"` // see ListTime
+	// Running says that the attempt is one of a submitted task, and ends only with its balancer.
+	Running bool `json:"running,omitempty"`
 }
 
 // Mark returns the stored form.

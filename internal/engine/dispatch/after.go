@@ -220,7 +220,7 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 			switch ref := (Ticket{Task: r.Key}).ref(); {
 			case r.Role == waits.Child:
 				h.d.state.ResolveChild(now, ref, r.Index, r.Ending)
-			case r.Role == waits.Dependency && (!r.IfBlocked || h.d.state.Blocks(ref, r.Ending.TaskID)):
+			case r.Role == waits.Dependency:
 				h.d.state.Resolve(now, ref, r.Index, r.Ending)
 			}
 		}

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -108,21 +109,51 @@ func TestAfter_MessagesOfFailuresExceedTheLimit_AreCutAndTheJoinRuns(t *testing.
 	}
 }
 
-func TestAfter_RetryClosesACycleThroughAnotherFunction_WaitIsGivenUp(t *testing.T) {
+// unindexed is a store that does not lead from a task to its dependents.
+type unindexed struct{ Store }
+
+func (unindexed) Dependents(context.Context, task.EdgeQuery) ([]task.Edge, error) {
+	return nil, task.ErrNoEdges
+}
+
+func TestAfter_RetryWouldCloseACycleThroughAnotherFunction_TaskKeepsItsPlace(t *testing.T) {
+	for _, store := range []Store{memory.New(), unindexed{memory.New()}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: store, FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
+			enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
+			time.Sleep(time.Minute)
+			if r, _ := d.Task(t.Context(), "last"); !r.Waiting() {
+				t.Fatalf("without a cycle, last is %v", r.State)
+			}
+			_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
+			failNode(t, d, "step", "")
+			retryNode(t, d, "first")
+			time.Sleep(5 * time.Second)
+			if a := runNode(t, d, "step"); a.TaskID != "first" {
+				t.Errorf("%s runs", a.TaskID)
+			}
+			if _, blind := store.(unindexed); blind { // the wait is given up instead
+				wantCause(t, d, "last", "between", "DEPENDENCY_MISSING")
+				return
+			}
+			time.Sleep(holdTime)
+			runNode(t, d, "between")
+			wantInputs(t, runNode(t, d, "step"), "between")
+		})
+	}
+}
+
+func TestAfter_OlderRivalIsCancelledByItsDependency_HeldTaskStartsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
-		enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
-		time.Sleep(time.Minute)
-		if r, _ := d.Task(t.Context(), "last"); !r.Waiting() {
-			t.Fatalf("without a cycle, last is %v", r.State)
-		}
-		_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
-		failNode(t, d, "step", "")
-		retryNode(t, d, "first")
-		time.Sleep(5 * time.Second)
-		wantCause(t, d, "last", "between", "DEPENDENCY_MISSING")
-		if a := runNode(t, d, "step"); a.TaskID != "first" {
-			t.Errorf("%s runs", a.TaskID)
+		d := open(t, Options{Store: memory.New(), FileLimits: keepLatest})
+		enqueueGraph(t, d, dependent("page"), ofFunction("f", dependent("old", "page")))
+		ses := attach(t, d, "w", 1, "f")
+		submit(t, d, newClient(), 1, newTask("f", "new"))
+		failNode(t, d, "page", "")
+		checkInvariants(t, d)
+		began := time.Now()
+		if a := assigned(t, ses); string(a.Payload) != "new" || time.Since(began) > 0 {
+			t.Errorf("%q starts after %v", a.Payload, time.Since(began))
 		}
 	})
 }

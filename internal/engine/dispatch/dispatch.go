@@ -167,6 +167,7 @@ func (d *Dispatcher) ID() string { return d.id }
 // settle carries out the effects of the latest changes to the state. The caller holds
 // d.mu.
 func (d *Dispatcher) settle() {
+	d.state.EndFacts(d.now())
 	effects := d.state.Take()
 	for i := range effects {
 		e := &effects[i]

@@ -82,7 +82,7 @@ func (m marks) load(ctx context.Context) error {
 	d.state.KeepMarks(0)
 	d.homes.orphans = m.restore(all, func(o *task.Orphan) bool {
 		tasks, _ := d.state.Presence(o.Function)
-		return !d.shared() || tasks > 0 || o.Ended < task.ListTime(d.opt.WallClock().Add(-strayAge))
+		return !d.shared() || tasks > 0 && !o.Running || o.Ended < task.ListTime(d.opt.WallClock().Add(-strayAge))
 	})
 	return err
 }

@@ -133,19 +133,17 @@ func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, erro
 	return slices.DeleteFunc(found, func(t task.Record) bool { return t.State.Terminal() && r.d.lapsedLocked(&t) }), nil
 }
 
-// awaitedInLine reports whether a finished task can run at once, and a join in its strict line still
-// takes its outcome. At the end of the line, it would get one too late.
+// awaitedInLine reports whether a finished task must return to its old place in its strict line. At the
+// end of the line, it could stand behind a task that waits for it, through any keys and functions.
 func (r retained) awaitedInLine(ctx context.Context, t *task.Record) (bool, error) {
-	if _, strict := r.d.Lined(t.Function); !strict || t.Open() > 0 {
+	if _, strict := r.d.Lined(t.Function); !strict {
 		return false, nil
 	}
-	joins, _, err := waits.List(ctx, r, &task.Query{After: t.ID}, func(o *task.Record) (bool, error) {
-		return lineOf(0, &o.Task) == lineOf(0, &t.Task) && o.After().Always && (o.State == task.Scheduled || o.State == task.Queued), nil
-	})
+	awaited, err := waits.MayBeAwaited(ctx, r, t)
 	if errors.Is(err, task.ErrNoEdges) {
 		err = nil
 	}
-	return len(joins) > 0, err
+	return awaited, err
 }
 
 // repairable is like retained, but also sees a task that has succeeded after its retention has passed.

@@ -142,7 +142,7 @@ func TestRetryTask_StrictOrder_GoesToTheEndOfTheLineAlsoAfterARestart(t *testing
 	})
 }
 
-func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_EndsThatWait(t *testing.T) {
+func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_KeepsItsPlace(t *testing.T) {
 	for _, always := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			store := storetest.NewFaulty(memory.New())
@@ -170,16 +170,11 @@ func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_EndsThatWait(t *testing.T)
 			if _, err := d.RetryTask(t.Context(), "a"); err != nil {
 				t.Fatal(err)
 			}
-			if !always {
-				wantCause(t, d, "b", "a", "DEPENDENCY_MISSING")
-			}
 			if got := runNode(t, d, "f"); got.TaskID != "a" || time.Since(began) > 0 {
 				t.Errorf("%s runs after %v, want a at once", got.TaskID, time.Since(began))
 			}
-			if always {
-				if got := runNode(t, d, "f"); got.TaskID != "b" || got.Inputs[0].State != task.Succeeded {
-					t.Errorf("%+v runs next, want b with the new outcome", got)
-				}
+			if got := runNode(t, d, "f"); got.TaskID != "b" || got.Inputs[0].State != task.Succeeded {
+				t.Errorf("%+v runs next, want b with the new outcome", got)
 			}
 			checkInvariants(t, d)
 		})

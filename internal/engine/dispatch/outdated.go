@@ -12,10 +12,13 @@ import (
 var ErrOutdated = errors.New("the task would run after a newer one of its key")
 
 // Outdated reports whether a newer task of its key has replaced a finished one, or would have under
-// keep-latest. Only a retry of its own ID may revive such a task. A newer task may arrive at any
-// time, so only RetryUnlessOutdated can rely on the answer false.
+// keep-latest, or may replace a child that it would retry. Only a retry of its own ID may revive such a
+// task. A newer task may arrive at any time, so only RetryUnlessOutdated can rely on the answer false.
 func (d *Dispatcher) Outdated(ctx context.Context, r *task.Record) (bool, error) {
 	n := newerTasks{d}
+	if found, err := n.mayOutdateChild(ctx, r); found || err != nil {
+		return found, err
+	}
 	if !n.matter(r) {
 		return r.Reason() == task.CancelSuperseded, nil
 	}
@@ -35,6 +38,29 @@ type newerTasks struct{ d *Dispatcher }
 func (n newerTasks) matter(r *task.Record) bool {
 	l, _ := n.d.FunctionLimits(r.Function)
 	return l.OnLimit == task.KeepLatest && !task.IsCallbackID(r.ID) && r.Reason() != task.CancelSuperseded
+}
+
+// mayOutdateChild reports whether a retry of r could revive a descendant whose function replaces tasks.
+// The handler would do that at some later time, so it does not matter whether a newer task exists now.
+func (n newerTasks) mayOutdateChild(ctx context.Context, r *task.Record) (bool, error) {
+	if !r.HasSaves {
+		return false, nil
+	}
+	q := task.Query{Parent: r.ID, ParentTask: r, Among: task.UnfinishedStates | task.RetryableStates, Order: task.ByID, Limit: lookStep}
+	for {
+		page, next, err := n.d.ListTasks(ctx, q)
+		for i := range page {
+			if l, _ := n.d.FunctionLimits(page[i].Function); l.OnLimit == task.KeepLatest || l.KeyDebounce > 0 {
+				return true, nil
+			}
+			if found, err := n.mayOutdateChild(ctx, &page[i]); found || err != nil {
+				return found, err
+			}
+		}
+		if q.Before = next; err != nil || next == "" {
+			return false, err
+		}
+	}
 }
 
 // watch notices the tasks that arrive until stop is called. Dispatcher.mu guards w.

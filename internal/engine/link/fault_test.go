@@ -137,11 +137,12 @@ func TestSlot_ThreeBalancersWantIt_ReturnsTasksUncounted(t *testing.T) {
 }
 
 // TestTask_PeerRefusesIt_IsOfferedOnceAReport: the peer has a free slot, but refuses the
-// tasks of this principal.
+// tasks of this principal once its reserve is used.
 func TestTask_PeerRefusesIt_IsOfferedOnceAReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork()
-		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", dispatch.Options{}, Options{})
+		n, small := newNetwork(), dispatch.Options{}
+		small.Balance.MaxBytes = 16 * new(newTask("f")).Bytes()
+		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", small, Options{})
 		b.LimitOwners(dispatch.OwnerLimits{}, map[string]dispatch.OwnerLimits{"x": {Tasks: 1}})
 		w := b.work(t, "w", 2, nil, "f")
 		meet()

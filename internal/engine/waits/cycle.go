@@ -9,8 +9,9 @@ import (
 )
 
 // A task waits for its dependencies, which are older, and for the first of its line, which usually is
-// too. A retry puts a task behind newer ones, and can so close a cycle through any keys, functions and
-// balancers. Such a cycle contains the first of a line with an older task, so searches begin there.
+// too. A retry puts a task behind newer ones unless MayBeAwaited objects, so a cycle remains possible if a
+// dependent arrives between two retries, or if the store has no index. Such a cycle contains the first of
+// a line with an older task, so searches begin there.
 // The reuse of an ID can close one too, which contains a task that is older than its dependency.
 // So can a child, if it stands in a line or has dependencies.
 

@@ -3,6 +3,7 @@ package waits
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"reparto/internal/core/task"
@@ -97,6 +98,35 @@ func inputsOf(ctx context.Context, from Reader, r *task.Record) ([]task.Input, e
 	notes, err := from.Notes(ctx, task.DependencyNotes(r.ID))
 	inputs, _ := task.ParseInputs(notes[r.ID], r.After().Count)
 	return inputs, err
+}
+
+// maxPassed is how many finished tasks MayBeAwaited passes. The repair of a chain calls it for each task.
+const maxPassed = 32
+
+var errAwaited = errors.New("the search can end")
+
+// MayBeAwaited reports whether an unfinished task depends on this one, directly or through tasks that
+// can be retried. It also returns true if there are too many of these to search.
+func MayBeAwaited(ctx context.Context, from Index, t *task.Record) (_ bool, err error) {
+	passed := map[string]bool{}
+	for level := []string{t.ID}; len(level) > 0 && err == nil; {
+		ids := level
+		level = nil
+		err = eachDependent(ctx, from, ids, func(r *task.Record, _ []task.Edge) error {
+			switch {
+			case r.Owner != t.Owner || r.State == task.Succeeded || passed[r.ID]:
+			case !r.State.Terminal() || len(passed) == maxPassed:
+				return errAwaited
+			default:
+				passed[r.ID], level = true, append(level, r.ID)
+			}
+			return nil
+		})
+	}
+	if errors.Is(err, errAwaited) {
+		return true, nil
+	}
+	return false, err
 }
 
 // Cancelled returns up to most tasks that are cancelled because of the given ones, directly or through

@@ -225,9 +225,6 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		}
 		r.watch(d, s.Stored)
 		d.markEarly(s)
-		if s.InLine {
-			resolved = d.ifBlocked(resolved)
-		}
 	}
 	r.mu.Unlock()
 	r.resolve(resolved)
@@ -250,17 +247,6 @@ func (t *Tracker) watch(d *dependency, stored *task.Record) {
 			}
 		})
 	}
-}
-
-// ifBlocked appends a conditional resolution for each task that waits for d. The subscriptions stay.
-func (d *dependency) ifBlocked(resolved []Resolution) []Resolution {
-	e := task.RetriedEnding(d.id)
-	for _, s := range d.subscribers {
-		if s.live() && s.waiter.role == Dependency {
-			resolved = append(resolved, Resolution{Key: s.waiter.Key, Index: s.index, Ending: e, IfBlocked: true})
-		}
-	}
-	return resolved
 }
 
 func (r *reading) resolve(resolved []Resolution) {

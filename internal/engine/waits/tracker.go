@@ -87,9 +87,6 @@ type Resolution struct {
 	Role   Role
 	Index  int
 	Ending *task.Ending
-	// IfBlocked makes it apply only if the dependency stands behind the task in its line. A retry puts
-	// it there, and each would then wait for the other.
-	IfBlocked bool
 }
 
 // Tracker holds the subscriptions of one balancer. Its methods may be called concurrently, and

@@ -42,6 +42,38 @@ func TestCancel_HolderChanges_ReachesTheHandlerAndKeepsItsPlace(t *testing.T) {
 	}
 }
 
+func TestSubmit_HandlerOutlastsItsBalancer_KeepsItsPlace(t *testing.T) {
+	for name, c := range map[string]struct {
+		runs        time.Duration
+		leave, kill bool
+	}{
+		"crash":                       {time.Second, false, true},
+		"restart at once":             {time.Millisecond, false, false},
+		"caller leaves, then crash":   {time.Millisecond, true, true},
+		"caller leaves, then restart": {time.Second, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			enact(t, 1, latest, func(x *episode) {
+				ctx, leave := context.WithCancel(x.ctx)
+				defer leave()
+				x.processes.Go(func() { _, _ = x.submit(ctx, "a", latest, script{Takes: time.Hour, Outlasts: 40 * time.Second}) })
+				if time.Sleep(c.runs); c.leave {
+					leave()
+					time.Sleep(time.Millisecond)
+				}
+				x.end(&x.home.process, c.kill, 0)
+				time.Sleep(2 * time.Second)
+				leave()
+				b := x.enqueue("b", latest, script{})
+				time.Sleep(45 * time.Second)
+				if gap := x.attempt(b, 0).from - x.attempt(x.history.byID["a"], 0).to; gap < 0 || gap > time.Second {
+					x.t.Errorf("b starts %v after the handler of a has returned", gap)
+				}
+			})
+		})
+	}
+}
+
 func TestAdoption_ConnectedWorkerDoesNotClaim_AttemptStopsBeforeTheNext(t *testing.T) {
 	enact(t, 2, strict, func(x *episode) {
 		a := x.enqueue("a", strict, script{Takes: time.Hour, Outlasts: 3 * time.Second})
@@ -75,6 +107,40 @@ func TestRetryAll_NewerTaskIsGone_LeavesTheOlderOut(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRetryAll_FailedChildHasANewerRival_LeavesItsParentOut(t *testing.T) {
+	for function, revived := range map[string]int64{latest: 0, debounced: 0, limited: 1} {
+		t.Run(function, func(t *testing.T) {
+			enact(t, 1, function, func(x *episode) {
+				calls := func(child *story) script {
+					return script{Moves: []move{{Kind: callChild, Name: "m", children: []*story{child}}}}
+				}
+				x.enqueue("parent", plain, calls(x.story("", plain, calls(x.story("", function, script{Broken: true})))))
+				time.Sleep(10 * time.Second)
+				x.enqueue("new", function, script{})
+				did, err := x.caller.RetryTasks(x.ctx, client.Filter{Function: plain, NoParent: true}, client.BulkOptions{})
+				if err != nil || did.Changed != revived || did.Ordered != 1-revived {
+					x.t.Errorf("got %+v, %v; want %d retried", did, err, revived)
+				}
+			})
+		})
+	}
+}
+
+func TestJoin_RetriedTaskOfItsLineIsNeededThroughOthers_GetsTheNewOutcome(t *testing.T) {
+	enact(t, 1, strict, func(x *episode) {
+		failed := x.enqueue("failed", strict, script{Broken: true})
+		between := x.story("between", plain, script{}, failed)
+		between.task.After.Always = false
+		x.caller.enqueue(between)
+		join := x.enqueue("join", strict, script{}, between, x.enqueue("slow", plain, script{Takes: 5 * time.Second}))
+		x.retry(between)
+		time.Sleep(10 * time.Second)
+		if in := x.attempt(join, 0).inputs[0]; string(in.Result) != "between#1" {
+			x.t.Errorf("the join has got %+v", in)
+		}
+	})
 }
 
 func TestJoin_DependencyOfItsLineIsRetried_GetsTheNewOutcome(t *testing.T) {

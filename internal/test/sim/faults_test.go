@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -49,6 +50,7 @@ type fault struct {
 	span
 	kind   faultKind
 	target string
+	killed moment // of a process that is down; 0 if it has exited
 }
 
 func (f *fault) hitsWorker() bool { return strings.HasPrefix(f.target, "w") }
@@ -145,8 +147,9 @@ func (w *world) storeFaultOf(kind faultKind, b *balancer) (target string, start 
 // end kills a process, or sends it SIGTERM. It starts again after the pause.
 func (w *world) end(p *process, kill bool, pause time.Duration) {
 	l := p.life.Load()
-	l.ending(w.history, p.name, pause)
+	f, _ := l.ending(w.history, p.name, pause)
 	if kill {
+		w.history.locked(func() { f.killed = cmp.Or(f.killed, w.history.now()) })
 		l.kill()
 	}
 	l.stop()

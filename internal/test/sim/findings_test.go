@@ -137,6 +137,8 @@ func (f *findings) givenUp(a *attempt) moment {
 	for _, fault := range f.history.faults {
 		switch {
 		case !fault.overlaps(span{a.from - f.plan.silence(), a.to}) || fault.hitsWorker() && fault.target != a.worker:
+		case f.unmarked(a, fault):
+			first = min(first, fault.from)
 		case !fault.hitsWorker() && (fault.kind == down || fault.hitsStore()) && !f.plan.Link:
 			first = min(first, fault.from+f.plan.ClaimWindow) // the next holder of the task waits for the worker
 		default:
@@ -144,6 +146,16 @@ func (f *findings) givenUp(a *attempt) moment {
 		}
 	}
 	return first
+}
+
+// unmarked reports whether a lone balancer may have gone down before it could store that an attempt of
+// a submitted task runs.
+func (f *findings) unmarked(a *attempt, o *fault) bool {
+	const markedWithin = 110 * time.Millisecond
+	if !a.submitted || f.plan.Balancers > 1 || o.kind != down || o.hitsWorker() {
+		return false
+	}
+	return o.killed != 0 && o.killed < a.from+markedWithin || !f.history.calm(span{a.from - 5*time.Second, o.to}, (*fault).hitsStore)
 }
 
 // stale reports whether an attempt may have been given up before it started.
@@ -172,6 +184,9 @@ func (s *story) lastOutcome() (sight, bool) {
 func (f *findings) unique(s *story) bool {
 	if s.parent != nil && !f.unique(s.parent) {
 		return false
+	}
+	if s.parent != nil && f.plan.Retention <= time.Hour && f.history.may(retries, s.parent, always) {
+		return false // the parent starts a child anew whose failure is gone
 	}
 	if f.history.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault) {
 		return true

@@ -77,6 +77,7 @@ type story struct {
 type attempt struct {
 	span
 	number    int
+	submitted bool // its task was
 	worker    string
 	payload   string
 	inputs    []worker.Input
@@ -167,7 +168,7 @@ func (h *history) started(t worker.Task, name string) (a *attempt, st *story, br
 		st = &story{id: t.ID, foreign: true, task: client.DurableTask{Function: t.Function, Metadata: t.Metadata}}
 		h.stories, h.byID[t.ID] = append(h.stories, st), st
 	}
-	a = &attempt{span: span{h.now(), never}, number: t.Attempt, worker: name, payload: string(t.Payload), inputs: t.Inputs, cancelled: never}
+	a = &attempt{span: span{h.now(), never}, number: t.Attempt, submitted: st.submitted, worker: name, payload: string(t.Payload), inputs: t.Inputs, cancelled: never}
 	st.attempts = append(st.attempts, a)
 	return a, st, st.script.Broken && !h.may(retries, st, span{0, a.from})
 }
@@ -193,7 +194,7 @@ func (s sight) repeats(o sight) bool {
 func (h *history) begin(kind faultKind, target string) *fault {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := &fault{span{h.now(), never}, kind, target}
+	f := &fault{span: span{h.now(), never}, kind: kind, target: target}
 	h.faults = append(h.faults, f)
 	return f
 }

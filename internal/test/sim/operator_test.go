@@ -70,7 +70,7 @@ func (s *story) needs(o *story) bool {
 
 // may reports whether an action of these kinds may have changed a task within a span.
 func (h *history) may(kinds []actionKind, s *story, within span) bool {
-	if s.parent != nil && slices.Contains(kinds, retryOne) && h.may(retries, s.parent, span{0, within.to}) {
+	if s.parent != nil && slices.Contains(kinds, retryOne) && h.may(kinds, s.parent, span{0, within.to}) {
 		return true // the parent's handler retries the child, at any later time
 	}
 	return slices.ContainsFunc(h.actions, func(a *action) bool {

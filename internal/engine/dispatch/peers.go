@@ -33,7 +33,7 @@ type Tasks interface {
 	Enqueue(ctx context.Context, batch []Enqueuing)
 	WaitTask(ctx context.Context, id string) (*task.Record, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
-	CancelWaiting(ctx context.Context, id string) (*task.Record, error)
+	CancelUnless(ctx context.Context, id string, spare Spare) (*task.Record, error)
 	ExplainTask(ctx context.Context, id string) (*Explanation, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
 }

@@ -42,10 +42,10 @@ func (p *promoter) cancel(c *promoted) {
 			return
 		}
 	}
-	if r, err := p.store.Task(p.life, c.id); err == nil && !r.Durable.Submitted {
-		return // another call has been answered with it
+	tasks := p.store.allTasks()
+	if r, err := tasks.CancelUnless(p.life, c.id, Spare{Acknowledged: true}); err == nil && !r.State.Terminal() {
+		_, _ = tasks.CancelTask(p.life, c.id) // the home is an older balancer, which spares running tasks
 	}
-	_, _ = p.store.allTasks().CancelTask(p.life, c.id)
 }
 
 // await returns the outcome of a task that is enqueued. While the balancer drains, it waits
@@ -58,13 +58,15 @@ func (p *promoter) await(c *promoted) (task.Outcome, error) {
 	for withdrawn := false; ; {
 		r, err := p.waitOnce(c)
 		if err == nil && !r.State.Terminal() && r.State != task.Running && p.serving.Err() != nil && c.ctx.Err() == nil {
-			if c.joinable || c.Task.ID != c.id || !r.Durable.Submitted { // other callers may rely on it
+			if c.joinable || c.Task.ID != c.id { // other callers may rely on it
 				return shutdown(0), nil
 			}
 			withdrawn = true
-			r, err = p.store.allTasks().CancelWaiting(c.ctx, c.id)
+			r, err = p.store.allTasks().CancelUnless(c.ctx, c.id, Spare{Running: true, Acknowledged: true})
 		}
 		switch {
+		case errors.Is(err, ErrAcknowledged):
+			return shutdown(0), nil
 		case err == nil && withdrawn && r.State == task.Cancelled && r.Outcome.Failure == nil:
 			return shutdown(r.Outcome.Attempt), nil
 		case err == nil && r.State.Terminal():

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
@@ -95,15 +96,22 @@ func (d *Dispatcher) ListTasks(ctx context.Context, q task.Query) (page []task.R
 // CancelTask cancels a durable task and returns it once that is on disk. A task that
 // already has its outcome is returned unchanged.
 func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, error) {
-	return d.cancelTask(ctx, id, true)
+	return d.CancelUnless(ctx, id, Spare{})
 }
 
-// CancelWaiting is like CancelTask, but returns a running task unchanged.
-func (d *Dispatcher) CancelWaiting(ctx context.Context, id string) (*task.Record, error) {
-	return d.cancelTask(ctx, id, false)
+// Spare names the tasks that a cancel leaves alone.
+type Spare struct {
+	Running bool // such a task is returned unchanged
+	// Acknowledged are those that were enqueued, or on which a call of Enqueue has come to rely. The
+	// error is ErrAcknowledged.
+	Acknowledged bool
 }
 
-func (d *Dispatcher) cancelTask(ctx context.Context, id string, evenRunning bool) (*task.Record, error) {
+// ErrAcknowledged is the refusal of CancelUnless.
+var ErrAcknowledged = errors.New("another call relies on the task")
+
+// CancelUnless is CancelTask with conditions, which hold at the moment of the cancel.
+func (d *Dispatcher) CancelUnless(ctx context.Context, id string, spare Spare) (*task.Record, error) {
 	ref, ok, err := d.lockTask(ctx, id)
 	if err != nil {
 		return nil, err
@@ -116,8 +124,12 @@ func (d *Dispatcher) cancelTask(ctx context.Context, id string, evenRunning bool
 		defer d.mu.Unlock()
 		return nil, &StoreError{d.health.err}
 	}
-	if !evenRunning {
-		if r := d.state.Record(ref); r.State == task.Running {
+	if spare != (Spare{}) {
+		switch r := d.state.Record(ref); {
+		case spare.Acknowledged && !r.Durable.Submitted:
+			d.mu.Unlock()
+			return nil, ErrAcknowledged
+		case spare.Running && r.State == task.Running:
 			d.mu.Unlock()
 			return r, nil
 		}

@@ -24,7 +24,9 @@ type request struct {
 	Cancel  string    // cancel this task unless it runs; the answer has one verdict
 	Refresh bool      // apply the stored limits and homes; the answer has none
 
-	UnlessOutdated bool // a condition of Retry, which older balancers ignore
+	// Older balancers ignore these.
+	UnlessOutdated                  bool // a condition of Retry
+	EvenRunning, UnlessAcknowledged bool // the conditions of Cancel
 }
 
 // newTask is the input of a dispatch.Enqueuing.
@@ -54,7 +56,7 @@ func (r *Router) handle(ctx context.Context, q request) (verdicts []verdict, _ e
 		_, err := r.retryHere(ctx, q)
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	case q.Cancel != "":
-		_, err := r.Dispatcher.CancelWaiting(ctx, q.Cancel)
+		_, err := r.Dispatcher.CancelUnless(ctx, q.Cancel, dispatch.Spare{Running: !q.EvenRunning, Acknowledged: q.UnlessAcknowledged})
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	default:
 		verdicts = r.enqueueForPeer(ctx, q.Tasks)
@@ -115,6 +117,7 @@ var sentinels = map[string]error{
 	"not found":    dispatch.ErrTaskNotFound,
 	"not finished": dispatch.ErrNotFinished,
 	"outdated":     dispatch.ErrOutdated,
+	"acknowledged": dispatch.ErrAcknowledged,
 }
 
 // refusalOf converts an error, which may be nil.

@@ -54,13 +54,14 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.
 	return r.change(ctx, limited, journal, t, q)
 }
 
-// CancelWaiting is like the dispatcher's, but also for a task of another balancer.
-func (r *Router) CancelWaiting(ctx context.Context, id string) (*task.Record, error) {
-	t, err := r.Dispatcher.CancelWaiting(ctx, id)
-	if err != nil || t.State.Terminal() || t.State == task.Running {
+// CancelUnless is like the dispatcher's, but also for a task of another balancer. An older one spares
+// running tasks and no others.
+func (r *Router) CancelUnless(ctx context.Context, id string, spare dispatch.Spare) (*task.Record, error) {
+	t, err := r.Dispatcher.CancelUnless(ctx, id, spare)
+	if err != nil || t.State.Terminal() || spare.Running && t.State == task.Running {
 		return t, err
 	}
-	return r.change(ctx, ctx, t.Journal.ID, t, request{Cancel: id})
+	return r.change(ctx, ctx, t.Journal.ID, t, request{Cancel: id, EvenRunning: !spare.Running, UnlessAcknowledged: spare.Acknowledged})
 }
 
 // change sends a request about a task to the holder of a journal, waits for the answer until

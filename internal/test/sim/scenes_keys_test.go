@@ -53,6 +53,31 @@ func TestKeepLatest_TaskArrivesDuringABulkRetry_Wins(t *testing.T) {
 	})
 }
 
+// Each key gets its duplicate at another moment of the cancel. One of the balancers is the home.
+func TestKeepFirst_DuplicateArrivesWhileTheCallerLeaves_ItsAnswerRuns(t *testing.T) {
+	play(t, func(s *scene) {
+		members := []*member{s.balancer(0), s.balancer(1)}
+		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), first, admin.FunctionLimits{OnLimit: admin.KeepFirst}))
+		for _, at := range members {
+			s.worker(at, "w", first)
+		}
+		for _, at := range members {
+			for lag := time.Duration(0); lag < 20*time.Millisecond; lag += time.Millisecond / 2 {
+				key := at.address + lag.String()
+				ctx, leave := context.WithCancel(s.Context())
+				time.AfterFunc(time.Second/2, leave)
+				if _, err := at.Submit(ctx, client.Task{Function: first, Key: key, Payload: []byte("1s")}); err == nil {
+					s.Fatal("the caller has not left")
+				}
+				time.Sleep(lag)
+				id, err := at.Enqueue(s.Context(), client.DurableTask{Function: first, Key: key, Payload: []byte("0s")})
+				s.check(err)
+				s.wantOnce(at, id)
+			}
+		}
+	})
+}
+
 // The child stands behind a task that waits for its parent. Either balancer may notice that first.
 func TestStrictOrder_ChildClosesACycle_OnlyTheWaitForItFails(t *testing.T) {
 	play(t, func(s *scene) {

@@ -150,7 +150,11 @@ func (w *writer) unfinished(id string) (there bool, err error) {
 	if keys, seen := w.seen[id]; seen {
 		return len(keys.done) == 0, nil
 	}
-	return w.exists(w.unfinishedKey(id))
+	if there, err := w.exists(w.unfinishedKey(id)); there || err != nil {
+		return there, err
+	}
+	cold, err := w.markOf(id)
+	return cold != nil, err
 }
 
 // exists reports whether a key is on disk.

@@ -205,6 +205,21 @@ func coldChanges(t T, b Backend) {
 	wantWarm(t, s, "cools", "retried", "runs")
 }
 
+// coldNotes: the late result of a cold task brings the end of its output.
+func coldNotes(t T, b Backend) {
+	if coldOf(b.Store) == nil {
+		return
+	}
+	c := Cold("a", QueueShelf, 1)
+	c.Record.HasOutput = true
+	Write(t, b, c)
+	done := Warm(c, task.Succeeded)
+	done.Record.HasOutput = true
+	Write(t, b, WithNotes(task.Change{NotesOf: "a"}, "n1", "one"), done)
+	WantNotes(t, b, "a", "n1", "one")
+	WantShelves(t, b.Store, nil)
+}
+
 func coldForget(t T, b Backend) {
 	s := b.Store
 	if coldOf(s) == nil {

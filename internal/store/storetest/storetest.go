@@ -119,6 +119,7 @@ var Cases = []Case{
 	{"cold tasks are found by shelf, by time and by id", coldRanges},
 	{"a cold task is seen like any other", coldIsSeen},
 	{"tasks become cold and warm", coldChanges},
+	{"a cold task takes notes without its record", coldNotes},
 	{"a cold task is forgotten only as itself", coldForget},
 	{"a cold task with a swap", coldWithSwap},
 	{"cold tasks of an adopted journal", coldAdopted},

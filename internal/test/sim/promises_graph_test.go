@@ -102,7 +102,7 @@ func (f *findings) checkRepairable(s *story) {
 	for _, a := range h.actions {
 		retried := slices.Contains(retriesByID, a.kind) && a.err == nil && a.to != never && (a.left == nil || a.left.Left == 0 && !a.left.Incomplete)
 		stays := seen && v.Cause != nil && a.named != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
-		if retried && stays && h.quiet(a.span) && f.unique(s) && f.plan.Retention > time.Hour {
+		if retried && stays && h.quiet(a.span) && f.unique(s) && f.plan.Retention > time.Hour && !f.cutOff(s, a) {
 			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
 		}
 	}
@@ -117,6 +117,15 @@ func (f *findings) checkRepairable(s *story) {
 	if failure, seen := cause.lastOutcome(); seen && failure.State == client.Failed && !f.mayBeGone(cause, s.sights[gone].to+f.plan.tolerance()) {
 		f.report(repairable, []*story{s, cause}, "%s is gone, and the failure of %s is still kept", s.id, cause.id)
 	}
+}
+
+// cutOff reports whether a task between the retried one and s may have an ending of its own by now.
+func (f *findings) cutOff(s *story, retry *action) bool {
+	before := span{0, retry.to}
+	ownEnding := func(v sight) bool { return v.ended() && v.Cause == nil && v.State != client.Succeeded }
+	return slices.ContainsFunc(f.history.stories, func(d *story) bool {
+		return s.needs(d) && d.needs(retry.named) && (slices.ContainsFunc(d.sights, ownEnding) || f.history.may(cancels, d, before))
+	})
 }
 
 // checkWaitingJoinRuns: a join that only waits runs, however many of its dependencies fail and whatever

@@ -87,17 +87,17 @@ func (r *retrier) findDependents(ctx context.Context) (found []waits.Dependent, 
 	return found, whole, err
 }
 
-// retryDependents retries those of the tasks that may be retried as a part of a graph. Tasks with a strict
-// order get their places as they were enqueued.
+// retryDependents retries those of the tasks that may be retried as a part of a graph. Tasks in lines
+// get their places as they were enqueued.
 func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) error {
 	var tasks []task.Record
 	step := maxChanging
 	for _, d := range found {
-		strict, err := r.mayRetry(ctx, d.Record)
+		inLine, err := r.mayRetry(ctx, d.Record)
 		if err != nil {
 			continue // it is counted as left
 		}
-		if tasks = append(tasks, *d.Record); strict {
+		if tasks = append(tasks, *d.Record); inLine {
 			step = 1
 		}
 	}

@@ -52,8 +52,8 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 	}
 	all, ordered := slices.Concat(steps...), false
 	for _, dependency := range all {
-		strict, err := r.mayRetry(ctx, dependency)
-		if ordered = ordered || strict; err != nil {
+		inLine, err := r.mayRetry(ctx, dependency)
+		if ordered = ordered || inLine; err != nil {
 			return err
 		}
 	}
@@ -71,9 +71,9 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 	return nil
 }
 
-// mayRetry returns an error unless a task may be retried as a dependency of another. strict reports
-// whether its function has a strict order.
-func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ error) {
+// mayRetry returns an error unless a task may be retried as a dependency of another. inLine reports
+// whether it takes its turn in a line.
+func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ error) {
 	if who := admission.From(ctx); who.MayChange("") != nil {
 		if err := mayCause(who, &t.Task); err != nil {
 			return false, err
@@ -82,15 +82,15 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ 
 	if err := r.mayRetryChild(ctx, t); err != nil {
 		return false, err
 	}
-	lined, strict := r.backend.Lined(t.Function)
+	line := r.backend.LineKind(t.Function)
 	replaced, err := r.backend.Outdated(ctx, t)
 	if err != nil {
 		return false, err
 	}
-	if replaced || lined && (!strict || r.bulk) {
+	if replaced || line != task.NoLine && (!line.TakesTurns() || r.bulk) {
 		return false, outOfOrder(t.ID)
 	}
-	return strict, nil
+	return line.TakesTurns(), nil
 }
 
 func outOfOrder(dependency string) error {

@@ -100,8 +100,13 @@ func cancelledGraph(t *testing.T, l task.FunctionLimits, graph ...*pb.EnqueueTas
 	return h
 }
 
-func TestRetryTask_DependenciesWithAStrictOrder_KeepItAndAreLeftOutInBulk(t *testing.T) {
-	h := cancelledGraph(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, step("a", "f"), step("b", "f", "a"),
+func TestRetryTask_DependenciesThatTakeTurns_KeepTheirOrderAndAreLeftOutInBulk(t *testing.T) {
+	t.Run("strict order", func(t *testing.T) { retryInTurns(t, task.FunctionLimits{KeyOrder: task.StrictOrder}) })
+	t.Run("keep-first", func(t *testing.T) { retryInTurns(t, task.FunctionLimits{OnLimit: task.KeepFirst}) })
+}
+
+func retryInTurns(t *testing.T, l task.FunctionLimits) {
+	h := cancelledGraph(t, l, step("a", "f"), step("b", "f", "a"),
 		step("z1", "lined", "b"), step("z2", "lined", "a"), step("z3", "lined", "a"), step("join", "merge", "z3", "z2", "z1"))
 	resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "merge"}})
 	if err != nil || resp.Changed != 0 || h.node("a").FinishTime == nil {

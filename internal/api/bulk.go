@@ -78,7 +78,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		if !all && mayCause(who, &r.Task) != nil {
 			return false
 		}
-		lined, _ := s.backend.Lined(r.Function)
+		lined := s.backend.LineKind(r.Function) != task.NoLine
 		if !lined && unread == nil {
 			lined, unread = s.backend.Outdated(ctx, r)
 		}

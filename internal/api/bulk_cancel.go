@@ -75,7 +75,7 @@ func (s *Tasks) hold(ctx context.Context, tasks []task.Record) error {
 	var waiting []task.Record
 	for i := range tasks {
 		r := &tasks[i]
-		if lined, _ := s.backend.Lined(r.Function); r.Waiting() || r.AwaitsChildren() || lined && r.State == task.Scheduled {
+		if r.Waiting() || r.AwaitsChildren() || r.State == task.Scheduled && s.backend.LineKind(r.Function) != task.NoLine {
 			waiting = append(waiting, *r)
 		}
 	}

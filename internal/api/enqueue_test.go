@@ -223,7 +223,7 @@ type limited struct {
 func (b limited) Limits() dispatch.Limits { return b.l }
 
 func (limited) Homes() map[string]dispatch.Home   { return nil }
-func (limited) Lined(string) (lined, strict bool) { return false, false }
+func (limited) LineKind(string) task.LineKind { return task.NoLine }
 
 func TestEnqueue_CallerGone_IsCancelled(t *testing.T) {
 	s := api.New(limited{apitest.NewShelf(), dispatch.Limits{

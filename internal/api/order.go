@@ -14,7 +14,7 @@ import (
 
 // Orders knows the functions whose tasks keep their order; see dispatch.Dispatcher.
 type Orders interface {
-	Lined(function string) (lined, strict bool)
+	LineKind(function string) task.LineKind
 	Homes() map[string]dispatch.Home
 	Outdated(ctx context.Context, r *task.Record) (bool, error)
 }
@@ -25,7 +25,7 @@ func (s *Tasks) markOrdered(tasks []*pb.EnqueueTask, results []pb.Enqueued) {
 		if i > 0 && t.GetFunction() == tasks[i-1].GetFunction() {
 			results[i].Ordered = results[i-1].Ordered
 		} else {
-			results[i].Ordered, _ = s.backend.Lined(t.GetFunction())
+			results[i].Ordered = s.backend.LineKind(t.GetFunction()) != task.NoLine
 		}
 	}
 }
@@ -44,7 +44,7 @@ func (s *Tasks) refuseLater(ctx context.Context, tasks []*pb.EnqueueTask, result
 			s.Refusals.Task(ctx, why, 1)
 			to.TaskId, to.Error = KnownID(t.GetTaskId()), why.frame()
 		case to.Error != nil && why == nil:
-			if _, strict := s.backend.Lined(id.function); strict {
+			if s.backend.LineKind(id.function) == task.StrictLine {
 				broken[id] = refusalAfter(to)
 			}
 		}

@@ -77,7 +77,7 @@ var commonWords = map[string]text{
 	"KeyDebounceMax":    {"Longest wait of the debounce (default: ten periods)", "Espera máxima (por defecto: diez periodos)"},
 	"KeyDebounce":       {"Debounce: wait for a newer task of the key, such as 10s", "Espera por una tarea más nueva de la clave, como 10s"},
 	"Behind":            {"Behind the first", "Tras la primera"},
-	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order or a debounce, or newer tasks have replaced them: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden o una espera: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
+	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order, a debounce or keep-first, or because newer tasks have replaced them or may replace their children: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden, una espera o keep-first, o porque tareas más nuevas las han sustituido o pueden sustituir a sus hijas: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
 	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
 	// Signing in.

@@ -38,10 +38,35 @@ func (l *FunctionLimits) LongestDebounce() time.Duration {
 	return cmp.Or(l.KeyDebounceMax, MaxDebouncePeriods*l.KeyDebounce)
 }
 
-// Lined reports whether the tasks of each key form a line, of which only the first may run.
-func (l *FunctionLimits) Lined() bool {
-	return l.KeyOrder == StrictOrder || l.KeyDebounce > 0 || l.OnLimit == KeepFirst
+// LineKind says why the tasks of each key of a function form a line, of which only the first may run.
+type LineKind uint8
+
+// The kinds. A function has at most one.
+const (
+	NoLine LineKind = iota
+	StrictLine
+	DebounceLine
+	KeepFirstLine
+)
+
+// TakesTurns reports whether each task in the line runs, so that none replaces another.
+func (k LineKind) TakesTurns() bool { return k == StrictLine || k == KeepFirstLine }
+
+// LineKind returns the kind of the function's lines.
+func (l *FunctionLimits) LineKind() LineKind {
+	switch {
+	case l.KeyOrder == StrictOrder:
+		return StrictLine
+	case l.KeyDebounce > 0:
+		return DebounceLine
+	case l.OnLimit == KeepFirst:
+		return KeepFirstLine
+	}
+	return NoLine
 }
+
+// Lined reports whether the function has lines.
+func (l *FunctionLimits) Lined() bool { return l.LineKind() != NoLine }
 
 // ClusterWide reports whether one balancer must hold all tasks of the function.
 func (l *FunctionLimits) ClusterWide() bool { return l.Scope == ScopeCluster || l.Lined() }

@@ -237,7 +237,7 @@ func (h holder) Overtakers(keys []uint64) []uint64 {
 
 func (h holder) Ahead(ctx context.Context, id string, stored *task.Record) string {
 	if stored != nil && stored.State == task.Scheduled { // it is cold, or another balancer holds it
-		if lined, _ := h.d.Lined(stored.Function); lined {
+		if h.d.LineKind(stored.Function) != task.NoLine {
 			if x, err := h.d.allTasks().ExplainTask(ctx, id); err == nil {
 				return x.Line.ID
 			}

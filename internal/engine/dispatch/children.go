@@ -210,7 +210,7 @@ func (l *launch) check(ctx context.Context, c *Child) error {
 	if t.Parent().Depth > task.MaxDepth {
 		return task.StepErrorf(reason.TooManyLevels, "the child %q would be more than %d levels below the first task: detach it", c.Name, task.MaxDepth)
 	}
-	lined, _ := l.d.Lined(t.Function)
+	lined := l.d.LineKind(t.Function) != task.NoLine
 	if c.Detach || !lined && t.After() == nil {
 		return nil
 	}
@@ -258,7 +258,7 @@ func (l *launch) retryFailed(ctx context.Context, children []*Child) {
 		if c.Err != nil || !l.restart[c.Task.ID] {
 			continue
 		}
-		if lined, _ := l.d.Lined(c.Task.Function); lined || c.Task.After() != nil { // it must follow the earlier ones
+		if l.d.LineKind(c.Task.Function) != task.NoLine || c.Task.After() != nil { // it must follow the earlier ones
 			_ = retries.Wait()
 		}
 		retries.Go(func() error {

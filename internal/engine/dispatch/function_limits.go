@@ -39,7 +39,7 @@ func (d *Dispatcher) applyLimits(name string) {
 	if !inFile {
 		l = d.limits.stored[name]
 	}
-	if was, _ := d.Lined(name); l.Lined() && !was && d.state.HasCold(name) {
+	if l.Lined() && d.LineKind(name) == task.NoLine && d.state.HasCold(name) {
 		d.log.Warn("a function has more waiting tasks than are in memory; its key order or debounce applies only to tasks that are enqueued from now on", "function", name)
 	}
 	l.Defaults = d.applyDefaults(name, l.Defaults)

@@ -133,10 +133,10 @@ func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, erro
 	return slices.DeleteFunc(found, func(t task.Record) bool { return t.State.Terminal() && r.d.lapsedLocked(&t) }), nil
 }
 
-// awaitedInLine reports whether a finished task must return to its old place in its strict line. At the
+// awaitedInLine reports whether a finished task must return to its old place in its line. At the
 // end of the line, it could stand behind a task that waits for it, through any keys and functions.
 func (r retained) awaitedInLine(ctx context.Context, t *task.Record) (bool, error) {
-	if _, strict := r.d.Lined(t.Function); !strict {
+	if !r.d.LineKind(t.Function).TakesTurns() {
 		return false, nil
 	}
 	awaited, err := waits.MayBeAwaited(ctx, r, t)

@@ -36,33 +36,32 @@ func (e *EarlierRefusedError) Error() string {
 	return fmt.Sprintf("%s of the same key in this request was refused, and the function keeps their order; correct that task and send both again", earlier)
 }
 
-// linedFunctions holds the functions that have lines, and whether their order is strict. It has a
-// lock of its own, since each request to enqueue asks it.
+// linedFunctions holds the functions that have lines. It has a lock of its own, since each request to
+// enqueue asks it.
 type linedFunctions struct {
-	mu     sync.RWMutex
-	strict map[string]bool
+	mu    sync.RWMutex
+	kinds map[string]task.LineKind
 }
 
 func (f *linedFunctions) set(name string, l *task.FunctionLimits) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !l.Lined() {
-		delete(f.strict, name)
+		delete(f.kinds, name)
 		return
 	}
-	if f.strict == nil {
-		f.strict = map[string]bool{}
+	if f.kinds == nil {
+		f.kinds = map[string]task.LineKind{}
 	}
-	f.strict[name] = l.KeyOrder == task.StrictOrder
+	f.kinds[name] = l.LineKind()
 }
 
-// Lined reports whether a function has lines, and whether their order is strict.
-func (d *Dispatcher) Lined(function string) (lined, strict bool) {
+// LineKind returns the kind of a function's lines.
+func (d *Dispatcher) LineKind(function string) task.LineKind {
 	f := &d.limits.lined
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	strict, lined = f.strict[function]
-	return lined, strict
+	return f.kinds[function]
 }
 
 // lineID identifies the tasks of one key in one request.
@@ -92,7 +91,7 @@ func (l *brokenLines) next(d *Dispatcher, batch []Enqueuing, i int) error {
 // client sends them all again.
 func (l *brokenLines) add(d *Dispatcher, b *Enqueuing) {
 	id := lineOf(b.Request, &b.Task)
-	if _, strict := d.Lined(id.function); !strict || (*l)[id] != nil {
+	if d.LineKind(id.function) != task.StrictLine || (*l)[id] != nil {
 		return
 	}
 	if *l == nil {
@@ -116,7 +115,7 @@ func (d *Dispatcher) revokeSuccessors(changes []task.Change, verdicts []task.Ver
 	for i, v := range verdicts {
 		if c := &changes[i]; c.New && c.Swap == nil && v.Code != task.Stored {
 			id := lineOf(0, &c.Record.Task)
-			if _, strict := d.Lined(id.function); strict && (refused[id] == 0 || c.Record.Seq < refused[id]) {
+			if d.LineKind(id.function) == task.StrictLine && (refused[id] == 0 || c.Record.Seq < refused[id]) {
 				if refused == nil {
 					refused = map[lineID]uint64{}
 				}

@@ -136,10 +136,12 @@ func (s *Store) verdict(c *task.Change) task.Verdict {
 		return task.Verdict{}
 	}
 	switch old := s.tasks[c.Record.ID]; {
+	case old == nil && c.Was.Terminal():
+		return task.Verdict{Code: task.Conflict, Reason: "the task has been deleted"}
 	case old == nil:
 	case c.New:
 		return task.Verdict{Code: task.Conflict, Reason: "the store has another task of this ID"}
-	case c.Was.Terminal() && !old.State.Terminal() && !s.holds(old):
+	case c.Was.Terminal() && old.State != c.Was && !s.holds(old):
 		return task.Verdict{Code: task.Conflict, Reason: "another balancer has revived the task"}
 	}
 	return task.Verdict{}

@@ -72,6 +72,26 @@ func takenElsewhere(t T, b Backend) {
 	check(t, b, want)
 }
 
+// revivedElsewhere: a late retry does not undo what another balancer has done to the task since.
+func revivedElsewhere(t T, b Backend) {
+	other, err := b.Share()
+	if err != nil {
+		return
+	}
+	ids := []string{"runs", "succeeded", "deleted"}
+	for _, id := range ids {
+		Write(t, b, New(Full(id, task.Failed)))
+		Write(t, other, Later(Full(id, task.Running), task.Failed))
+	}
+	Write(t, other, Later(Full("succeeded", task.Succeeded), task.Running), task.Change{Forget: "deleted"})
+	for _, id := range ids {
+		if v := verdictsOf(t, b, Later(Full(id, task.Queued), task.Failed)); v[0].Code != task.Conflict {
+			t.Errorf("%s: the verdict is %+v", id, v)
+		}
+	}
+	check(t, b, map[string]*task.Record{"runs": Full("runs", task.Running), "succeeded": Full("succeeded", task.Succeeded)})
+}
+
 // adoption: after another balancer has adopted its journal, a balancer writes nothing more.
 // The adopter loads that journal alone or with its own, and continues the tasks.
 func adoption(t T, b Backend) {

@@ -139,6 +139,7 @@ var Cases = []Case{
 	{"a write that fails", failing},
 	{"two balancers", twoWriters},
 	{"an id of another balancer's task", takenElsewhere},
+	{"a late retry leaves the work of another balancer", revivedElsewhere},
 	{"an adopted journal", adoption},
 	{"attempts are written as they change", attempts},
 	{"what may be forgotten, page by page", pagesForgettable},

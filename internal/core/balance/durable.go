@@ -114,7 +114,7 @@ func (s *State) Written(now time.Time) {
 		if e.d.saving.from < 0 {
 			continue // refused: the store still has the earlier state
 		}
-		isNew := e.d.stored == task.None
+		isNew, revived := e.d.stored == task.None, e.reviving()
 		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
 		s.waits.saved(e)
 		if e.ledger().saved() {
@@ -128,6 +128,9 @@ func (s *State) Written(now time.Time) {
 		} else {
 			s.makeAbsent(e) // a retry has brought the payload back
 			s.abridge(e)
+			if r := e.rival(); revived && r != nil {
+				s.replaceRivals(now, r) // it may start now
+			}
 		}
 	}
 	s.evictWritten(now)

@@ -139,6 +139,26 @@ func (s *State) revive(now time.Time, r *task.Record, seq uint64) Ref {
 	return ref
 }
 
+// Reviving reports whether a task has been revived, and the store may still have its outcome.
+func (s *State) Reviving(id string) bool {
+	ref, ok := s.Find(id)
+	return ok && s.tasks.get(ref).reviving()
+}
+
+func (e *entry) reviving() bool { return e.d != nil && e.d.stored.Terminal() }
+
+// Unrevive removes the tasks that the last call of Changes was to revive, and reports whether
+// there were any. Call it before Unwritten if other balancers can retry them meanwhile.
+func (s *State) Unrevive(now time.Time) (some bool) {
+	for i, e := range s.changes.writing {
+		if e.matches(&s.changes.records[i]) && e.reviving() {
+			s.revoke(now, e)
+			some = true
+		}
+	}
+	return some
+}
+
 // countSubmitted counts a restored task as a new one.
 func (s *State) countSubmitted(now time.Time, f *function) {
 	f.totals.Submitted++

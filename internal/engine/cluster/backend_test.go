@@ -171,6 +171,55 @@ func TestRetryTask_AtBothBalancers_RunsOnce(t *testing.T) {
 	})
 }
 
+func TestRetryTask_WriteFails_TakesEffectThenOrNever(t *testing.T) {
+	for want, fault := range map[task.State]func(*sharedStore) *atomic.Bool{
+		task.Cancelled: func(s *sharedStore) *atomic.Bool { return &s.cut },
+		task.Running:   func(s *sharedStore) *atomic.Bool { return &s.unsure },
+	} {
+		pair(t, func(t *testing.T, a, b *balancer) {
+			a.enqueue(t, "t")
+			if _, err := a.CancelTask(t.Context(), "t"); err != nil {
+				t.Fatal(err)
+			}
+			a.attach(t, "w")
+			fault(a.store).Store(true)
+			if r, err := a.RetryTask(t.Context(), "t"); err == nil {
+				t.Fatalf("the retry is acknowledged: %+v", r)
+			}
+			time.Sleep(time.Second)
+			fault(a.store).Store(false)
+			time.Sleep(5 * time.Second)
+			if r, err := b.Task(t.Context(), "t"); err != nil || r.State != want || a.Holds("t") == want.Terminal() {
+				t.Errorf("got %+v, %v, held: %v; want %v", r, err, a.Holds("t"), want)
+			}
+		})
+	}
+}
+
+func TestRetryTask_UnderKeepLatest_ReplacesOnlyOnceItIsStored(t *testing.T) {
+	pair(t, func(t *testing.T, a, _ *balancer) {
+		a.limit(t, task.FunctionLimits{KeyMaxRunning: 1, OnLimit: task.KeepLatest})
+		a.enqueue(t, "retried")
+		if _, err := a.CancelTask(t.Context(), "retried"); err != nil {
+			t.Fatal(err)
+		}
+		a.enqueue(t, "waits")
+		w := a.attach(t, "w")
+		first := <-w.assigned
+		w.Results([]dispatch.Result{{TaskID: "waits", Attempt: 1, Token: first.Token, Failure: &task.Failure{Retry: true, RetryAfter: time.Minute}}})
+		<-w.acked
+		for _, fails := range []bool{true, false} {
+			a.store.cut.Store(fails)
+			_, err := a.RetryTask(t.Context(), "retried")
+			a.store.cut.Store(false)
+			time.Sleep(5 * time.Second)
+			if waits := a.record(t, "waits"); (err != nil) != fails || waits.State.Terminal() == fails {
+				t.Fatalf("the write fails: %v, but the retry returns %v, and the other task is %v", fails, err, waits.State)
+			}
+		}
+	})
+}
+
 func TestExplainTask_HeldByAnother_AsksIt(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *balancer) {
 		a.enqueue(t, "t")

@@ -28,6 +28,7 @@ type sharedStore struct {
 	*memory.Store
 	cut     atomic.Bool
 	mute    atomic.Bool  // only Beat fails
+	unsure  atomic.Bool  // only Write fails, after it has taken effect
 	queries atomic.Int64 // calls of GetMany
 	others  atomic.Int64 // calls of Write and Get
 	sent    atomic.Int64 // messages
@@ -53,7 +54,11 @@ func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.
 	if err := s.reach(); err != nil {
 		return nil, err
 	}
-	return s.Store.Write(ctx, changes)
+	verdicts, err := s.Store.Write(ctx, changes)
+	if s.unsure.Load() {
+		return nil, errCut
+	}
+	return verdicts, err
 }
 
 func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record, error) {

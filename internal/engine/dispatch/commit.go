@@ -227,7 +227,8 @@ func (d *Dispatcher) checkFull() {
 
 // writeFailed handles a failed write. It undoes new tasks and assignments, which no client
 // or worker has seen yet, and keeps the rest for the next write: results are neither lost
-// nor acknowledged. The caller holds d.mu.
+// nor acknowledged. In a shared store it also undoes retries, which the client may repeat at
+// another balancer. The caller holds d.mu.
 func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 	if d.health.err == nil {
 		if !errors.Is(err, task.ErrFenced) { // else the balancer ends, and its owner logs why
@@ -256,16 +257,19 @@ func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 		}
 		next.acks = append(next.acks, f.acks...)
 	}
+	unrevived := d.shared() && d.state.Unrevive(now)
 	refused := d.state.Unwritten(now)
 	if d.shared() {
-		d.health.reload = d.health.reload || len(refused) > 0
+		d.health.reload = d.health.reload || unrevived || len(refused) > 0
 	} else {
 		for _, id := range refused {
 			d.committer.add(task.Change{Forget: id, Unfinished: true, Seq: seqs[id], Swap: g.swaps.reverse(id)})
 		}
 	}
 	if len(failed) > 1 {
-		d.state.Changes(nil)
+		if d.state.Changes(nil); d.shared() {
+			d.state.Unrevive(now)
+		}
 		d.state.Unwritten(now) // these were never written: there is nothing to delete
 	}
 	next.effects = slices.DeleteFunc(next.effects, func(e balance.Effect) bool {

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
+	"reparto/internal/store/storetest"
 )
 
 var keepLatest = map[string]task.FunctionLimits{"f": {KeyMaxRunning: 1, OnLimit: task.KeepLatest}}
@@ -112,6 +113,28 @@ func TestRetryUnlessOutdated_NewerTaskIsNotInTheStore_IsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRetry_NotOnDiskYet_IsNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.NewFaulty(memory.New())
+		d := open(t, Options{Store: store})
+		d.Enqueue(t.Context(), keyed("a1"))
+		_, _ = d.CancelTask(t.Context(), "a1")
+		store.Fail(errors.New("broken"))
+		for range 2 {
+			if r, err := d.RetryTask(t.Context(), "a1"); !errors.As(err, new(*StoreError)) {
+				t.Errorf("the retry: %+v, %v", r, err)
+			}
+		}
+		if r, err := d.Task(t.Context(), "a1"); !errors.As(err, new(*StoreError)) {
+			t.Errorf("while the store fails: %+v, %v", r, err)
+		}
+		store.Fail(nil)
+		if r, err := d.Task(t.Context(), "a1"); err != nil || r.State != task.Queued {
+			t.Errorf("afterwards: %+v, %v", r, err)
+		}
+	})
 }
 
 func TestRetry_FasterRetrySucceedsMeanwhile_KeepsThatOutcome(t *testing.T) {

@@ -12,6 +12,14 @@ import (
 // Task returns all data of a durable task, or ErrTaskNotFound or a *StoreError.
 func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) {
 	d.mu.Lock()
+	if d.state.Reviving(id) { // a crash would undo the retry, so it must not be reported yet
+		g := d.committer.join()
+		d.mu.Unlock()
+		if err := g.await(ctx); err != nil {
+			return nil, err
+		}
+		d.mu.Lock()
+	}
 	var live *task.Record
 	abridged := false
 	if ref, ok := d.state.Find(id); ok {

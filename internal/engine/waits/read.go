@@ -78,7 +78,7 @@ func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 	r.readDue(ctx)
 	for part := range slices.Chunk(all, readStep) {
 		if began = time.Now(); len(inParts(ctx, r, part, r.readDependencies)) == 0 {
-			busy += time.Since(began)
+			busy += watch.Busy(began, len(part))
 		}
 		r.readDue(ctx)
 	}

@@ -38,6 +38,13 @@ const (
 	batchPause = 25 * time.Millisecond // lets new subscriptions share a query and a message
 )
 
+// Busy returns how long a read of some tasks has kept the store busy. Time beyond what they can need
+// was a stall, which must not lengthen the pause before the next read.
+func Busy(began time.Time, tasks int) time.Duration {
+	const mostPerTask = 100 * time.Microsecond
+	return min(time.Since(began), time.Duration(tasks)*mostPerTask)
+}
+
 // Run asks the holders and polls the store, until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	var polling sync.WaitGroup
@@ -73,7 +80,7 @@ func (w *Watcher) poll(ctx context.Context, all []*Subscription, step int) (busy
 		began := time.Now()
 		events, err := w.read(ctx, part)
 		if err == nil {
-			busy += time.Since(began)
+			busy += Busy(began, len(part))
 		}
 		w.mu.Lock()
 		for _, s := range part {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +20,7 @@ type world struct {
 	mail.Store
 	mail.Roster
 	*Watcher
+	hang atomic.Int64 // how long the next query takes
 
 	mu      sync.Mutex
 	holder  string
@@ -52,6 +54,7 @@ func (w *world) Send(_ context.Context, messages []task.Message) error {
 }
 
 func (w *world) GetMany(_ context.Context, ids []string) (found []task.Record, _ error) {
+	time.Sleep(time.Duration(w.hang.Swap(0)))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queries++
@@ -129,6 +132,20 @@ func TestWatcher_TaskChanges_SubscriberGetsEachEvent(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestWatcher_QueryHangs_NextPollsComeInTime(t *testing.T) {
+	for _, pace := range []Pace{Foreground, Background} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.subscribe("t", 2, pace)
+			w.hang.Store(int64(5 * Interval))
+			w.polls(9, func() {
+				if w.queries != 4 {
+					t.Errorf("pace %d: %d queries, want 4", pace, w.queries)
+				}
+			})
+		})
+	}
 }
 
 func TestSubscription_Stop_EndsOnlyItsOwnEvents(t *testing.T) {

@@ -229,7 +229,7 @@ func TestExplainTask_HeldByAnother_AsksIt(t *testing.T) {
 		if err != nil || x.WorkerID != "w" || x.Running != 3*time.Second || x.Holder != "" || x.Record.State != task.Running {
 			t.Errorf("%+v, %v", x, err)
 		}
-		a.kill()
+		a.hang()
 		if x, err = b.ExplainTask(t.Context(), "t"); err != nil || x.Holder != "balancer-1" || x.Record.State != task.Running {
 			t.Errorf("without an answer: %+v, %v", x, err)
 		}

@@ -139,6 +139,12 @@ func (b *balancer) kill() {
 	b.end()
 }
 
+// hang is kill, but the store keeps the balancer's session. So the adoption takes a full lease.
+func (b *balancer) hang() {
+	b.store.cut.Store(true)
+	b.end()
+}
+
 func (b *balancer) enqueue(t *testing.T, ids ...string) {
 	t.Helper()
 	for _, id := range ids {

@@ -175,12 +175,12 @@ func TestHome_ManyCalls_ShareMessages(t *testing.T) {
 	})
 }
 
-func TestHome_BalancerIsKilled_MovesWithItsJournal(t *testing.T) {
+func TestHome_BalancerHangs_MovesWithItsJournal(t *testing.T) {
 	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, w *worker) {
 		journal, next := home.c.ownJournal(), other.attach(t, "next")
 		home.enqueue(t, "t1")
 		running := w.only(t)
-		home.kill()
+		home.hang()
 		b := other.try(t, durable("t2"))
 		if _, ok := errors.AsType[*dispatch.StoreError](b.Err); !ok || !strings.Contains(b.Err.Error(), "home of function f") {
 			t.Errorf("before the adoption: %v", b.Err)
@@ -431,12 +431,12 @@ func TestHome_JournalIsGone_IsClaimedAgain(t *testing.T) {
 	})
 }
 
-func TestHome_ItsBalancerDies_IsAStallUntilTheAdoption(t *testing.T) {
+func TestHome_ItsBalancerHangs_IsAStallUntilTheAdoption(t *testing.T) {
 	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
 		if stalls := other.Info().Stalls; len(stalls) > 0 {
 			t.Errorf("stalls while the home runs: %+v", stalls)
 		}
-		home.kill()
+		home.hang()
 		stalled := false
 		for range 30 {
 			time.Sleep(time.Second)

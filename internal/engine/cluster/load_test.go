@@ -33,7 +33,7 @@ func TestLoad_SeveralBalancers_AddsUp(t *testing.T) {
 			t.Errorf("after f: %+v", l)
 		}
 
-		a.kill()
+		a.hang()
 		for _, wait := range []time.Duration{b.c.opt.AnswerLimit, 0} { // later, it is known to be silent
 			began := time.Now()
 			l = b.c.Load(t.Context(), "", 10)

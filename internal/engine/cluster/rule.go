@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"time"
 
 	"reparto/internal/core/task"
@@ -11,10 +12,10 @@ import (
 // of other machines either, but only how long a beat has not changed here.
 type adoptionRule struct {
 	lease time.Duration
-	// contact is since when the store has answered each beat; last is its last answer.
-	contact, last time.Time
-	session       string // see task.JournalInfo
-	beats         map[uint32]lastBeat
+	// contact is since when the store has answered each beat; first and last are its first and last answer.
+	contact, first, last time.Time
+	session              string // see task.JournalInfo
+	beats                map[uint32]lastBeat
 }
 
 // lastBeat is the last change of a journal, and when it was seen.
@@ -50,7 +51,7 @@ func (r *adoptionRule) observe(now time.Time, journals []task.JournalInfo) (adop
 	if r.contact.IsZero() || now.Sub(r.last) > r.liveTimeout() { // a process that was suspended sees old beats too
 		r.contact = now
 	}
-	r.last = now
+	r.first, r.last = cmp.Or(r.first, now), now
 	for i := range journals {
 		j := &journals[i]
 		if j.Session != r.session { // it is the same in all journals
@@ -95,7 +96,9 @@ func (r *adoptionRule) due(j *task.JournalInfo) time.Time {
 	if !j.Connected {
 		due = since.Add(r.grace())
 	}
-	if trusted := r.contact.Add(r.lease); due.Before(trusted) {
+	// The store may have failed just before this balancer started. A holder that has beaten since is over that.
+	recovered := r.contact.Equal(r.first) && since.After(r.first)
+	if trusted := r.contact.Add(r.lease); !recovered && due.Before(trusted) {
 		return trusted
 	}
 	return due

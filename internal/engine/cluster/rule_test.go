@@ -109,6 +109,21 @@ func TestAdoptionRule_JustStarted_WaitsForALease(t *testing.T) {
 	}
 }
 
+func TestAdoptionRule_JustStartedAndHasSeenABeat_WaitsOnlyAfterAFailure(t *testing.T) {
+	for failure, want := range map[bool]time.Duration{false: 1750 * time.Millisecond, true: 11 * time.Second} {
+		f := newFleet(1, 1)
+		if failure {
+			f.run(2 * time.Second)
+			f.rule.interrupted()
+		}
+		f.run(4 * time.Second)
+		f.disconnect("b")
+		if after, adopted := f.run(time.Minute, "b"); after != want || adopted == nil {
+			t.Errorf("failure %v: %v are adopted after %v, want one after %v", failure, adopted, after, want)
+		}
+	}
+}
+
 // Of several balancers with equally many journals, one adopts first.
 func TestAdoptionRule_SeveralLiveBalancers_TakeTurns(t *testing.T) {
 	turns := map[int]bool{}

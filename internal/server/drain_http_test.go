@@ -1,15 +1,16 @@
 package server
 
 import (
-	"bufio"
 	"context"
 	"io"
+	"net"
 	"net/http"
-	"net/http/httptrace"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/memnet"
 	"reparto/worker"
 )
 
@@ -20,24 +21,21 @@ type reply struct {
 	err  error
 }
 
-// send sends a request and does not wait for the response.
-func (w *watched) send(method, path string, headers ...string) <-chan reply {
-	w.Helper()
-	req, err := http.NewRequestWithContext(w.Context(), method, "http://"+w.s.HTTPAddr().String()+path, strings.NewReader("1"))
+// sendFrom sends a request in simulated time. It returns once the balancer has answered or waits.
+func sendFrom(t *testing.T, host *memnet.Host, method, path string, headers ...string) <-chan reply {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+siteAddress+path, strings.NewReader("1"))
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Set(name, value)
 	}
-	sent, got := make(chan struct{}, 1), make(chan reply, 1)
-	req = req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		WroteRequest: func(httptrace.WroteRequestInfo) { sent <- struct{}{} },
-	}))
-	defer func() { testkit.Receive(w, "the request is sent", sent) }()
+	got := make(chan reply, 1)
 	go func() {
-		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
+		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 		resp, err := client.Do(req)
 		if err != nil {
 			got <- reply{err: err}
@@ -47,50 +45,51 @@ func (w *watched) send(method, path string, headers ...string) <-chan reply {
 		body, err := io.ReadAll(resp.Body)
 		got <- reply{resp.StatusCode, string(body), err}
 	}()
+	synctest.Wait()
 	return got
 }
 
 // TestDrain_HTTPRequestsOpen_AllAreAnswered stops a balancer while a client waits for a
 // task, another polls and a third reads events.
 func TestDrain_HTTPRequestsOpen_AllAreAnswered(t *testing.T) {
-	w := watch(t, Options{Store: "memory:"})
-	letGo := make(chan struct{})
-	leave := w.hire(worker.Handlers{"hold": func(ctx context.Context, _ worker.Task) ([]byte, error) {
-		select {
-		case <-letGo:
-		case <-ctx.Done():
+	simulate(t, func(t *testing.T, s *site) {
+		host := memnet.New().Host()
+		b := s.balancer("a", Options{Store: "memory:", HTTP: HTTP{Address: siteAddress, Listener: host.Listen(siteAddress)}})
+		letGo := make(chan struct{})
+		b.work(worker.Handlers{"hold": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			select {
+			case <-letGo:
+			case <-ctx.Done():
+			}
+			return []byte("held"), nil
+		}}, 4)
+		testkit.Eventually(t, "the worker is there", func() bool { return b.s.dispatch.Info().Sessions > 0 })
+		call := sendFrom(t, host, "POST", "/v1/functions/hold")
+		if r := <-sendFrom(t, host, "POST", "/v1/functions/later", "Prefer: respond-async", "Idempotency-Key: a"); r.code != 202 {
+			t.Fatal(r)
 		}
-		return []byte("held"), nil
-	}})
-	defer leave()
-	call := w.send("POST", "/v1/functions/hold")
-	if r := testkit.Receive(t, "a durable task", w.send("POST", "/v1/functions/later", "Prefer: respond-async", "Idempotency-Key: a")); r.code != 202 {
-		t.Fatal(r)
-	}
-	events, err := http.Get("http://" + w.s.HTTPAddr().String() + "/v1/tasks/a/events")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer events.Body.Close()
-	if line, err := bufio.NewReader(events.Body).ReadString('\n'); err != nil || !strings.HasPrefix(line, "id: ") {
-		t.Fatal(line, err)
-	}
-	poll := w.send("GET", "/v1/tasks/a?wait=60s")
-	testkit.Eventually(t, "the task runs", func() bool { return w.s.dispatch.Info().Running == 1 })
+		events := sendFrom(t, host, "GET", "/v1/tasks/a/events")
+		poll := sendFrom(t, host, "GET", "/v1/tasks/a?wait=60s")
+		testkit.Eventually(t, "the task runs", func() bool { return b.s.dispatch.Info().Running == 1 })
 
-	w.end()
-	testkit.Eventually(t, "the balancer is stopping", func() bool { return w.s.dispatch.Info().Draining })
-	if r := testkit.Receive(t, "an answer to a late request", w.send("POST", "/v1/functions/hold")); r.code != 503 || !strings.Contains(r.body, "DRAINING") {
-		t.Errorf("late request: %+v", r)
-	}
-	close(letGo)
-	if r := testkit.Receive(t, "the result", call); r.code != 200 || r.body != "held" {
-		t.Errorf("call: %+v", r)
-	}
-	if r := testkit.Receive(t, "the end of the poll", poll); r.code != 200 || !strings.Contains(r.body, `"done": false`) {
-		t.Errorf("poll: %+v", r)
-	}
-	if rest, err := io.ReadAll(events.Body); err != nil || !strings.Contains(string(rest), "event: end\n") || !strings.Contains(string(rest), "DRAINING") {
-		t.Errorf("events: %q, %v", rest, err)
-	}
+		stopped := make(chan error)
+		go func() { stopped <- b.stop() }()
+		synctest.Wait()
+		if r := <-sendFrom(t, host, "POST", "/v1/functions/hold"); r.code != 503 || !strings.Contains(r.body, "DRAINING") {
+			t.Errorf("late request: %+v", r)
+		}
+		close(letGo)
+		if r := <-call; r.code != 200 || r.body != "held" {
+			t.Errorf("call: %+v", r)
+		}
+		if r := <-poll; r.code != 200 || !strings.Contains(r.body, `"done": false`) {
+			t.Errorf("poll: %+v", r)
+		}
+		if r := <-events; r.err != nil || !strings.HasPrefix(r.body, "id: ") || !strings.Contains(r.body, "event: end\n") || !strings.Contains(r.body, "DRAINING") {
+			t.Errorf("events: %+v", r)
+		}
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
 }

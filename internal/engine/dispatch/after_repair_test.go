@@ -143,21 +143,24 @@ func TestAfter_RetryWouldCloseACycleThroughAnotherFunction_TaskKeepsItsPlace(t *
 	}
 }
 
-func TestAfter_RetryUnderKeepFirstWouldCloseACycle_TaskKeepsItsPlace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {OnLimit: task.KeepFirst}}})
-		enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
-		_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
-		failNode(t, d, "step", "")
-		retryNode(t, d, "first")
-		time.Sleep(5 * time.Second)
-		if a := runNode(t, d, "step"); a.TaskID != "first" {
-			t.Errorf("%s runs", a.TaskID)
-		}
-		time.Sleep(holdTime)
-		runNode(t, d, "between")
-		wantInputs(t, runNode(t, d, "step"), "between")
-	})
+func TestAfter_RetryWouldCloseACycleInAnyLine_TaskKeepsItsPlace(t *testing.T) {
+	for _, limits := range []task.FunctionLimits{{OnLimit: task.KeepFirst}, {KeyDebounce: time.Millisecond}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": limits}})
+			enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
+			_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
+			time.Sleep(time.Second)
+			failNode(t, d, "step", "")
+			retryNode(t, d, "first")
+			time.Sleep(5 * time.Second)
+			if a := runNode(t, d, "step"); a.TaskID != "first" {
+				t.Errorf("%s runs", a.TaskID)
+			}
+			time.Sleep(holdTime)
+			runNode(t, d, "between")
+			wantInputs(t, runNode(t, d, "step"), "between")
+		})
+	}
 }
 
 func TestAfter_OlderRivalIsCancelledByItsDependency_HeldTaskStartsAtOnce(t *testing.T) {

@@ -136,7 +136,7 @@ func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, erro
 // awaitedInLine reports whether a finished task must return to its old place in its line. At the
 // end of the line, it could stand behind a task that waits for it, through any keys and functions.
 func (r retained) awaitedInLine(ctx context.Context, t *task.Record) (bool, error) {
-	if !r.d.LineKind(t.Function).TakesTurns() {
+	if r.d.LineKind(t.Function) == task.NoLine {
 		return false, nil
 	}
 	awaited, err := waits.MayBeAwaited(ctx, r, t)

@@ -222,8 +222,8 @@ type limited struct {
 
 func (b limited) Limits() dispatch.Limits { return b.l }
 
-func (limited) Homes() map[string]dispatch.Home   { return nil }
-func (limited) LineKind(string) task.LineKind { return task.NoLine }
+func (limited) Homes() map[string]dispatch.Home { return nil }
+func (limited) LineKind(string) task.LineKind   { return task.NoLine }
 
 func TestEnqueue_CallerGone_IsCancelled(t *testing.T) {
 	s := api.New(limited{apitest.NewShelf(), dispatch.Limits{

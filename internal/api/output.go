@@ -255,6 +255,15 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 }
 
 func (o *outputStream) sendOutcome(ctx context.Context, r *task.Record) error {
+	if r.HasOutput { // a deletion during the read would have cut it short
+		now, err := o.s.backend.Task(ctx, o.id)
+		if err == nil && (now.Owner != r.Owner || now.Fingerprint != r.Fingerprint) { // its ID is used again
+			err = dispatch.ErrTaskNotFound
+		}
+		if err != nil {
+			return failed(ctx, o.s.log.log, err)
+		}
+	}
 	t, err := o.s.withResult(ctx, r)
 	if err == nil {
 		err = pace(ctx, o.held, streamBytes+resultBytes(t))

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -9,6 +10,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
 	"reparto/internal/store/memory"
@@ -65,6 +67,34 @@ func TestReadOutput_EndUser_SeesNoLogAndNoOtherTask(t *testing.T) {
 		if got != want {
 			t.Errorf("got %s; want %s", got, want)
 		}
+	}
+}
+
+// deletingStore deletes a task just before its notes are read, once it is armed.
+type deletingStore struct {
+	*memory.Store
+	armed atomic.Bool
+}
+
+func (s *deletingStore) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	if s.armed.Swap(false) {
+		if _, err := s.Write(ctx, []task.Change{{Forget: "a"}}); err != nil {
+			return nil, err
+		}
+	}
+	return s.Store.Notes(ctx, q)
+}
+
+func TestReadOutput_TaskIsDeletedMeanwhile_DoesNotEndAsIfWhole(t *testing.T) {
+	store := &deletingStore{Store: memory.New()}
+	h := serve(t, dispatch.Options{Store: store}, api.Options{})
+	emitting(h.ctx, t, h)
+	if _, err := h.d.CancelTask(h.ctx, "a"); err != nil {
+		t.Fatal(err)
+	}
+	store.armed.Store(true)
+	if got := kindsRead(h.ctx, h); got != "NotFound" {
+		t.Errorf("got %q", got)
 	}
 }
 

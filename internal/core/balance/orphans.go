@@ -86,9 +86,10 @@ func (a *assignment) asPast() *pastAttempt {
 }
 
 // leavesOrphan reports whether an attempt that ends for this reason must be followed. Without limits
-// only a cancel matters, since workers know the deadlines.
+// it need not be if its worker knows the time, or if another attempt counts instead.
 func (e *entry) leavesOrphan(reason string) bool {
-	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && reason == task.ReasonCancelled)
+	harmless := reason == task.CancelDeadline || reason == task.CancelAttemptTimeout || reason == task.CancelSuperseded
+	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && !harmless)
 }
 
 // orphanAssignment is for an assignment whose session is being asked to stop it.

@@ -42,3 +42,23 @@ func TestCancel_AdoptedTaskAwaitsItsWorker_KeepsItsPlace(t *testing.T) {
 		want(true, "after the answer")
 	}
 }
+
+func TestEnd_AdoptedTaskRunsForAnotherBalancer_ItsWorkerIsTold(t *testing.T) {
+	for name, end := range map[string]func(*State, Ref){
+		task.ReasonCancelled:      func(s *State, ref Ref) { s.Cancel(start, ref, task.ReasonCancelled) },
+		task.CancelParentFinished: func(s *State, ref Ref) { s.ParentEnded(start, []Ref{ref}) },
+	} {
+		s, a := New(Options{}), stored("a", start)
+		a.State, a.Attempts = task.Running, []task.Attempt{{Number: 1, Token: 7, WorkerID: "w", Started: start}}
+		s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1, StopsElsewhere: true})
+		s.Adopt(start.Add(5*time.Second)).Add(start, []task.Record{a})
+		ref, _ := s.Find("a")
+		end(s, ref)
+		told := func(e Effect) bool {
+			return e.Kind == CancelAssignment && e.Elsewhere && e.Token == 7 && e.Reason == name
+		}
+		if effects := s.Take(); !slices.ContainsFunc(effects, told) {
+			t.Errorf("%s: the effects are %+v", name, effects)
+		}
+	}
+}

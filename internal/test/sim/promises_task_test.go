@@ -155,12 +155,19 @@ func (f *findings) checkNoStaleStart(s *story) {
 // see whether its place stays taken.
 func (f *findings) checkCancelArrives(s *story) {
 	const within = 5 * time.Second
+	var cancels []span
+	if end, seen := s.lastOutcome(); seen && f.once(s) && reasonOf(end.Err) == string(reason.ParentFinished) {
+		at := f.history.at(end.Finished)
+		cancels = append(cancels, span{at - f.plan.tolerance(), at + f.plan.tolerance()})
+	}
 	for _, c := range f.history.actions {
 		single := c.kind == cancelOne && c.named == s && c.state == client.Cancelled
 		bulk := c.kind == cancelAll && c.batch == s.batch && c.err == nil && s.acked && s.sent.to < c.from
-		if !single && !bulk || c.to == never {
-			continue
+		if (single || bulk) && c.to != never {
+			cancels = append(cancels, c.span)
 		}
+	}
+	for _, c := range cancels {
 		for _, a := range s.attempts {
 			soon := span{c.to, c.to + within}
 			if a.from > c.from || min(a.to, a.cancelled) < soon.to || f.givenUp(a) < soon.to {

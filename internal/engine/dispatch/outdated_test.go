@@ -137,6 +137,27 @@ func TestRetry_NotOnDiskYet_IsNotReported(t *testing.T) {
 	})
 }
 
+func TestTask_WriteOfItsOutcomeFails_ReturnsThatError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.NewFaulty(memory.New())
+		d := open(t, Options{Store: store})
+		d.Enqueue(t.Context(), keyed("a1"))
+		ses := attach(t, d, "w", 1, "f")
+		a, gate := assigned(t, ses), store.Gate()
+		answer(ses, a, "done")
+		time.AfterFunc(time.Second, func() {
+			store.Fail(errors.New("broken"))
+			close(gate)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if r, err := d.Task(ctx, "a1"); !errors.As(err, new(*StoreError)) || ctx.Err() != nil {
+			t.Errorf("got %+v, %v; the caller's time: %v", r, err, ctx.Err())
+		}
+		store.Fail(nil)
+	})
+}
+
 func TestRetry_FasterRetrySucceedsMeanwhile_KeepsThatOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Options{Store: slowMarks{memory.New()}, FileLimits: keepLatest})

@@ -121,6 +121,9 @@ func (d *Dispatcher) forgetAll(page []task.Record, left map[string]struct{}) *gr
 	defer d.mu.Unlock()
 	n, replaced := len(d.committer.extra), d.committer.replaced
 	d.committer.replaced = nil
+	if d.health.err != nil && n > 0 { // the failed write has those of the last step, and is repeated
+		return nil
+	}
 	for i := range page {
 		id := page[i].ID
 		if _, skip := left[id]; !skip && !replaced[id] && d.state.MayForget(id) {

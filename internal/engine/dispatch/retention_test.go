@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -131,6 +132,25 @@ func TestRetention_ForgetsWhatIsKept(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if got := stateIn(s, "t"); got != task.None {
 			t.Errorf("it is stored as %v", got)
+		}
+	})
+}
+
+func TestRetention_WritesFail_QueuesEachDeletionOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, old := newStore(), storetest.Small("a", task.Succeeded)
+		old.Finished, old.ForgetAt = time.Now().Add(-time.Hour), time.Now().Add(-time.Minute)
+		storetest.Write(t, s, storetest.New(old))
+		d := open(t, Options{Store: s})
+		s.Fail(errors.New("broken"))
+		time.Sleep(20 * retentionPause)
+		d.mu.Lock()
+		queued := len(d.committer.extra)
+		d.mu.Unlock()
+		s.Fail(nil)
+		time.Sleep(2 * lastRetry)
+		if left := allIn(t, s); queued != 1 || len(left) != 0 {
+			t.Errorf("%d deletions were queued, and %d tasks are left", queued, len(left))
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 // Task returns all data of a durable task, or ErrTaskNotFound or a *StoreError.
 func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) {
 	d.mu.Lock()
-	if d.state.Reviving(id) { // a crash would undo the retry, so it must not be reported yet
+	for d.state.Reviving(id) || d.endsWithNextWrite(id) { // a crash would undo that, so it must not be reported yet
 		g := d.committer.join()
 		d.mu.Unlock()
 		if err := g.await(ctx); err != nil {
@@ -30,16 +30,22 @@ func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) 
 	switch {
 	case live == nil:
 		return d.stored(ctx, id)
-	case live.State.Terminal() && storeErr != nil:
+	case live.State.Terminal():
 		return nil, &StoreError{storeErr}
-	case live.State.Terminal(): // the outcome is not on disk yet, so it must not be reported
-		return d.WaitTask(ctx, id)
 	case live.Payload == nil && live.Metadata == nil:
 		if r, err := d.get(ctx, id); err == nil && r != nil {
 			live.Payload, live.Metadata = r.Payload, r.Metadata
 		}
 	}
 	return d.completeRecord(ctx, live, abridged)
+}
+
+// endsWithNextWrite reports whether a task has an outcome that the store is expected to take. The
+// caller holds d.mu.
+func (d *Dispatcher) endsWithNextWrite(id string) bool {
+	ref, _ := d.state.Find(id)
+	state, _ := d.state.Where(ref)
+	return state.Terminal() && d.health.err == nil && d.health.postponed.of(id) == nil
 }
 
 // outcomeWaiter waits for one outcome.

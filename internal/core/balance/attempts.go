@@ -85,7 +85,7 @@ func (d *durable) addAttempt(a task.Attempt) {
 		list = list[over:]
 	}
 	d.unsaved.add(attemptRange{from: int32(a.Number)})
-	d.attempts = append(slices.Clip(list), a)
+	d.attempts, d.graced = append(slices.Clip(list), a), false
 }
 
 func (e *entry) ended(wall time.Time, token uint64, f *task.Failure) {

@@ -36,6 +36,8 @@ type durable struct {
 	hides bool
 	// offered says that the task was restored, and may become cold wherever it is in its queue.
 	offered bool
+	// graced says that the deadline has moved since its running attempt was assigned.
+	graced bool
 	// cold is its index entry in the last write. wasCold says that the store may have one.
 	wasCold bool
 	cold    *task.Cold

@@ -71,6 +71,9 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	}
 	e.d.changed = false // it is as stored
 	s.changes.truncate(changed)
+	if e.d.graced = r.Graced && e.awaitedAttempt > 0; r.Graced && !e.d.graced {
+		s.changes.touch(e) // else the next start would move its deadline again
+	}
 	s.tasks.recharge(e)
 	s.abridge(e)
 	if e.fn.lined() {

@@ -174,6 +174,9 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 	case f.Reason == task.ReasonCancelled && e.task.Deadline.Sub(now) < deadlineSlack:
 		// The worker's clock is ahead.
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
+	case f.Reason == task.ReasonCancelled && e.d != nil && e.d.graced: // the handler has had all its time
+		e.task.Deadline = now
+		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 	default:
 		e.ended(s.Wall(now), r.Token, f)
 		s.fail(now, e, failed)

@@ -18,6 +18,8 @@ type Record struct {
 	Journal  Journal
 	Enqueued time.Time
 	State    State
+	// Graced says that the expiry grace has moved the Deadline since the record was read. It is not stored.
+	Graced bool
 	// Due is when a SCHEDULED task may run, or since when a QUEUED task has been waiting.
 	Due time.Time
 	// FailedAttempts count against MaxAttempts. LostAttempts are all attempts that were

@@ -152,7 +152,7 @@ func (d *Dispatcher) expiryGrace(r *task.Record) bool {
 	if r.Deadline.After(since) {
 		return false
 	}
-	r.Deadline = since.Add(d.opt.ExpiryGrace)
+	r.Deadline, r.Graced = since.Add(d.opt.ExpiryGrace), true
 	return true
 }
 

@@ -2,9 +2,11 @@ package dispatch
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/storetest"
 )
 
 func TestExpiryGrace_ABalancerRanAtTheDeadline_GivesNone(t *testing.T) {
@@ -26,4 +28,41 @@ func TestExpiryGrace_ABalancerRanAtTheDeadline_GivesNone(t *testing.T) {
 			t.Errorf("%s: the deadline is %v, want %v", name, r.Deadline, c.want)
 		}
 	}
+}
+
+func TestExpiryGrace_RestartDuringTheGrace_GivesNoMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		d := openOn(t, s)
+		mustEnqueue(t, d, durableTask("t", "x"))
+		d.Close()
+		time.Sleep(day)
+		for range 2 {
+			d = openOn(t, s)
+			time.Sleep(40 * time.Second)
+			d.Close()
+		}
+		if got := stateIn(s, "t"); got != task.Expired {
+			t.Errorf("80 s after the outage it is %v", got)
+		}
+	})
+}
+
+func TestExpiryGrace_HandlerHasMetTheOldDeadline_Expires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, r := newStore(), storetest.Small("t", task.Running)
+		r.Deadline, r.Attempts = time.Now().Add(-time.Second), []task.Attempt{{Number: 1, Token: 7, WorkerID: "w", Started: time.Now().Add(-time.Minute)}}
+		r.Durable = &task.Durable{TTL: time.Minute, Retention: time.Hour}
+		storetest.Write(t, s, storetest.New(r))
+		d := openOn(t, s)
+		defer d.Close()
+		ses, err := d.attach(Registration{WorkerID: "w", Slots: 1, Functions: []string{r.Function}, Running: []Claim{{TaskID: "t", Attempt: 1, Token: 7}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		fail(ses, Assignment{TaskID: "t", Attempt: 1, Token: 7}, task.Failure{Reason: task.ReasonCancelled})
+		if r, err := d.Task(t.Context(), "t"); err != nil || r.State != task.Expired || r.Deadline.After(time.Now()) {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	})
 }

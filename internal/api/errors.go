@@ -284,7 +284,7 @@ func noVerdict(o *task.Outcome) *refusal {
 	case o.State == task.Cancelled:
 		return &refusal{code: codes.Canceled, reason: task.ReasonTaskCancelled, message: "the task was cancelled"}
 	case o.State == task.Expired:
-		where, state := "while it waited for a worker", task.Queued
+		where, state := "while it waited to run", task.Queued
 		if o.WasRunning {
 			where, state = "while a worker ran it", task.Running
 		}

@@ -68,7 +68,7 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: end(task.Failed, task.Outcome{Attempt: 3, Failure: &task.Failure{Reason: "ATTEMPT_TIMEOUT"}})},
 		"It was cancelled at 2026-01-02T03:04:05Z: TASK_CANCELLED (the task was cancelled)" + kept: {
 			Record: end(task.Cancelled, task.Outcome{})},
-		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it waited for a worker)" + kept: {
+		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it waited to run)" + kept: {
 			Record: end(task.Expired, task.Outcome{})},
 	} {
 		if got := explain(&x); got != want {

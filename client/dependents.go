@@ -20,7 +20,7 @@ type Dependents struct {
 	Left       int64 `json:"left"`
 	Incomplete bool  `json:"incomplete,omitzero"`
 	// ContinueIDs names tasks whose retry with RetryOptions.Dependents continues with those that are
-	// left, or says why it can't. Each call to the balancer adds up to 100.
+	// left, or says why it can't. Each call to the balancer adds up to 10,000.
 	ContinueIDs []string `json:"continue_task_ids,omitempty"`
 }
 

@@ -81,6 +81,8 @@ type BulkResult struct {
 	Ordered int64 `json:"ordered,omitzero"`
 	// Dependents counts the tasks that were cancelled because of the retried ones; nil if there are none.
 	Dependents *Dependents `json:"dependents,omitempty"`
+	// Dependencies is how many further tasks RetryTasks has retried, because the others need them.
+	Dependencies int64 `json:"dependencies,omitzero"`
 	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
 	Needed int64 `json:"needed,omitzero"`
 }
@@ -127,7 +129,7 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 		}
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
-			all.Ordered += retried.GetOrdered()
+			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()
 			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {

@@ -82,6 +82,9 @@ func (f *filterFlags) check(flags *pflag.FlagSet) error {
 			return cli.Usagef("--%s=false can't leave out any tasks: remove it", name)
 		}
 	}
+	if flags.Changed("after") && f.after == "" {
+		return cli.Usagef("--after is empty: give the id of a task, or remove it")
+	}
 	if flags.Changed("parent") && f.parent == "" {
 		return cli.Usagef("--parent is empty: give the id of a task, or use --no-parent")
 	}
@@ -150,7 +153,10 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		}
 		return c.with(cmd, func(ctx context.Context) error {
 			r, err := change(c.client, ctx, f.filter(), o)
-			defer c.noteDependents(r.Dependents, o.DryRun)
+			defer c.noteDependents(cmd.Flags(), r.Dependents, o.DryRun)
+			if r.Dependencies > 0 {
+				c.notef("included: %s that must run first", count(int(r.Dependencies), "dependency", "dependencies"))
+			}
 			if r.Needed > 0 {
 				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"reparto/client"
 	"reparto/gen/reason"
@@ -60,16 +62,21 @@ func newCancel() *cobra.Command {
 func newRetry() *cobra.Command {
 	c, states := &caller{}, []client.State{client.Failed, client.Cancelled, client.Expired}
 	var o client.RetryOptions
-	cmd := aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
+	var cmd *cobra.Command
+	cmd = aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
-		defer c.noteDependents(dependents, false)
+		defer c.noteDependents(cmd.Flags(), dependents, false)
 		return c.printState(t, err)
 	})
 	cmd.Example = "  client retry order-7\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	return withAll(cmd, c, "queued again", func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
-		return to.RetryTasks(ctx, f, all)
+		r, err := to.RetryTasks(ctx, f, all)
+		if status.Code(err) == codes.Unavailable && all.Dependents && !all.DryRun {
+			c.notef("if it has queued tasks, a repeat misses their dependents; client list --reason %s shows them", reason.DependencyFailed)
+		}
+		return r, err
 	}, states...)
 }
 

@@ -9,11 +9,13 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/loop"
 )
 
 const (
-	maxDependents  = 50_000 // that one call retries or counts
-	maxContinueIDs = 100
+	maxDependents = 50_000 // that one call retries or counts
+	// maxAfterCaller is how long a retry goes on after its caller has left.
+	maxAfterCaller = 10 * time.Second
 	// maxCountTime is how long a retry that does not include the dependents looks for them.
 	maxCountTime = 2 * time.Second
 )
@@ -28,10 +30,25 @@ func (r *retrier) mayInclude(ctx context.Context, id string) error {
 	return err
 }
 
+// outlasting returns the context for the changes of a call. If it includes the dependents, it ends a
+// while after ctx: a repeat would no longer select the retried tasks, and so miss their dependents.
+func (r *retrier) outlasting(ctx context.Context) (context.Context, context.CancelFunc) {
+	if !r.include || r.dry {
+		return ctx, func() {}
+	}
+	changing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		loop.Sleep(changing, maxAfterCaller)
+		cancel()
+	})
+	return changing, func() { stop(); cancel() }
+}
+
 // dependents retries or counts the tasks that are cancelled because of the retried ones, except those
 // that the call has selected itself. It returns nil if there are none.
 func (r *retrier) dependents(ctx context.Context, selected func(*task.Record) bool) (*pb.RetriedDependents, error) {
-	found, whole, err := r.findDependents(ctx)
+	roots := r.retried()
+	found, whole, err := r.findDependents(ctx, roots)
 	if err != nil {
 		return nil, err
 	}
@@ -45,17 +62,16 @@ func (r *retrier) dependents(ctx context.Context, selected func(*task.Record) bo
 		}
 	}
 	to := &pb.RetriedDependents{Incomplete: !whole}
+	named := map[string]bool{}
 	continueWith := func(id string) {
-		if len(to.ContinueTaskIds) < maxContinueIDs && !slices.Contains(to.ContinueTaskIds, id) {
-			to.ContinueTaskIds = append(to.ContinueTaskIds, id)
+		if !named[id] && len(named) < maxBulk {
+			named[id], to.ContinueTaskIds = true, append(to.ContinueTaskIds, id)
 		}
 	}
 	for _, d := range found {
 		switch {
 		case r.did(d.ID):
-			if to.Retried++; !whole {
-				continueWith(d.Root)
-			}
+			to.Retried++
 		case r.include:
 			to.Left++
 			continueWith(d.ID)
@@ -64,17 +80,15 @@ func (r *retrier) dependents(ctx context.Context, selected func(*task.Record) bo
 			continueWith(d.Root)
 		}
 	}
+	for i := 0; !whole && i < len(roots); i++ {
+		continueWith(roots[i].ID)
+	}
 	return to, nil
 }
 
 // findDependents returns the cancelled dependents of the retried tasks, and whether these are all. A
 // search that only counts does not fail the retry, which has happened.
-func (r *retrier) findDependents(ctx context.Context) (found []waits.Dependent, whole bool, err error) {
-	var roots []task.Record
-	r.done.Range(func(id, owner any) bool {
-		roots = append(roots, task.Record{Task: task.Task{ID: id.(string), Owner: owner.(string)}})
-		return true
-	})
+func (r *retrier) findDependents(ctx context.Context, roots []task.Record) (found []waits.Dependent, whole bool, err error) {
 	if !r.include {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, maxCountTime)
@@ -92,6 +106,7 @@ func (r *retrier) findDependents(ctx context.Context) (found []waits.Dependent, 
 func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) error {
 	var tasks []task.Record
 	step := maxChanging
+	r.unasked = true
 	for _, d := range found {
 		inLine, err := r.mayRetry(ctx, d.Record)
 		if err != nil {
@@ -102,7 +117,7 @@ func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) 
 		}
 	}
 	if r.dry {
-		trial := dryRetry{r, map[string]error{}}
+		trial := newDryRetry(r)
 		for i := range tasks {
 			if _, err := trial.listed(ctx, &tasks[i]); err != nil {
 				return err

@@ -24,6 +24,8 @@ type retrier struct {
 	bulk bool
 	// include also retries the dependents; dry only counts them.
 	include, dry bool
+	// unasked is set once the dependents' turn has come. What was cancelled by hand stays so for them.
+	unasked bool
 	// graph holds a value while dependencies are retried, so that tasks of one graph don't all search it.
 	graph chan struct{}
 	done  sync.Map // the owners of the tasks that were retried, by their IDs
@@ -81,6 +83,9 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ 
 	}
 	if err := r.mayRetryChild(ctx, t); err != nil {
 		return false, err
+	}
+	if r.unasked && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
+		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed, "its dependency "+t.ID+" was cancelled by hand")
 	}
 	line := r.backend.LineKind(t.Function)
 	replaced, err := r.backend.Outdated(ctx, t)
@@ -144,6 +149,15 @@ func (r *retrier) note(t *task.Record) { r.done.Store(t.ID, t.Owner) }
 func (r *retrier) did(id string) bool {
 	_, done := r.done.Load(id)
 	return done
+}
+
+// retried returns the IDs and owners of the tasks that were retried.
+func (r *retrier) retried() (tasks []task.Record) {
+	r.done.Range(func(id, owner any) bool {
+		tasks = append(tasks, task.Record{Task: task.Task{ID: id.(string), Owner: owner.(string)}})
+		return true
+	})
+	return tasks
 }
 
 // listed retries a task of a listing with its dependencies, and reports whether it did. It leaves

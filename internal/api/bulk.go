@@ -73,7 +73,9 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if err := graph.mayInclude(ctx, "-"); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	trial := dryRetry{graph, map[string]error{}}
+	changing, cancel := graph.outlasting(ctx)
+	defer cancel()
+	trial := newDryRetry(graph)
 	retryable := func(r *task.Record) bool {
 		if !all && mayCause(who, &r.Task) != nil {
 			return false
@@ -91,19 +93,25 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		return retries
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, graph.listed)
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, func(_ context.Context, r *task.Record) (bool, error) {
+		return graph.listed(changing, r)
+	})
+	if err == nil && unread != nil {
+		err = failed(ctx, s.log.log, unread)
+	}
+	overtaken := graph.overtaken.Load()
+	dependents, unfinished := graph.dependents(changing, func(r *task.Record) bool { return s.selects(changing, &q, r) }) // also after an error
 	if err != nil {
 		return nil, err
 	}
-	if unread != nil {
-		return nil, failed(ctx, s.log.log, unread)
+	if unfinished != nil {
+		return nil, failed(ctx, s.log.log, unfinished)
 	}
-	overtaken := graph.overtaken.Load()
-	dependents, err := graph.dependents(ctx, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
-	if err != nil {
-		return nil, failed(ctx, s.log.log, err)
+	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Matched: b.matched - overtaken, Changed: b.changed.Load(), NextPageToken: b.next}
+	if resp.Dependencies = int64(len(graph.retried())) - dependents.GetRetried() - resp.Changed; graph.dry {
+		resp.Dependencies -= resp.Matched
 	}
-	return &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Matched: b.matched - overtaken, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return resp, nil
 }
 
 func everyTask(*task.Record) bool { return true }

@@ -11,18 +11,33 @@ import (
 // must not be called concurrently.
 type dryRetry struct {
 	retrier   *retrier
-	obstacles map[string]error // by task ID; nil: its dependencies can be retried
+	obstacles map[string]error          // by task ID; nil: its dependencies can be retried
+	needs     map[string][]*task.Record // the failed dependencies, by task ID
+}
+
+func newDryRetry(r *retrier) dryRetry {
+	return dryRetry{r, map[string]error{}, map[string][]*task.Record{}}
 }
 
 // listed is like retrier.listed, and changes no task.
 func (d dryRetry) listed(ctx context.Context, t *task.Record) (bool, error) {
 	err := d.obstacle(ctx, t)
 	if err == nil {
-		d.retrier.note(t)
+		d.note(t)
 	} else if leavesOut(err) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// note counts a task and its failed dependencies as retried.
+func (d dryRetry) note(t *task.Record) {
+	d.retrier.note(t)
+	failed := d.needs[t.ID]
+	delete(d.needs, t.ID)
+	for _, dependency := range failed {
+		d.note(dependency)
+	}
 }
 
 // obstacle returns why the failed dependencies of a task, or theirs, can't be retried.
@@ -40,6 +55,6 @@ func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
 			err = d.obstacle(ctx, failed[i])
 		}
 	}
-	d.obstacles[t.ID] = err
+	d.obstacles[t.ID], d.needs[t.ID] = err, failed
 	return err
 }

@@ -131,6 +131,8 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
 	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
+		ctx, cancel := graph.outlasting(ctx)
+		defer cancel()
 		r, err := s.retry(ctx, graph, id)
 		if err == nil {
 			graph.note(r)

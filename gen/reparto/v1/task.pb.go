@@ -3989,10 +3989,11 @@ func (x *RetryTaskResponse) GetDependents() *RetriedDependents {
 type RetriedDependents struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Retried int64                  `protobuf:"varint,1,opt,name=retried,proto3" json:"retried,omitempty"`
-	// Those that stay cancelled: without `include_dependents`, or because their retry was refused.
+	// Those that stay cancelled: without `include_dependents`, because their retry was refused, or
+	// because they also need a task that was cancelled by hand.
 	Left int64 `protobuf:"varint,2,opt,name=left,proto3" json:"left,omitempty"`
-	// Up to 100 tasks. RetryTask with `include_dependents` of each continues with those that are left,
-	// or says why it can't.
+	// Up to 10,000 tasks. RetryTask with `include_dependents` of each continues with those that are
+	// left, or says why it can't.
 	ContinueTaskIds []string `protobuf:"bytes,3,rep,name=continue_task_ids,json=continueTaskIds,proto3" json:"continue_task_ids,omitempty"`
 	// More may be left: the search has ended early, or the store has no index of dependents yet.
 	Incomplete    bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
@@ -4353,7 +4354,9 @@ type RetryTasksResponse struct {
 	// these one by one, in the order in which they should run.
 	Ordered int64 `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	// Without those that the filter selects. Not set if there are none.
-	Dependents    *RetriedDependents `protobuf:"bytes,11,opt,name=dependents,proto3" json:"dependents,omitempty"`
+	Dependents *RetriedDependents `protobuf:"bytes,11,opt,name=dependents,proto3" json:"dependents,omitempty"`
+	// Further tasks that were queued again, because the matched ones or their dependents need them.
+	Dependencies  int64 `protobuf:"varint,12,opt,name=dependencies,proto3" json:"dependencies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4421,6 +4424,13 @@ func (x *RetryTasksResponse) GetDependents() *RetriedDependents {
 		return x.Dependents
 	}
 	return nil
+}
+
+func (x *RetryTasksResponse) GetDependencies() int64 {
+	if x != nil {
+		return x.Dependencies
+	}
+	return 0
 }
 
 // DeleteTasksRequest selects the tasks to delete.
@@ -5970,7 +5980,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12-\n" +
-	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xc9\x01\n" +
+	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xed\x01\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
@@ -5979,7 +5989,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	" \x01(\x03R\aordered\x12=\n" +
 	"\n" +
 	"dependents\x18\v \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
-	"dependents\"|\n" +
+	"dependents\x12\"\n" +
+	"\fdependencies\x18\f \x01(\x03R\fdependencies\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +

@@ -58,6 +58,9 @@ func (p *page) dryRun() (any, error) {
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
+		if n.dependencies > 0 {
+			d.Sentence += " " + fmt.Sprintf(p.T["AlsoDependencies"], p.number(n.dependencies))
+		}
 		if p.selectsChildren(f) {
 			d.LeftOut = strings.TrimSpace(d.LeftOut + " " + p.T["LeftOutChildren"])
 		}
@@ -100,7 +103,7 @@ const (
 )
 
 // bulkCounts are the sums of the responses to a change of many tasks.
-type bulkCounts struct{ matched, changed, ordered, dependents, left, needed int64 }
+type bulkCounts struct{ matched, changed, ordered, dependents, dependencies, left, needed int64 }
 
 // bulk changes or counts all tasks that match, from the request's page on. If time was up before
 // all were found, rest is the page token for the others.
@@ -134,7 +137,7 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 		}
 		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
-			n.ordered += retried.GetOrdered()
+			n.ordered, n.dependencies = n.ordered+retried.GetOrdered(), n.dependencies+retried.GetDependencies()
 			n.dependents, n.left = n.dependents+retried.GetDependents().GetRetried(), n.left+retried.GetDependents().GetLeft()
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {

@@ -5,6 +5,7 @@ var taskWords = map[string]text{
 	"AttemptsText":           {"%d made, %d failed, %d lost.", "%d en total, %d fallidos, %d perdidos."},
 	"AttemptsLimit":          {"The task fails once %d have failed.", "La tarea falla cuando han fallado %d."},
 	"RetryThemAndDependents": {"Retry these tasks and their dependents (%s)", "Reintentar estas tareas y sus dependientes (%s)"},
+	"AlsoDependencies":       {"Further tasks that must run first, and are retried too: %s.", "Otras tareas que deben ejecutarse antes y también se reintentan: %s."},
 	"LeftOutDependents":      {"Dependents that stay cancelled: %s.", "Dependientes que siguen canceladas: %s."},
 	"LeftOutNeeded":          {"Tasks that are left out because dependents still need them: %s.", "Tareas que se omiten porque sus dependientes aún las necesitan: %s."},
 	"RetryNotRequested":      {"No attempt followed: the handler did not ask for a retry.", "No hubo otro intento: el manejador no pidió un reintento."},

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -23,9 +24,24 @@ func (r *Run) WouldCancel() (tasks int, exact bool) {
 func (r *Run) WouldRetry() (tasks int, exact bool) {
 	all := reach(r.Nodes[:1], retriedWith)
 	if slices.ContainsFunc(r.Nodes[0].Dependents, func(d *Node) bool { return d.State == Cancelled }) {
-		all = reach(reach(all, stoppedBy), retriedWith)
+		all = reach(r.withoutSpared(all, reach(all, stoppedBy)), retriedWith)
 	}
 	return r.count(all)
+}
+
+// withoutSpared removes the dependents that need a task that was cancelled by hand, and is not retried.
+func (r *Run) withoutSpared(retried, dependents []*Node) []*Node {
+	byHand, spared := map[*Node]bool{}, map[*Node]bool{}
+	for _, n := range r.Nodes {
+		byHand[n] = n.State == Cancelled && cmp.Or(n.Failure.GetReason(), string(reason.TaskCancelled)) == string(reason.TaskCancelled)
+	}
+	for _, n := range retried {
+		byHand[n] = false
+	}
+	for _, n := range reach(where(r.Nodes, func(n *Node) bool { return byHand[n] }), stoppedBy) {
+		spared[n] = true
+	}
+	return where(dependents, func(n *Node) bool { return !spared[n] })
 }
 
 // Stopped returns how many tasks are cancelled because the focus did not succeed.

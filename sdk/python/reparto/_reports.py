@@ -34,6 +34,7 @@ class BulkResult:
         needed: Tasks that `delete_tasks` has left out, because dependents still need them.
         dependents: Tasks that were cancelled because of the retried ones, and were retried too.
         dependents_left: Those that stay cancelled.
+        dependencies: Further tasks that were retried, because the others need them.
     """
 
     matched: int = 0
@@ -42,6 +43,7 @@ class BulkResult:
     needed: int = 0
     dependents: int = 0
     dependents_left: int = 0
+    dependencies: int = 0
 
 
 @dataclass(frozen=True)

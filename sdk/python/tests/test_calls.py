@@ -323,6 +323,22 @@ async def test_dependents_are_selected_and_retried(client):
     await cancel()
     changed = await client.retry_tasks(key="first", include_dependents=True)
     assert (changed, await states()) == (BulkResult(1, 1, dependents=2), repaired)
+    await cancel()
+    counted = await client.retry_tasks(id_prefix="b", dry_run=True)
+    assert counted == BulkResult(1, 0, dependents_left=1, dependencies=1)
+
+
+async def test_dependents_revive_no_task_that_was_cancelled_by_hand(client):
+    for id in "ab":
+        await client.enqueue("absent", id=id)
+    await client.enqueue("absent", id="join", after=["a", "b"])
+    await client.cancel_tasks(id_prefix="a")
+    await client.cancel("b")
+    with pytest.raises(NoVerdict, match="DEPENDENCY_FAILED"):
+        await client.wait("join")
+    changed = await client.retry_tasks(id_prefix="a", include_dependents=True)
+    assert changed == BulkResult(1, 1, dependents_left=1)
+    assert (await client.get("b")).state == State.CANCELLED
 
 
 async def test_bulk_calls_change_what_matches(client):

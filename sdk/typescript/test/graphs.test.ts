@@ -156,4 +156,6 @@ test("a bulk retry counts the dependents that it leaves, and those that it inclu
     const result = await c.retryTasks({ function: "first" }, { includeDependents });
     expect(result).toMatchObject({ changed: 1, dependents });
   }
+  await c.cancel("first");
+  expect(await c.retryTasks({ function: "second" })).toMatchObject({ changed: 1, dependencies: 1 });
 });

@@ -52,7 +52,7 @@ class TaskService:
             raise _wrong_state(record)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]
         if request.include_dependents:
-            self._retry_each(self._tasks.cancelled_by(retried))
+            self._retry_each(self._included(retried))
         return pb.RetryTaskResponse(task=record.task)
 
     def DeleteTask(self, request: pb.DeleteTaskRequest) -> pb.DeleteTaskResponse:
@@ -83,15 +83,18 @@ class TaskService:
         return pb.CancelTasksResponse(**counts)
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
-        retried = list(filter(_is_retryable, self._select(request.filter)))
-        counts = self._bulk(request, _is_retryable, lambda r: retried.extend(self._tasks.retry(r)))
-        response, dependents = pb.RetryTasksResponse(**counts), self._tasks.cancelled_by(retried)
-        if not request.include_dependents:
-            response.dependents.left = len(dependents)
-        else:
-            response.dependents.retried = len(dependents)
-            if not request.dry_run:
-                self._retry_each(dependents)
+        matched = list(filter(_is_retryable, self._select(request.filter)))
+        retried = matched + self._tasks.needed_by(matched)
+        included = self._included(retried) if request.include_dependents else []
+        response = pb.RetryTasksResponse(
+            dependencies=len(self._tasks.needed_by(matched + included)),
+            dependents=pb.RetriedDependents(
+                retried=len(included), left=len(self._tasks.cancelled_by(retried)) - len(included)
+            ),
+            **self._bulk(request, _is_retryable, lambda record: self._retry_each([record])),
+        )
+        if not request.dry_run:
+            self._retry_each(included)
         return response
 
     def DeleteTasks(self, request: pb.DeleteTasksRequest) -> pb.DeleteTasksResponse:
@@ -131,6 +134,18 @@ class TaskService:
             waiting=None if record.done else pb.Waiting(open=len(waiting), task_ids=waiting[:100]),
             cause=task.cause,
         )
+
+    def _included(self, retried: list[Record]) -> list[Record]:
+        """Return their cancelled dependents that need no other task that was cancelled by hand."""
+        own = set(retried)
+        return [
+            dependent
+            for dependent in self._tasks.cancelled_by(retried)
+            if all(
+                each in own or each.task.failure.reason != "TASK_CANCELLED"
+                for each in self._tasks.needed_by([dependent])
+            )
+        ]
 
     def _retry_each(self, records: list[Record]) -> None:
         for record in filter(_is_retryable, records):  # the retry of another may have reached it

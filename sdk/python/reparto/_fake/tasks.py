@@ -222,6 +222,16 @@ class Tasks:
             self._enter(record)
         return reopened
 
+    def needed_by(self, roots: list[Record]) -> list[Record]:
+        """Return the other tasks that a retry of these queues as their dependencies."""
+        found, seen = [*roots], set(roots)
+        for record in found:
+            if record.task.failure.reason == "DEPENDENCY_FAILED":
+                failed = {d for d in record.dependencies if d.task.state in RETRYABLE} - seen
+                seen |= failed
+                found += failed
+        return found[len(roots) :]
+
     def cancelled_by(self, roots: list[Record]) -> list[Record]:
         """Return the other tasks that are cancelled because of these, also indirectly."""
         found, seen = [*roots], set(roots)

@@ -20,6 +20,8 @@ export interface BulkResult {
   needed?: number;
   /** The tasks that were cancelled because of those that `retryTasks` retried. Absent if there are none. */
   dependents?: { retried: number; left: number };
+  /** Further tasks that `retryTasks` retried, because the others need them. Absent if there are none. */
+  dependencies?: number;
 }
 
 /** The failed tasks of one function, reason and type of error. */
@@ -66,6 +68,8 @@ export async function changeAll(
     total.changed += Number(page.changed);
     if ("ordered" in page) total.ordered += Number(page.ordered);
     if ("needed" in page && page.needed) total.needed = (total.needed ?? 0) + Number(page.needed);
+    if ("dependencies" in page && page.dependencies)
+      total.dependencies = (total.dependencies ?? 0) + Number(page.dependencies);
     if ("dependents" in page && page.dependents) {
       total.dependents ??= { retried: 0, left: 0 };
       total.dependents.retried += Number(page.dependents.retried);

@@ -61,7 +61,7 @@ export class TaskCalls {
       retryTask: ({ taskId }) => this.#change(taskId, "retry", ({ retryable }) => retryable),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
-      retryTasks: (request) => this.#changeAll(request, "retry", ({ retryable }) => retryable),
+      retryTasks: (request) => this.#retryAll(request),
       deleteTasks: (request) => this.#changeAll(request, "delete", ({ finished }) => finished),
     };
   }
@@ -152,6 +152,14 @@ export class TaskCalls {
     if (!applies(entry)) throw refusal(Code.FailedPrecondition, "TASK_NOT_FINISHED", problem);
     this.ledger[action](entry);
     return { task: detailed(entry) };
+  }
+
+  #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {
+    const again = new Set(request.filter && select(this.ledger, request.filter).filter(({ retryable }) => retryable));
+    for (const { task, dependencies } of again)
+      if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
+    const counts = this.#changeAll(request, "retry", ({ retryable }) => retryable);
+    return { ...counts, dependencies: BigInt(again.size) - counts.matched };
   }
 
   #changeAll(

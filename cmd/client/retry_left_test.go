@@ -1,0 +1,39 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+
+	"reparto/internal/cli"
+)
+
+func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	b := startBalancer(t, nil)
+	for i := range maxContinued + 2 {
+		id, key := fmt.Sprint("first-", i), "mine"
+		if i == 0 {
+			key = "other"
+		}
+		b.want(t, cli.OK, `.*`, "enqueue", "--id", id, "--key", key, "absent", "x")
+		b.want(t, cli.OK, `.*`, "enqueue", "--id", fmt.Sprint("second-", i), "--after", id, "second", "x")
+	}
+	b.want(t, cli.OK, `101 tasks cancelled\n`, "cancel", "--all", "--function", "absent")
+	for i := range maxContinued + 2 {
+		b.want(t, cli.Failed, `.*`, "wait", fmt.Sprint("second-", i))
+	}
+	_, _, said := b.asked(t, "", "retry", "--all", "--key", "mine")
+	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: client retry --dependents --balancer \S+ - < (\S+)\n`).FindStringSubmatch(said)
+	if printed == nil {
+		t.Fatal(said)
+	}
+	ids, err := os.ReadFile(printed[1])
+	if code, _, said := b.asked(t, string(ids), "retry", "--dependents", "-"); err != nil || code != cli.OK {
+		t.Fatal(err, said)
+	}
+	b.want(t, cli.OK, `ID [^\n]*\n(\w+-0 [^\n]*\n){2}`, "list", "--state", "cancelled")
+	b.want(t, cli.OK, `1 task would be queued again\nincluded: 1 dependency that must run first\n`, "retry", "--all", "--id-prefix", "second-0", "--dry-run")
+	b.want(t, cli.Usage, `.*--after is empty.*`, "cancel", "--all", "--function", "absent", "--after", "")
+}

@@ -155,7 +155,9 @@ export class TaskCalls {
   }
 
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {
-    const again = new Set(request.filter && select(this.ledger, request.filter).filter(({ retryable }) => retryable));
+    const again = new Set(
+      request.filter && select(this.ledger, request.filter).filter(({ retryable }) => retryable),
+    );
     for (const { task, dependencies } of again)
       if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
     const counts = this.#changeAll(request, "retry", ({ retryable }) => retryable);

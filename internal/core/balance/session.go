@@ -283,7 +283,7 @@ func (s *State) claim(now time.Time, ses *Session) {
 		switch {
 		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
 			s.sendCancel(now, a, task.CancelSuperseded)
-		case past.lost && !c.Unwanted && !e.awaitsOtherThan(past) && (e.state == task.Queued || e.state == task.Scheduled):
+		case past.lost && !c.Unwanted && !e.awaitsOtherThan(past) && !e.waitsForTasks() && (e.state == task.Queued || e.state == task.Scheduled):
 			a.key = e.countEarlier()
 			s.resume(now, e, a, past)
 		default: // a later attempt waits or runs; this one may still finish first

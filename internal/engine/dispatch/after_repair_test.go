@@ -225,3 +225,24 @@ func TestAfter_SiblingSucceedsAfterTheFailure_OutlastsItsRetention(t *testing.T)
 		}
 	})
 }
+
+func TestAfter_LostWorkerReturnsWhileTheJoinWaitsAgain_DoesNotResumeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New()})
+		enqueueGraph(t, d, dependent("page"), alwaysAfter("book", "page"))
+		failNode(t, d, "page", "")
+		worker := Registration{WorkerID: "w", Slots: 1, Functions: []string{"book"}, Notes: true}
+		lost, _ := d.attach(worker)
+		a := assigned(t, lost)
+		retryNode(t, d, "page")
+		lost.Detach(ErrLeft)
+		_, _ = d.attach(Registration{WorkerID: "other", Slots: 1, Functions: []string{"book"}, Notes: true})
+		time.Sleep(5 * time.Second)
+		worker.Running = []Claim{{TaskID: "book", Attempt: a.Attempt, Token: a.Token}}
+		_, _ = d.attach(worker)
+		if r, _ := d.Task(t.Context(), "book"); !r.Waiting() {
+			t.Errorf("the join is %v while its dependency is queued", r.State)
+		}
+		checkInvariants(t, d)
+	})
+}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -177,5 +178,35 @@ func TestPromoter_HomeIsSilent_RepeatsItsTaskAndDelaysNoOther(t *testing.T) {
 		if p.running.Wait(); p.tasks+p.bytes+len(p.waiting)+len(p.queues)+len(p.byID) != 0 {
 			t.Errorf("the promoter keeps %d tasks and %d queues", p.tasks, len(p.queues))
 		}
+	})
+}
+
+// lateHome stores each task a while after its enqueue has timed out.
+type lateHome struct {
+	*Dispatcher
+	storing sync.WaitGroup
+}
+
+func (h *lateHome) allTasks() Tasks { return h }
+
+func (h *lateHome) Enqueue(ctx context.Context, batch []Enqueuing) {
+	late := slices.Clone(batch)
+	h.storing.Go(func() {
+		time.Sleep(10 * time.Second)
+		h.Dispatcher.Enqueue(ctx, late)
+	})
+	for i := range batch {
+		batch[i].Err = &StoreError{context.DeadlineExceeded}
+	}
+}
+
+func TestPromoter_HomeStoresTheTaskAfterItsClientHasLeft_CancelsIt(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(_ *testing.T, c *promoterClient) {
+		home := &lateHome{Dispatcher: c.d}
+		defer home.storing.Wait()
+		c.d.promoter.store = home
+		c.d.Abandon(c, c.submit(1, "t").Ticket)
+		time.Sleep(15 * time.Second)
+		c.expect("t", task.Cancelled)
 	})
 }

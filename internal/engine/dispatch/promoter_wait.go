@@ -37,14 +37,29 @@ func (p *promoter) follow(c *promoted) {
 
 // cancel cancels a task that may be in the store. If that fails, it ends at its deadline.
 func (p *promoter) cancel(c *promoted) {
-	if c.Err != nil { // the ID may be that of another client's task
-		if r, err := p.store.Task(p.life, c.id); err != nil || !sameTask(r, &c.Task) {
-			return
-		}
+	if c.Err != nil && !p.arrives(c) {
+		return
 	}
 	tasks := p.store.allTasks()
 	if r, err := tasks.CancelUnless(p.life, c.id, Spare{Acknowledged: true}); err == nil && !r.State.Terminal() {
 		_, _ = tasks.CancelTask(p.life, c.id) // the home is an older balancer, which spares running tasks
+	}
+}
+
+// arrives reports whether a task is stored although its enqueue has failed, and has no new client here.
+// A home that did not answer, or its successor, may still read the request.
+func (p *promoter) arrives(c *promoted) bool {
+	for pause, end := promotePause, time.Now().Add(promotePatience); ; pause = min(2*pause, 8*promotePause) {
+		r, err := p.store.Task(p.life, c.id)
+		p.mu.Lock()
+		joined := p.byID[c.id] > 0
+		p.mu.Unlock()
+		if joined || err == nil {
+			return !joined && sameTask(r, &c.Task) // the ID may be that of another client's task
+		}
+		if time.Now().After(end) || !loop.Sleep(p.serving, pause) {
+			return false
+		}
 	}
 }
 

@@ -42,34 +42,6 @@ func (s *Tasks) about(
 	return viewed(ctx, r, view), nil
 }
 
-// mayKnow reports tasks of other principals as not found.
-func (s *Tasks) mayKnow(ctx context.Context, id string) error {
-	if admission.From(ctx).SeesAll() {
-		return nil
-	}
-	if _, err := seen(ctx, s.backend, id); err != nil {
-		return failed(ctx, s.log.log, err)
-	}
-	return nil
-}
-
-// sees reports whether a caller may know of the tasks of an owner.
-func sees(who *admission.Caller, owner string) bool { return who.SeesAll() || owner == who.Owner() }
-
-// seesTask reports whether a caller may know of a task: by its owner, or because it may answer it.
-func seesTask(who *admission.Caller, r *task.Record) bool {
-	return sees(who, r.Owner) || answers(who, r)
-}
-
-// seen returns a task if its caller may see it, and ErrTaskNotFound otherwise.
-func seen(ctx context.Context, tasks TaskReader, id string) (*task.Record, error) {
-	r, err := tasks.Task(ctx, id)
-	if err == nil && !seesTask(admission.From(ctx), r) {
-		return nil, dispatch.ErrTaskNotFound
-	}
-	return r, err
-}
-
 func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTaskResponse, error) {
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -14,6 +15,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 const (
@@ -113,6 +115,9 @@ type watch struct {
 	// names none. unfinished is how many of them have no outcome.
 	named      map[string]stage
 	unfinished int
+	// others has the named tasks of other owners, to look at again when rightsChanged is set.
+	others        []label
+	rightsChanged atomic.Bool
 }
 
 // stage distinguishes the states of a task.
@@ -137,6 +142,11 @@ func (w *watch) run(ctx context.Context, req *pb.WatchTasksRequest) error {
 	if !w.who.SeesAll() && (req.GetAll() || !w.who.AnswersOthers()) {
 		which.Owner = w.who.Owner()
 	}
+	_ = w.who.Require(func() error { // the call goes on with the tasks that it may still see
+		w.rightsChanged.Store(true)
+		loop.Wake(w.changes.ready)
+		return nil
+	})
 	w.seq = seqOf(w.s.backend.Position()) // read before Follow, which passes on all later changes
 	defer w.s.backend.Follow(&w.changes, which)()
 	after := req.GetAfterSeq()
@@ -163,6 +173,12 @@ func (w *watch) follow(ctx context.Context) error {
 	silence := time.NewTimer(w.silence)
 	defer silence.Stop()
 	for w.named == nil || w.unfinished > 0 {
+		if w.rightsChanged.Swap(false) {
+			if err := w.hideUnseen(); err != nil {
+				return err
+			}
+			continue
+		}
 		position := w.s.backend.Position() // read before the queue, which then has all changes before it
 		r, since, err := w.changes.take()
 		if err != nil {
@@ -197,11 +213,7 @@ func (w *watch) follow(ctx context.Context) error {
 // changed sends the new state of a task, unless the client has it or may not see it.
 func (w *watch) changed(r *task.Record) error {
 	if !seesTask(w.who, r) {
-		if w.named[r.ID].finished() {
-			return nil
-		}
-		w.note(r.ID, stage{}) // the client has lost its right, and would wait forever
-		return w.put(&pb.Task{TaskId: r.ID})
+		return w.hide(r.ID)
 	}
 	if w.named != nil {
 		if w.named[r.ID] == stageOf(r) {
@@ -210,6 +222,25 @@ func (w *watch) changed(r *task.Record) error {
 		w.note(r.ID, stageOf(r))
 	}
 	return w.put(recordToWire(r))
+}
+
+// hideUnseen reports the named tasks as gone that the client may no longer see.
+func (w *watch) hideUnseen() (err error) {
+	for i := 0; i < len(w.others) && err == nil; i++ {
+		if !w.others[i].seenBy(w.who) {
+			err = w.hide(w.others[i].id)
+		}
+	}
+	return err
+}
+
+// hide reports a task as gone if the client, which may not see it, would wait for it forever.
+func (w *watch) hide(id string) error {
+	if w.named[id].finished() {
+		return nil
+	}
+	w.note(id, stage{})
+	return w.put(&pb.Task{TaskId: id})
 }
 
 // note records the state of a named task.
@@ -241,7 +272,9 @@ func (w *watch) sendNamed(ctx context.Context, ids []string) error {
 		case err != nil:
 			err = failed(ctx, w.s.log.log, err)
 		default:
-			w.note(id, stageOf(r))
+			if w.note(id, stageOf(r)); w.who.Rights() != nil && r.Owner != w.who.Owner() {
+				w.others = append(w.others, labelOf(r))
+			}
 			err = w.put(recordToWire(r))
 		}
 		if err != nil {

@@ -27,7 +27,10 @@ type Adoption struct {
 	// A round has a choice for the reserve, and the IDs that RecallLeftOut has added meanwhile.
 	choice   *selection
 	recalled map[string]struct{}
-	counts   leftOutCounts // what a round has left out
+	// The lines in moving have a choice of their own.
+	moving    map[unit]bool
+	outOfTurn *selection
+	counts    leftOutCounts // what a round has left out
 	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
 	Cooling int
 }

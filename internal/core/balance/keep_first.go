@@ -34,7 +34,7 @@ func (s *State) keepFirst(f *function, t *task.Task) error {
 		}
 	}
 	if f.lines.incomplete { // the first may be among those that an adoption has left in the store
-		return s.queueFull("tasks in memory, which lacks adopted ones of function ", f.name, s.opt.MaxWarmTasks)
+		return s.queueFull("durable tasks in memory; keep-first takes no task until there is room for the adopted ones of function ", f.name, s.opt.MaxWarmTasks)
 	}
 	return nil
 }

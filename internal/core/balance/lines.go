@@ -154,6 +154,9 @@ func (s *State) leaveLine(now time.Time, e *entry) {
 		return
 	}
 	wasFirst := m.index == 0
+	if wasFirst {
+		s.rotation.noteMove(m)
+	}
 	if e.fn.lines.remove(m); wasFirst && len(m.line.members) > 0 {
 		s.stepForward(now, m.line.members[0].entry)
 	}
@@ -272,6 +275,8 @@ type LinePlace struct {
 	Debounced bool
 	// Held says that it waits under task.KeepLatest for the older task ID, or for a read if that is empty.
 	Held bool
+	// Unverified says that the line waits for a round; see rotation.go.
+	Unverified bool
 	// Ahead counts the tasks before it, up to maxPosition. If there are any, the other fields
 	// describe the first.
 	Ahead    int
@@ -293,6 +298,7 @@ func (s *State) linePlace(e *entry) (p LinePlace) {
 		return p
 	}
 	p.Debounced = e.fn.queue.limits.KeyDebounce > 0 && e.unstarted()
+	p.Unverified = e.state == task.Scheduled && e.behind() && m.line.members[0].unverified()
 	if !e.behind() || e.state != task.Scheduled || m.index == 0 {
 		return p
 	}

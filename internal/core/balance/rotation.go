@@ -22,7 +22,8 @@ import (
 //	}
 //
 // A round adds what fits, and replaces the tasks in the reserve by the next ones in a cyclic order.
-// So each task has its turn, whatever the others wait for.
+// So each task has its turn, whatever the others wait for. Lines in which a task has just ended go on
+// out of turn, in up to half of the reserve, so that those that can't move don't set their pace.
 //
 // The lines of a function with left-out tasks are incomplete. A member then starts only once a round
 // has verified that all earlier tasks of its key are in memory.
@@ -32,6 +33,7 @@ type rotation struct {
 	tasks    int // an upper bound; 0 only if there are none
 	counts   leftOutCounts
 	reserved map[string]struct{} // the IDs of the tasks in the reserve
+	moving   map[unit]bool       // the incomplete lines whose first task has ended since the last round began
 	last     unit                // the last one that has had its turn
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
 	departures [256]uint32
@@ -120,7 +122,18 @@ func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) }
 func (s *State) BeginRound(claimUntil time.Time) *Adoption {
 	a, size := s.Adopt(claimUntil), min(max(s.sixteenths(2), minReserve), maxReserve)
 	a.choice, a.recalled = &selection{size: size, depth: size}, map[string]struct{}{}
+	a.outOfTurn, a.moving, s.rotation.moving = &selection{size: size / 2, depth: size / 2}, s.rotation.moving, nil
 	return a
+}
+
+// noteMove is for the first task of a line when it has ended.
+func (r *rotation) noteMove(m *member) {
+	if e := m.entry; m.verified && e.fn.lines.incomplete {
+		if r.moving == nil {
+			r.moving = map[unit]bool{}
+		}
+		r.moving[unit{e.fn.name, e.task.Owner, e.task.Key, 0}] = true
+	}
 }
 
 // leaveOut leaves a task in the store.
@@ -158,7 +171,11 @@ func (a *Adoption) propose(f *function, r *task.Record, leftOut bool) {
 	if c.wrapped = c.compare(a.s.rotation.last) <= 0; leftOut {
 		c.record = r
 	}
-	a.choice.add(c)
+	if a.moving[c.unit] {
+		a.outOfTurn.add(c)
+	} else {
+		a.choice.add(c)
+	}
 }
 
 // Rotate ends a round that has had all pages. It gives the reserve to the tasks whose turn it is.
@@ -168,11 +185,16 @@ func (a *Adoption) Rotate(now time.Time) {
 	s.replaceLeftOut(a.counts)
 	a.proposeRead()
 	a.choice.trim()
-	chosen := a.choice.kept
+	a.outOfTurn.trim()
+	inTurn := a.choice.kept[:min(len(a.choice.kept), a.choice.size-len(a.outOfTurn.kept))]
+	if len(inTurn) > 0 {
+		s.rotation.last = inTurn[len(inTurn)-1].unit
+	}
+	chosen := slices.Concat(a.outOfTurn.kept, inTurn)
 	a.emptyReserve(now, chosen)
 	var blocked *unit // a line in which a task could not be added
 	for i, c := range chosen {
-		if s.rotation.last = c.unit; (blocked == nil || c.unit != *blocked) && !a.admit(now, c) {
+		if (blocked == nil || c.unit != *blocked) && !a.admit(now, c) {
 			blocked = &chosen[i].unit
 		}
 	}

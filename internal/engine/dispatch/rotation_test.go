@@ -129,3 +129,20 @@ func TestAdopt_ColdLineBesideLeftOutTasks_RunsInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAdopt_ManyKeysCannotRun_DoNotSlowALineThatDoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const idle, line = 3 * testWarm, testWarm / 2
+		d := adoptTooMany(t, idle+line+testWarm, false, func(i int, tk *task.Task) {
+			if i < testWarm || i >= testWarm+line {
+				tk.Function, tk.Key = "idle", fmt.Sprint(i)
+			}
+		})
+		if x, err := d.ExplainTask(t.Context(), backlogID(idle)); err != nil || !x.Line.Unverified {
+			t.Errorf("got %+v, %v; want a task that waits for the turn of its key", x, err)
+		}
+		if ids := runInTurns(t, d, line); !slices.IsSorted(ids) {
+			t.Errorf("the tasks ran in the order %v", ids)
+		}
+	})
+}

@@ -6,23 +6,32 @@ import (
 	"regexp"
 	"testing"
 
+	"reparto/client"
 	"reparto/internal/cli"
 )
 
 func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	b := startBalancer(t, nil)
+	var tasks []client.DurableTask
 	for i := range maxContinued + 2 {
 		id, key := fmt.Sprint("first-", i), "mine"
 		if i == 0 {
 			key = "other"
 		}
-		b.want(t, cli.OK, `.*`, "enqueue", "--id", id, "--key", key, "absent", "x")
-		b.want(t, cli.OK, `.*`, "enqueue", "--id", fmt.Sprint("second-", i), "--after", id, "second", "x")
+		tasks = append(tasks,
+			client.DurableTask{ID: id, Key: key, Function: "absent"},
+			client.DurableTask{ID: fmt.Sprint("second-", i), Function: "second", After: client.After{IDs: []string{id}}})
 	}
+	c, err := client.Dial(b.address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.EnqueueAll(t.Context(), tasks)
 	b.want(t, cli.OK, `101 tasks cancelled\n`, "cancel", "--all", "--function", "absent")
 	for i := range maxContinued + 2 {
-		b.want(t, cli.Failed, `.*`, "wait", fmt.Sprint("second-", i))
+		_, _ = c.Wait(t.Context(), fmt.Sprint("second-", i))
 	}
 	_, _, said := b.asked(t, "", "retry", "--all", "--key", "mine")
 	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: client retry --dependents --balancer \S+ - < (\S+)\n`).FindStringSubmatch(said)

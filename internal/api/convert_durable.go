@@ -261,6 +261,9 @@ func whyNot(r *task.Record) *pb.Failure {
 	if r.State == task.Expired && r.Manual() {
 		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it waited for an answer"}
 	}
+	if n := len(r.Attempts); r.State == task.Expired && n > 0 && r.Attempts[n-1].Suspended() {
+		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it slept or waited for its children"}
+	}
 	o := r.Outcome
 	o.State = r.State
 	if n := noVerdict(&o); n != nil {

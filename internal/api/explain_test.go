@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
@@ -23,6 +24,8 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 	end := func(s task.State, o task.Outcome) *task.Record {
 		return &task.Record{Task: in, State: s, Finished: base, ForgetAt: base.Add(time.Hour), Outcome: o}
 	}
+	slept := end(task.Expired, task.Outcome{})
+	slept.Attempts = []task.Attempt{{Failure: &task.Failure{Reason: task.ReasonSuspended}}}
 	const kept = "; it is remembered until 2026-01-02T04:04:05Z."
 	for want, x := range map[string]dispatch.Explanation{
 		"It waits for a worker; it is the next of its queue. No connected worker offers the function sum.": {
@@ -70,6 +73,10 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: end(task.Cancelled, task.Outcome{})},
 		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it waited to run)" + kept: {
 			Record: end(task.Expired, task.Outcome{})},
+		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it slept or waited for its children)" + kept: {
+			Record: slept},
+		"It waits for the turn of its key among the adopted tasks that don't fit into memory. No connected worker offers the function sum.": {
+			Record: record(task.Scheduled), Line: balance.LinePlace{Unverified: true}},
 	} {
 		if got := explain(&x); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

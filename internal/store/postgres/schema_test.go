@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -103,22 +104,18 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 
 func TestOpen_ManyAtOnce_CreateTheTablesOnce(t *testing.T) {
 	url := servers.SharedPostgres(t).Database(t)
-	opened := make(chan error)
-	const balancers = 5
-	for i := range balancers {
-		go func() {
+	var balancers sync.WaitGroup
+	for i := range 5 {
+		balancers.Go(func() {
 			s, err := Open(t.Context(), url, Options{Node: fmt.Sprint(i), Migrate: true})
-			if err == nil {
-				defer closeStore(t, s)
+			if err != nil {
+				t.Error(err)
+				return
 			}
-			opened <- err
-		}()
+			closeStore(t, s)
+		})
 	}
-	for range balancers {
-		if err := <-opened; err != nil {
-			t.Error(err)
-		}
-	}
+	balancers.Wait()
 }
 
 // TestOpen_PgBouncer accepts a pooler that keeps a connection for each session only.

@@ -141,7 +141,7 @@ func (s *Store) verdict(c *task.Change) task.Verdict {
 	case old == nil:
 	case c.New:
 		return task.Verdict{Code: task.Conflict, Reason: "the store has another task of this ID"}
-	case c.Was.Terminal() && old.State != c.Was && !s.holds(old):
+	case !s.holds(old) && (!c.Was.Terminal() || old.State != c.Was):
 		return task.Verdict{Code: task.Conflict, Reason: "another balancer has revived the task"}
 	}
 	return task.Verdict{}

@@ -92,6 +92,27 @@ func revivedElsewhere(t T, b Backend) {
 	check(t, b, map[string]*task.Record{"runs": Full("runs", task.Running), "succeeded": Full("succeeded", task.Succeeded)})
 }
 
+// endedAgain: an outcome that is written again, since its answer was lost, does not undo a retry.
+func endedAgain(t T, b Backend) {
+	other, err := b.Share()
+	if err != nil {
+		return
+	}
+	ids := []string{"runs", "succeeded"}
+	for _, id := range ids {
+		Write(t, b, New(Full(id, task.Queued)))
+		Write(t, b, Later(Full(id, task.Failed), task.Queued))
+		Write(t, other, Later(Full(id, task.Running), task.Failed))
+	}
+	Write(t, other, Later(Full("succeeded", task.Succeeded), task.Running))
+	for _, id := range ids {
+		if v := verdictsOf(t, b, Later(Full(id, task.Failed), task.Queued)); v[0].Code != task.Conflict {
+			t.Errorf("%s: the verdict is %+v", id, v)
+		}
+	}
+	check(t, b, map[string]*task.Record{"runs": Full("runs", task.Running), "succeeded": Full("succeeded", task.Succeeded)})
+}
+
 // adoption: after another balancer has adopted its journal, a balancer writes nothing more.
 // The adopter loads that journal alone or with its own, and continues the tasks.
 func adoption(t T, b Backend) {

@@ -140,6 +140,7 @@ var Cases = []Case{
 	{"two balancers", twoWriters},
 	{"an id of another balancer's task", takenElsewhere},
 	{"a late retry leaves the work of another balancer", revivedElsewhere},
+	{"a repeated outcome leaves the retry of another balancer", endedAgain},
 	{"an adopted journal", adoption},
 	{"attempts are written as they change", attempts},
 	{"what may be forgotten, page by page", pagesForgettable},

@@ -6,7 +6,7 @@ const (
 	PageBytes = 8 << 20
 	// WriteCost is the Change.Cost with which a write ends.
 	WriteCost = 16 << 20
-	// rowCost is the cost of a change apart from its data.
+	// rowCost is the cost of a change, or of a note, apart from its data.
 	rowCost = 1 << 10
 )
 
@@ -23,7 +23,7 @@ func (r *Record) FailureBytes() (n int) {
 // Cost estimates how many bytes a store writes for the change. That includes stored data, which a store
 // may move when the task ends or is retried.
 func (c *Change) Cost() int {
-	n := rowCost + NoteBytes(c.Notes)
+	n := rowCost*(1+len(c.Notes)) + NoteBytes(c.Notes)
 	if c.Setting != nil {
 		n += len(c.Setting.Body)
 	}

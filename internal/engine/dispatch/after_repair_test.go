@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -244,5 +245,49 @@ func TestAfter_LostWorkerReturnsWhileTheJoinWaitsAgain_DoesNotResumeIt(t *testin
 			t.Errorf("the join is %v while its dependency is queued", r.State)
 		}
 		checkInvariants(t, d)
+	})
+}
+
+// widest notes the most notes that one write has had.
+type widest struct {
+	Store
+	notes *int
+}
+
+func (s widest) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	notes := 0
+	for i := range changes {
+		notes += len(changes[i].Notes)
+	}
+	*s.notes = max(*s.notes, notes)
+	return s.Store.Write(ctx, changes)
+}
+
+func TestAfter_ManyWideJoinsInOneCall_AreWrittenInParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		notes := 0
+		d := open(t, Options{Store: widest{memory.New(), &notes}})
+		var pages, joins []task.Task
+		var ids []string
+		for i := range 200 {
+			ids = append(ids, fmt.Sprint("page-", i))
+			pages = append(pages, dependent(ids[i]))
+		}
+		for i := range 120 {
+			joins = append(joins, dependent(fmt.Sprint("join-", i), ids...))
+		}
+		var batch []Enqueuing
+		for _, one := range slices.Concat(pages, []task.Task{dependent("lost", "missing")}, joins, []task.Task{dependent("last", "lost")}) {
+			batch = append(batch, Enqueuing{Task: one})
+		}
+		d.Enqueue(t.Context(), batch)
+		for _, b := range batch {
+			if refused := b.Task.ID == "lost" || b.Task.ID == "last"; refused != (b.Err != nil) {
+				t.Errorf("%s: %v", b.Task.ID, b.Err)
+			}
+		}
+		if d.Close(); notes > portionDependencies {
+			t.Errorf("one write had %d notes", notes)
+		}
 	})
 }

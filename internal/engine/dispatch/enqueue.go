@@ -17,6 +17,35 @@ var errNoStore = errors.New("the balancer was started without a store")
 // rejected. If ctx ends first, the unfinished ones get ctx's error, and may or may not
 // have been stored. A batch with dependencies waits for its write regardless of ctx.
 func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
+	to := portionEnd(batch, 0)
+	if d.enqueuePortion(ctx, batch[:to]); to == len(batch) {
+		return
+	}
+	graph := waits.Graph(len(batch), func(i int) *task.Task { return &batch[i].Task })
+	for from := to; from < len(batch); from = to {
+		to = portionEnd(batch, from)
+		d.RefuseSuccessors(batch[:to], graph, from)
+		d.enqueuePortion(ctx, batch[from:to])
+	}
+}
+
+// portionDependencies is how many dependencies the tasks of a batch may add to one write, for which
+// all other durable tasks wait.
+const portionDependencies = 4000
+
+// portionEnd returns the end of the tasks from an index on that are written together.
+func portionEnd(batch []Enqueuing, from int) int {
+	for i, sum := from, 0; i < len(batch); i++ {
+		n := batch[i].Task.Open()
+		if sum > 0 && n > 0 && sum+n > portionDependencies {
+			return i
+		}
+		sum += n
+	}
+	return len(batch)
+}
+
+func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing) {
 	var candidates []*Enqueuing // tasks that may exist already
 	now := d.opt.WallClock()
 	for i := range batch {

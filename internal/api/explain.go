@@ -138,6 +138,10 @@ func explain(x *dispatch.Explanation) string {
 	if x.Paused {
 		say("The function %s is paused.", r.Function)
 	}
+	if x.Stopping {
+		say("Its balancer is stopping, and starts no more tasks. Once its running ones have ended, the next balancer takes it over.")
+		return strings.Join(says, " ")
+	}
 	switch {
 	case x.Workers == 0:
 		if x.TooSmall+x.NoInputs == 0 {

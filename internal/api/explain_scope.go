@@ -26,7 +26,7 @@ func (s *Admin) explainScope(ctx context.Context, x *dispatch.Explanation) strin
 	}
 	holder := nodes[i].Name
 	said := fmt.Sprintf(" Balancer %s holds the task; the queue and the workers above are those of %s.", holder, holder)
-	if x.Workers+x.TooSmall+x.Peers > 0 {
+	if x.Workers+x.TooSmall+x.Peers > 0 || x.Stopping {
 		return said
 	}
 	answers, _, _ := workersCall.gather(ctx, s, &pb.ListWorkersRequest{Function: x.Record.Function, PageSize: 1}, true) // the function is valid

@@ -181,8 +181,16 @@ func (s *State) exceedsQuota(e *entry, more int) (quota int, exceeds bool) {
 
 func copyOverQuota(end *task.Ending, owner string, quota int) *task.Failure {
 	return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
-		"its copy of the result of %s has %d bytes, and the tasks of principal %s may have %d in all: retry it when others have finished, set omit_results, or raise queued_bytes or --principal-bytes",
-		end.TaskID, end.Bytes, owner, quota)}
+		"its copy of the result of %s has %d bytes, and the tasks of principal %s may have %d in all: %sset omit_results, or raise queued_bytes or --principal-bytes",
+		end.TaskID, end.Bytes, owner, quota, adviseWaiting(end.Bytes, quota))}
+}
+
+// adviseWaiting returns the first remedy for a copy that exceeds a quota, unless it would do so alone.
+func adviseWaiting(bytes, quota int) string {
+	if bytes > quota {
+		return ""
+	}
+	return "retry it when others have finished, "
 }
 
 // endWait queues a task whose dependencies have ended, or schedules it for its RunAt.

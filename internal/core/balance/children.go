@@ -86,8 +86,8 @@ func (s *State) copyRefused(e *entry, end *task.Ending) *task.Failure {
 	}
 	if quota, over := s.exceedsQuota(e, more); over && more > task.DependencyBytes { // a small one takes the place of the child
 		return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
-			"the result of its child %s has %d bytes, and the tasks of principal %s may have %d in all: retry it when others have finished, or raise queued_bytes or --principal-bytes",
-			end.TaskID, more, e.task.Owner, quota)}
+			"the result of its child %s has %d bytes, and the tasks of principal %s may have %d in all: %sreturn less, or raise queued_bytes or --principal-bytes",
+			end.TaskID, more, e.task.Owner, quota, adviseWaiting(more, quota))}
 	}
 	return nil
 }

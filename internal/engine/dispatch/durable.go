@@ -71,6 +71,8 @@ type Explanation struct {
 	// payload's size, and PeerSlots is how many free slots they have.
 	Peers, PeerSlots int
 	Paused           bool
+	// Stopping says that its balancer drains.
+	Stopping bool `json:",omitempty"`
 	// StoreDown is why durable tasks are not assigned; nil if the store works.
 	StoreDown error
 	// Position is approximately how many tasks are before it in its queue.

@@ -223,7 +223,7 @@ func (d *Dispatcher) explainTask(ctx context.Context, id string) (*Explanation, 
 	if ok {
 		core, ok = d.state.Explain(now, ref)
 	}
-	storeErr, wall := d.health.notAssigning(), d.state.Wall(now)
+	storeErr, wall, stopping := d.health.notAssigning(), d.state.Wall(now), d.phase.draining
 	d.mu.Unlock()
 	if !ok || core.Record.State.Terminal() {
 		r, err := d.Task(ctx, id)
@@ -236,7 +236,7 @@ func (d *Dispatcher) explainTask(ctx context.Context, id string) (*Explanation, 
 		Record: core.Record, Workers: core.Workers, Slots: core.Slots, FreeSlots: core.FreeSlots, TooSmall: core.TooSmall, Paused: core.Paused,
 		Peers: core.Peers, PeerSlots: core.PeerSlots, FunctionUse: core.FunctionUse, KeyUse: core.KeyUse,
 		StoreDown: storeErr, Position: core.Position, Awaited: core.Awaited, Suspect: core.Suspect, LastHeard: -1,
-		Line: core.Line, NoInputs: core.NoInputs, StuckSlots: core.StuckSlots, StuckAt: d.stuckAt(core.Record),
+		Line: core.Line, NoInputs: core.NoInputs, StuckSlots: core.StuckSlots, StuckAt: d.stuckAt(core.Record), Stopping: stopping,
 	}
 	if n := len(core.Record.Attempts); n > 0 && core.Record.State == task.Running {
 		last := core.Record.Attempts[n-1]

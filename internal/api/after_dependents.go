@@ -106,7 +106,7 @@ func (r *retrier) findDependents(ctx context.Context, roots []task.Record) (foun
 func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) error {
 	var tasks []task.Record
 	step := maxChanging
-	r.unasked = true
+	r.keepsCancelled = true
 	for _, d := range found {
 		inLine, err := r.mayRetry(ctx, d.Record)
 		if err != nil {

@@ -24,8 +24,9 @@ type retrier struct {
 	bulk bool
 	// include also retries the dependents; dry only counts them.
 	include, dry bool
-	// unasked is set once the dependents' turn has come. What was cancelled by hand stays so for them.
-	unasked bool
+	// keepsCancelled is set while the dependents are retried. mayRetry then refuses a dependency that
+	// was cancelled by hand.
+	keepsCancelled bool
 	// graph holds a value while dependencies are retried, so that tasks of one graph don't all search it.
 	graph chan struct{}
 	done  sync.Map // the owners of the tasks that were retried, by their IDs
@@ -84,7 +85,7 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ 
 	if err := r.mayRetryChild(ctx, t); err != nil {
 		return false, err
 	}
-	if r.unasked && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
+	if r.keepsCancelled && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
 		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed, "its dependency "+t.ID+" was cancelled by hand")
 	}
 	line := r.backend.LineKind(t.Function)

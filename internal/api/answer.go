@@ -106,7 +106,7 @@ func answerable(who *admission.Caller, r *task.Record) error {
 
 // answers reports whether the right answer lets a caller see a task and its content.
 func answers(who *admission.Caller, r *task.Record) bool {
-	return r.Manual() && who.Answers(r.Function, r.Owner)
+	return labelOf(r).answeredBy(who)
 }
 
 // listsQuestions reports whether a listing has the manual tasks of others that the caller may answer,

@@ -43,7 +43,11 @@ type label struct {
 func labelOf(r *task.Record) label { return label{r.ID, r.Function, r.Owner, r.Manual()} }
 
 func (l label) seenBy(who *admission.Caller) bool {
-	return sees(who, l.owner) || l.manual && who.Answers(l.function, l.owner)
+	return sees(who, l.owner) || l.answeredBy(who)
+}
+
+func (l label) answeredBy(who *admission.Caller) bool {
+	return l.manual && who.Answers(l.function, l.owner)
 }
 
 // sees reports whether a caller may know of the tasks of an owner.

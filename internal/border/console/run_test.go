@@ -47,6 +47,7 @@ func TestRun_CancelAndRetry_AffectAsManyTasksAsTheySay(t *testing.T) {
 	shows(t, s.await("tasks/a", "2 queued ⊘ 3 cancelled"), "This has stopped 2 tasks.", "Retry 3 tasks")
 	s.post("tasks/b/cancel")
 	shows(t, s.await("tasks/last", "4 cancelled"), "First cause: a", "Retry 4 tasks")
+	s.await("bulk?do=retry&function=mail", "Further tasks that must run first, and are retried too: 3.")
 	shows(t, s.await("tasks/a", "4 cancelled"), "!Retry 4 tasks", "!Retry 3 tasks") // b was cancelled by hand
 	_, _, page := s.post("tasks/a/retry")
 	shows(t, page, "3 cancelled")

@@ -86,7 +86,7 @@ func (a *assignment) asPast() *pastAttempt {
 }
 
 // leavesOrphan reports whether an attempt that ends for this reason must be followed. Without limits
-// it need not be if its worker knows the time, or if another attempt counts instead.
+// that excludes time limits, which the worker enforces itself, and attempts that another has superseded.
 func (e *entry) leavesOrphan(reason string) bool {
 	harmless := reason == task.CancelDeadline || reason == task.CancelAttemptTimeout || reason == task.CancelSuperseded
 	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && !harmless)

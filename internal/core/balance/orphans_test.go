@@ -43,7 +43,7 @@ func TestCancel_AdoptedTaskAwaitsItsWorker_KeepsItsPlace(t *testing.T) {
 	}
 }
 
-func TestEnd_AdoptedTaskRunsForAnotherBalancer_ItsWorkerIsTold(t *testing.T) {
+func TestEnd_AdoptedTaskRunsForAnotherBalancer_SendsTheCancel(t *testing.T) {
 	for name, end := range map[string]func(*State, Ref){
 		task.ReasonCancelled:      func(s *State, ref Ref) { s.Cancel(start, ref, task.ReasonCancelled) },
 		task.CancelParentFinished: func(s *State, ref Ref) { s.ParentEnded(start, []Ref{ref}) },

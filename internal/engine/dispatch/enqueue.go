@@ -15,7 +15,8 @@ var errNoStore = errors.New("the balancer was started without a store")
 
 // Enqueue accepts a batch of valid durable tasks. It returns once each is on disk or
 // rejected. If ctx ends first, the unfinished ones get ctx's error, and may or may not
-// have been stored. A batch with dependencies waits for its write regardless of ctx.
+// have been stored. A batch with many dependencies is written in portions. One with any
+// waits for the write of each portion regardless of ctx.
 func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	to := portionEnd(batch, 0)
 	if d.enqueuePortion(ctx, batch[:to]); to == len(batch) {

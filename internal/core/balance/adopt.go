@@ -11,7 +11,7 @@ import (
 // Adoption restores the tasks of another balancer while this one works.
 type Adoption struct {
 	s          *State
-	claimUntil time.Time
+	claimUntil time.Time // of a round: when it began
 	// marks has every sixteenth task that was put into each queue, in their order. The
 	// search for the place of the next one begins at the nearest: pages are in the order of
 	// IDs, which may have nothing to do with that of the queue.

@@ -56,10 +56,10 @@ func (all arrivalWatches) note(t *task.Task) {
 
 // NewerSubmitted reports whether a finished task has a newer rival that is not durable.
 func (s *State) NewerSubmitted(r *task.Record) bool {
-	f, key := s.functions[r.Function], ownedKey{r.Owner, r.Key}
-	if f == nil || !f.keepsLatest() || f.rivals.byKey[key] == nil {
+	of := s.functions[r.Function].rivalryOf(r.Owner, r.Key)
+	if of == nil {
 		return false
 	}
-	n := f.rivals.byKey[key].lists[attended].newest
+	n := of.lists[attended].newest
 	return n != nil && n.entry.d == nil && !s.wall.wallTime(n.entry.accepted).Before(r.Enqueued)
 }

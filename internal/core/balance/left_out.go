@@ -22,16 +22,22 @@ type leftOutCounts struct {
 	byFunction, byOwner map[string]tally
 }
 
+// has reports whether f may have left-out tasks. Only a round ends that.
+func (c *leftOutCounts) has(f *function) bool {
+	_, some := c.byFunction[f.name]
+	return some
+}
+
 // countLeftOut adds a task to c, or removes it.
 func (s *State) countLeftOut(c *leftOutCounts, r *task.Record, sign int) {
+	before, counted := c.byFunction[r.Function]
+	if !counted && sign < 0 {
+		return
+	}
 	if c.byFunction == nil {
-		if sign < 0 {
-			return
-		}
 		c.byFunction, c.byOwner = map[string]tally{}, map[string]tally{}
 	}
 	one := tally{btoi(r.State != task.Scheduled), btoi(r.State == task.Scheduled), btoi(r.Waiting()), s.storedBytes(r)}
-	before := c.byFunction[r.Function]
 	c.byFunction[r.Function] = before.plus(one, sign)
 	c.all = c.all.plus(before, -1).plus(c.byFunction[r.Function], 1)
 	c.byOwner[r.Owner] = c.byOwner[r.Owner].plus(one, sign)

@@ -154,8 +154,8 @@ func (s *State) leaveLine(now time.Time, e *entry) {
 		return
 	}
 	wasFirst := m.index == 0
-	if wasFirst {
-		s.rotation.noteMove(m)
+	if wasFirst && m.verified && e.fn.lines.incomplete {
+		s.rotation.noteMove(e)
 	}
 	if e.fn.lines.remove(m); wasFirst && len(m.line.members) > 0 {
 		s.stepForward(now, m.line.members[0].entry)

@@ -11,7 +11,8 @@ import (
 // Under task.KeepLatest, the unfinished tasks of a key are rivals, wherever they wait. No task starts
 // while an older rival could start after it: it replaces that one, or is held until it may. So
 // nothing must be remembered of a task that has ended. A task that waits for a delay of its caller
-// becomes a rival when it is due. rivals_cold.go covers the tasks that are only in the store.
+// becomes a rival when it is due. rivals_cold.go and rivals_adopted.go cover the tasks that are only in
+// the store.
 
 // rivalTable finds the rivals of one function.
 type rivalTable struct {
@@ -28,6 +29,8 @@ func (e *entry) ownedKey() ownedKey { return ownedKey{e.task.Owner, e.task.Key} 
 type rivalry struct {
 	lists [standings]struct{ oldest, newest *rival } // in the order of entry.seq
 	held  []*rival
+	// gap is valid while the function has left-out tasks. The present round has found measured so far.
+	gap, measured gap
 }
 
 // rival is a task in a rivalry.
@@ -47,6 +50,14 @@ func newRivalTable() rivalTable {
 }
 
 func (f *function) keepsLatest() bool { return f.rivals != nil }
+
+// rivalryOf returns the rivals of a key, or nil. f may be nil.
+func (f *function) rivalryOf(owner, key string) *rivalry {
+	if f == nil || !f.keepsLatest() {
+		return nil
+	}
+	return f.rivals.byKey[ownedKey{owner, key}]
+}
 
 // rival returns the place of e among its rivals, or nil.
 func (e *entry) rival() *rival {
@@ -172,6 +183,9 @@ func (s *State) leaveRivals(e *entry) {
 	if r == nil {
 		return
 	}
+	if e.state.Terminal() && r.of.gap.seq != noGap.seq && s.rotation.reserves(e.task.ID) {
+		s.rotation.noteMove(e)
+	}
 	e.fn.rivals.remove(r)
 	for _, other := range slices.Clone(r.of.held) {
 		s.releaseIfFree(other)
@@ -255,9 +269,10 @@ func (s *State) mayStart(now time.Time, e *entry) bool {
 		return false
 	}
 	r := s.joinRivals(now, e)
-	if r == nil || r.blocker() == nil && !s.awaitsCold(e) {
+	if r == nil || r.blocker() == nil && !s.awaitsStore(r) {
 		return true
 	}
+	s.rotation.newlyHeld += btoi(s.awaitsAdopted(r))
 	s.schedule(e, e.due)
 	r.held, r.of.held = true, append(r.of.held, r)
 	s.setTimer(e)
@@ -293,25 +308,28 @@ func (s *State) outdateRivals(now time.Time, e *entry) {
 }
 
 // mustQueue reports whether a new task may have to wait for rivals, although a session is free.
-func (f *function) mustQueue(t *task.Task) bool {
+func (s *State) mustQueue(f *function, t *task.Task) bool {
 	if !f.keepsLatest() || t.Foreign > 0 {
 		return false
 	}
-	of := f.rivals.byKey[ownedKey{t.Owner, t.Key}]
-	if len(f.shelves) > 0 || of == nil {
-		return len(f.shelves) > 0
+	of := f.rivalryOf(t.Owner, t.Key)
+	if stored := len(f.shelves) > 0 || s.rotation.counts.has(f); stored || of == nil {
+		return stored
 	}
 	oldest := of.lists[attended].oldest
 	return of.lists[acknowledged].oldest != nil || of.lists[reporting].oldest != nil || of.lists[asking].oldest != nil ||
 		oldest != nil && oldest.entry.d != nil
 }
 
+// awaitsStore reports whether a task that is not in memory may be an older rival of r.
+func (s *State) awaitsStore(r *rival) bool { return s.awaitsCold(r.entry) || s.awaitsAdopted(r) }
+
 // releaseIfFree queues a held task again, unless it must still wait. If it waits for cold tasks, it
 // asks for them.
 func (s *State) releaseIfFree(r *rival) {
 	switch {
 	case !r.held || r.blocker() != nil:
-	case !s.awaitsCold(r.entry):
+	case !s.awaitsStore(r):
 		s.requeueHeld(r)
 	case !r.reading:
 		r.reading, s.cold.held = true, append(s.cold.held, r.entry.ref)

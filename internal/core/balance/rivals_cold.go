@@ -22,7 +22,7 @@ func (f *function) shelvesOf(owner, key string) func(func(*shelf) bool) {
 	}
 }
 
-// awaitsCold reports whether the store may have an older rival of e.
+// awaitsCold reports whether a cold task may be an older rival of e.
 func (s *State) awaitsCold(e *entry) bool {
 	f := e.fn
 	if len(f.shelves) == 0 {
@@ -58,10 +58,13 @@ func (s *State) readRivals(e *entry) {
 	}
 }
 
-// readsInTurn reports whether no other cold tasks must be read before those of an overflow.
+// readsInTurn reports whether no other tasks must be read before those of an overflow.
 func (s *State) readsInTurn(sh *shelf) bool {
 	if !sh.fn.keepsLatest() {
 		return true
+	}
+	if s.rotation.newlyHeld >= s.window() { // else the whole overflow would be read and held
+		return false
 	}
 	for other := range sh.fn.shelvesOf(sh.name.Owner, overflowKey) {
 		if other.from.Compare(sh.from) < 0 {
@@ -71,7 +74,7 @@ func (s *State) readsInTurn(sh *shelf) bool {
 	return !s.coldDueBefore(sh.fn, sh.name.Owner, sh.from)
 }
 
-// releaseRead queues the held tasks that no longer wait for cold ones, and continues the reads for
+// releaseRead queues the held tasks that no longer wait for the store, and continues the reads for
 // the others. Call assignReopened before the fact ends.
 func (s *State) releaseRead() {
 	s.cold.held = slices.DeleteFunc(s.cold.held, func(ref Ref) bool {
@@ -79,7 +82,7 @@ func (s *State) releaseRead() {
 		if e == nil || e.state != task.Scheduled || !e.held() {
 			return true
 		}
-		if s.awaitsCold(e) {
+		if s.awaitsStore(e.rival()) {
 			s.readRivals(e)
 			return false
 		}

@@ -1,10 +1,8 @@
 package balance
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"reparto/internal/core/task"
@@ -26,7 +24,7 @@ import (
 // out of turn, in up to half of the reserve, so that those that can't move don't set their pace.
 //
 // The lines of a function with left-out tasks are incomplete. A member then starts only once a round
-// has verified that all earlier tasks of its key are in memory.
+// has verified that all earlier tasks of its key are in memory. rivals_adopted.go does that for rivals.
 
 // rotation is what the State knows of the tasks that were left out.
 type rotation struct {
@@ -37,79 +35,14 @@ type rotation struct {
 	last     unit                // the last one that has had its turn
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
 	departures [256]uint32
+
+	loading   []uint32 // see SetLoadingJournals
+	newlyHeld int      // rivals that have begun to wait for adopted tasks since the last round
 }
 
-// unit is what takes turns: a line, or a task that is in none.
-type unit struct {
-	function, owner, key string
-	seq                  uint64 // 0 for a line
-}
-
-func (u unit) compare(o unit) int {
-	return cmp.Or(strings.Compare(u.function, o.function), strings.Compare(u.owner, o.owner), strings.Compare(u.key, o.key), cmp.Compare(u.seq, o.seq))
-}
-
-// candidate is a task that a round may choose.
-type candidate struct {
-	unit
-	wrapped bool // its unit comes after the end of the cycle
-	id      string
-	number  uint64       // Record.Seq
-	record  *task.Record // nil if the task was in memory
-}
-
-func compareCandidates(a, b candidate) int {
-	return cmp.Or(btoi(a.wrapped)-btoi(b.wrapped), a.compare(b.unit), cmp.Compare(a.number, b.number), strings.Compare(a.id, b.id))
-}
-
-// selection keeps the first candidates of a round, which arrive in any order. What it keeps of a line
-// is a prefix of the line's candidates.
-type selection struct {
-	size  int
-	depth int // how many of one line; it shrinks so that lines can run side by side
-	kept  []candidate
-	end   *candidate // the first that did not fit, or nil
-}
-
-const (
-	minReserve, maxReserve = 4, 20_000
-	minDepth               = 4
-)
-
-func (x *selection) add(c candidate) {
-	if x.end != nil && compareCandidates(c, *x.end) >= 0 {
-		return
-	}
-	if c.record != nil {
-		c.record = c.record.Clone() // its page is reused
-	}
-	if x.kept = append(x.kept, c); len(x.kept) >= 2*x.size {
-		x.trim()
-	}
-}
-
-// trim sorts the candidates, and drops those that don't fit.
-func (x *selection) trim() {
-	slices.SortFunc(x.kept, compareCandidates)
-	for x.limitDepth(); len(x.kept) > x.size && x.depth > minDepth; x.limitDepth() {
-		x.depth = max(x.depth*3/4, minDepth)
-	}
-	if len(x.kept) > x.size {
-		x.end = new(x.kept[x.size])
-		x.kept = slices.Delete(x.kept, x.size, len(x.kept))
-	}
-}
-
-func (x *selection) limitDepth() {
-	var line unit
-	n := 0
-	x.kept = slices.DeleteFunc(x.kept, func(c candidate) bool {
-		if c.unit != line {
-			line, n = c.unit, 0
-		}
-		n++
-		return n > x.depth
-	})
+func (r *rotation) reserves(id string) bool {
+	_, reserved := r.reserved[id]
+	return reserved
 }
 
 // LeftOut returns about how many tasks an Adoption has left in the store; 0 only if there are none.
@@ -119,21 +52,20 @@ func (s *State) LeftOut() int { return s.rotation.tasks }
 func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) }
 
 // BeginRound begins an Adoption that ends with Rotate. It must get the pages of all journals.
-func (s *State) BeginRound(claimUntil time.Time) *Adoption {
-	a, size := s.Adopt(claimUntil), min(max(s.sixteenths(2), minReserve), maxReserve)
+func (s *State) BeginRound(now time.Time) *Adoption {
+	a, size := s.Adopt(now), min(max(s.sixteenths(2), minReserve), maxReserve)
 	a.choice, a.recalled = &selection{size: size, depth: size}, map[string]struct{}{}
 	a.outOfTurn, a.moving, s.rotation.moving = &selection{size: size / 2, depth: size / 2}, s.rotation.moving, nil
+	a.beginGaps()
 	return a
 }
 
-// noteMove is for the first task of a line when it has ended.
-func (r *rotation) noteMove(m *member) {
-	if e := m.entry; m.verified && e.fn.lines.incomplete {
-		if r.moving == nil {
-			r.moving = map[unit]bool{}
-		}
-		r.moving[unit{e.fn.name, e.task.Owner, e.task.Key, 0}] = true
+// noteMove is for a task that has ended in the turn of its key.
+func (r *rotation) noteMove(e *entry) {
+	if r.moving == nil {
+		r.moving = map[unit]bool{}
 	}
+	r.moving[unit{e.fn.name, e.task.Owner, e.task.Key, 0}] = true
 }
 
 // leaveOut leaves a task in the store.
@@ -146,6 +78,7 @@ func (a *Adoption) leaveOut(now time.Time, r *task.Record) {
 			s.setIncomplete(now, f, true)
 		}
 	}
+	a.openGap(f, r)
 	if a.Left++; a.choice == nil {
 		s.rotation.tasks++
 		s.function(r.Function)
@@ -158,20 +91,24 @@ func (a *Adoption) leaveOut(now time.Time, r *task.Record) {
 
 // review proposes a task that is in memory, if it is in the reserve or waits to be verified.
 func (a *Adoption) review(e *entry, r *task.Record) {
-	if _, reserved := a.s.rotation.reserved[r.ID]; a.choice != nil && (reserved || e.member().unverified()) {
+	if a.choice != nil && (a.s.rotation.reserves(r.ID) || e.member().unverified()) {
 		a.propose(e.fn, r, false)
 	}
 }
 
 func (a *Adoption) propose(f *function, r *task.Record, leftOut bool) {
 	c := candidate{unit: unit{r.Function, r.Owner, r.Key, 0}, id: r.ID, number: r.Seq}
-	if f == nil || !f.lined() {
+	if f == nil || !f.lined() && a.gapOf(f, r).seq == noGap.seq {
 		c.seq = r.Seq + 1
 	}
-	if c.wrapped = c.compare(a.s.rotation.last) <= 0; leftOut {
+	if leftOut {
 		c.record = r
 	}
-	if a.moving[c.unit] {
+	a.add(c)
+}
+
+func (a *Adoption) add(c candidate) {
+	if c.wrapped = c.compare(a.s.rotation.last) <= 0; a.moving[c.unit] {
 		a.outOfTurn.add(c)
 	} else {
 		a.choice.add(c)
@@ -182,6 +119,7 @@ func (a *Adoption) propose(f *function, r *task.Record, leftOut bool) {
 func (a *Adoption) Rotate(now time.Time) {
 	s := a.s
 	s.deferAssigning()
+	a.endGaps()
 	s.replaceLeftOut(a.counts)
 	a.proposeRead()
 	a.choice.trim()
@@ -206,6 +144,7 @@ func (a *Adoption) Rotate(now time.Time) {
 	if s.rotation.tasks = a.Left; a.Left == 0 {
 		s.replaceLeftOut(leftOutCounts{})
 	}
+	s.releaseAdopted(now)
 	s.assignDeferred(now)
 }
 
@@ -241,7 +180,9 @@ func (a *Adoption) emptyReserve(now time.Time, chosen []candidate) {
 			gaps[m.line] = min(gap, e.seq)
 		}
 		a.Left++
-		s.countLeftOut(&s.rotation.counts, s.Record(e.ref), 1)
+		r := s.Record(e.ref)
+		s.countLeftOut(&s.rotation.counts, r, 1)
+		a.openGap(e.fn, r)
 		s.unload(now, e)
 	}
 	for _, l := range lines {
@@ -275,6 +216,7 @@ func (a *Adoption) admit(now time.Time, c candidate) bool {
 			s.reviewLine(now, m.line)
 		}
 	}
+	a.closeGap(c)
 	return true
 }
 

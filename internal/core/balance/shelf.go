@@ -40,7 +40,7 @@ type coldTasks struct {
 	loadingBytes int
 	loadingLine  bool     // that task is from the shelf of a line
 	paused       []*shelf // see resumeLines
-	// held has the tasks that wait until their cold rivals are read. They may have left that state.
+	// held has the tasks that wait until their stored rivals are read. They may have left that state.
 	held []Ref
 
 	now     time.Time               // of the latest Tick or Written

@@ -111,7 +111,7 @@ func (s *State) Fits(t *task.Task) bool {
 // freeSession returns a session that can take a new task of f at once, or nil.
 func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.holdsBack(t) || f.mustQueue(t)):
+	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.holdsBack(t) || s.mustQueue(f, t)):
 		return nil
 	case f.ring.selective() || t.ForeignInputs > 0 || t.HasSaves:
 		return s.freeSessionFor(f, t, size)

@@ -39,6 +39,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	began := d.now()
 	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))
 	loaded := d.homes.beginLoading(journal)
+	d.settle()
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()

@@ -115,7 +115,9 @@ func Open(o Options) (*Dispatcher, error) {
 	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, watcher, &d.stalls, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
-	d.homes = newHomeTable(d.shared(), func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) })
+	d.homes = newHomeTable(d.shared(),
+		func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) },
+		func(journals []uint32) { d.state.SetLoadingJournals(d.now(), journals) })
 	d.runs = runs{d: d, open: map[balance.Ref]*handlerSaves{}}
 	d.forwarder = newForwarder(d.LateResults)
 	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"errors"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,8 @@ type homeTable struct {
 	// setLoading stops or resumes the assignments of a function. While its home is being loaded, a task
 	// that runs, or is first in its line, may be on a later page.
 	setLoading func(function string, loading bool)
+	// setJournals names the journals that are being loaded, for the functions without a home.
+	setJournals func(loading []uint32)
 
 	stored  map[string]uint32 // the journal of each function
 	needed  map[string]bool
@@ -49,9 +52,9 @@ type homeTable struct {
 	changed chan struct{} // see HomesChanged
 }
 
-func newHomeTable(shared bool, setLoading func(string, bool)) *homeTable {
+func newHomeTable(shared bool, setLoading func(string, bool), setJournals func([]uint32)) *homeTable {
 	h := &homeTable{
-		shared: shared, setLoading: setLoading, changed: make(chan struct{}, 1),
+		shared: shared, setLoading: setLoading, setJournals: setJournals, changed: make(chan struct{}, 1),
 		needed: map[string]bool{}, loaded: map[uint32]bool{}, awaited: map[uint32]bool{},
 	}
 	h.table.Store(new(map[string]Home))
@@ -111,6 +114,18 @@ func (h *homeTable) closeAll() {
 	h.update()
 }
 
+// loading returns the journals of which this balancer may have only some tasks, sorted.
+func (h *homeTable) loading() []uint32 {
+	journals := slices.Collect(maps.Keys(h.awaited))
+	for journal, loaded := range h.loaded {
+		if !loaded {
+			journals = append(journals, journal)
+		}
+	}
+	slices.Sort(journals)
+	return journals
+}
+
 // update replaces the table.
 func (h *homeTable) update() {
 	was, table := h.all(), make(map[string]Home, len(h.needed))
@@ -122,10 +137,11 @@ func (h *homeTable) update() {
 			h.setLoading(name, false)
 		}
 	}
+	loading := h.loading()
+	h.setJournals(loading)
 	for name, journal := range h.stored {
-		loaded, held := h.loaded[journal]
-		table[name] = Home{Journal: journal, Here: loaded, Needed: h.needed[name]}
-		h.setLoading(name, held && !loaded || h.awaited[journal])
+		table[name] = Home{Journal: journal, Here: h.loaded[journal], Needed: h.needed[name]}
+		h.setLoading(name, slices.Contains(loading, journal))
 	}
 	if !maps.Equal(table, was) {
 		h.table.Store(&table)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,9 +18,23 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/auth"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 )
+
+// hangingGets is a store whose Get can be made to last as long as its context.
+type hangingGets struct {
+	*memory.Store
+	hangs atomic.Bool
+}
+
+func (s *hangingGets) Get(ctx context.Context, id string) (*task.Record, error) {
+	if s.hangs.Load() {
+		<-ctx.Done()
+	}
+	return s.Store.Get(ctx, id)
+}
 
 func TestOpenCalls_RightToSeeTheTaskIsTaken_EndWithinASecond(t *testing.T) {
 	for _, right := range []string{"observe: true", "answer: [approve]"} {
@@ -38,7 +53,8 @@ func TestOpenCalls_RightToSeeTheTaskIsTaken_EndWithinASecond(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: directory})
+			store := &hangingGets{Store: memory.New()}
+			h := serve(t, dispatch.Options{Store: store}, api.Options{Directory: directory})
 			var running sync.WaitGroup
 			defer running.Wait()
 			ctx, cancel := context.WithTimeout(h.ctx, 2*time.Second)
@@ -72,6 +88,7 @@ func TestOpenCalls_RightToSeeTheTaskIsTaken_EndWithinASecond(t *testing.T) {
 			}
 			synctest.Wait()
 			ended.Range(func(call, _ any) bool { t.Errorf("%s has ended with the right %s", call, right); return true })
+			store.hangs.Store(true) // one goroutine checks all calls, so it must not read
 			grant("monitor: true")
 			time.Sleep(time.Second)
 			for call, want := range map[string]any{"wait theirs": true, "watch theirs": true, "wait own": nil, "watch own": nil} {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"sync"
 
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
@@ -12,25 +11,19 @@ import (
 // mayKnow reports tasks of other principals as not found. A lasting call ends so when it loses its right.
 func (s *Tasks) mayKnow(ctx context.Context, id string) error {
 	who := admission.From(ctx)
-	if who.Rights() == nil {
+	if who.Rights() == nil || who.SeesAll() && !who.Lasting() {
 		return nil
 	}
-	read := sync.OnceValues(func() (label, error) {
-		r, err := s.backend.Task(ctx, id)
-		if err != nil {
-			return label{}, failed(ctx, s.log.log, err)
-		}
-		return labelOf(r), nil
-	})
+	r, err := s.backend.Task(ctx, id)
+	if err != nil {
+		return failed(ctx, s.log.log, err)
+	}
+	l := labelOf(r)
 	return who.Require(func() error {
-		if who.SeesAll() {
-			return nil
-		}
-		l, err := read()
-		if err == nil && !l.seenBy(who) {
+		if !l.seenBy(who) {
 			return Refuse(dispatch.ErrTaskNotFound)
 		}
-		return err
+		return nil
 	})
 }
 

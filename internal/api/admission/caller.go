@@ -116,8 +116,12 @@ func (c *Caller) MayWork(functions []string) error {
 	return all(p)
 }
 
+// Lasting reports whether the call ends when its caller loses a right.
+func (c *Caller) Lasting() bool { return c != nil && c.condition.Load() != nil }
+
 // Require ends a lasting call as soon as holds returns an error, which it may use the Caller to find
-// out. It returns the present result. Only one goroutine may call Require.
+// out. It returns the present result. Only one goroutine may call Require. holds must not block, since
+// one goroutine checks all calls.
 func (c *Caller) Require(holds func() error) error {
 	if c.principal() == nil {
 		return holds()
@@ -217,7 +221,7 @@ func (c *Caller) Leave() {
 	if c == nil {
 		return
 	}
-	if c.condition.Load() != nil {
+	if c.Lasting() {
 		c.a.unwatch(c)
 	}
 	if c.cancel != nil {

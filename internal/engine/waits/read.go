@@ -12,6 +12,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 	"reparto/internal/engine/watch"
+	"reparto/internal/wire/loop"
 )
 
 // A sweep reads the dependencies again that the watcher does not poll. The pause before the next one
@@ -40,6 +41,8 @@ func (t *Tracker) Run(ctx context.Context) {
 			return
 		case <-t.ready:
 			r.readDue(ctx)
+		case <-t.turn:
+			r.copyInTurn(ctx)
 		case <-timer.C:
 			pause := sharedPause
 			if r.failed || t.watcher != nil || time.Since(rested) >= lonePause {
@@ -208,6 +211,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 	}
 	var resolved []Resolution
 	var succeeded []*dependency // tasks still wait for their results
+	var budget copyBudget
 	r.mu.Lock()
 	for i, d := range all {
 		s := seen[i]
@@ -220,7 +224,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		} else if s.Stored != nil {
 			f.origin = s.Stored.Origin()
 		}
-		if resolved = r.end(resolved, d, f); d.live > 0 && f.outcome != nil && f.outcome.State == task.Succeeded {
+		if resolved = r.end(resolved, d, f, &budget); d.live > 0 && !d.uncopied && f.outcome != nil && f.outcome.State == task.Succeeded {
 			succeeded = append(succeeded, d)
 		}
 		r.watch(d, s.Stored)
@@ -228,7 +232,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 	}
 	r.mu.Unlock()
 	r.resolve(resolved)
-	if err := r.readResults(ctx, succeeded, read); err != nil {
+	if err := r.readResults(ctx, succeeded, read, &budget); err != nil {
 		r.fail(ctx, err) // smaller parts would not help
 	}
 	return nil
@@ -256,8 +260,17 @@ func (r *reading) resolve(resolved []Resolution) {
 }
 
 // readResults resolves dependencies that have succeeded. It returns the last error.
-func (r *reading) readResults(ctx context.Context, all []*dependency, read uint64) (failed error) {
+func (r *reading) readResults(ctx context.Context, all []*dependency, read uint64, budget *copyBudget) (failed error) {
 	for part := range slices.Chunk(all, maxGets) {
+		if budget.spent() {
+			r.mu.Lock()
+			for _, d := range part {
+				r.copyLater(d)
+			}
+			r.mu.Unlock()
+			loop.Wake(r.turn) // the write of the copies so far may be over
+			continue
+		}
 		records, errs := make([]*task.Record, len(part)), make([]error, len(part))
 		var getting sync.WaitGroup
 		for i, d := range part {
@@ -272,9 +285,9 @@ func (r *reading) readResults(ctx context.Context, all []*dependency, read uint6
 				failed = errs[i]
 			case d.live == 0:
 			case got == nil:
-				resolved = r.end(resolved, d, finding{read: read, missing: true})
+				resolved = r.end(resolved, d, finding{read: read, missing: true}, budget)
 			case got.State.Terminal():
-				resolved = r.end(resolved, d, finding{read: read, owner: got.Owner, outcome: got, whole: true})
+				resolved = r.end(resolved, d, finding{read: read, owner: got.Owner, outcome: got, whole: true}, budget)
 			}
 		}
 		r.mu.Unlock()

@@ -97,6 +97,7 @@ type Tracker struct {
 	watcher *watch.Watcher // nil unless the store is shared
 	log     *slog.Logger
 	ready   chan struct{} // wakes Run
+	turn    chan struct{} // wakes it for copyInTurn
 	awaited atomic.Int64  // len(dependencies)
 
 	mu           sync.Mutex // guards what follows
@@ -104,6 +105,7 @@ type Tracker struct {
 	dependencies map[string]*dependency
 	unread       []*waiter     // their notes must be read
 	due          []*dependency // must be read soon
+	uncopied     []*dependency // see copyLater
 	reads        uint64        // counts the reads of dependencies that have begun
 }
 
@@ -125,6 +127,7 @@ type dependency struct {
 	subscribers []subscriber // some may have ended; see subscriber.live
 	live        int
 	due         bool                // it is in Tracker.due
+	uncopied    bool                // it is in Tracker.uncopied
 	foreign     *watch.Subscription // nil unless another balancer holds it
 }
 
@@ -138,7 +141,10 @@ func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
 
 // New returns a Tracker without tasks. w is nil unless the store is shared. Call Run.
 func New(h Holder, w *watch.Watcher, stalls *stall.Board, log *slog.Logger) *Tracker {
-	return &Tracker{holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), waiters: map[waiterKey]*waiter{}, dependencies: map[string]*dependency{}}
+	return &Tracker{
+		holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		waiters: map[waiterKey]*waiter{}, dependencies: map[string]*dependency{},
+	}
 }
 
 // Awaited returns how many tasks others wait for.
@@ -240,7 +246,7 @@ func (t *Tracker) tidy(d *dependency) {
 		d.subscribers = nil
 		d.foreign.Stop()
 		if delete(t.dependencies, d.id); len(t.dependencies) == 0 {
-			t.dependencies = map[string]*dependency{} // a map never shrinks
+			t.dependencies, t.uncopied = map[string]*dependency{}, nil // a map never shrinks
 		}
 		t.awaited.Store(int64(len(t.dependencies)))
 	case d.live < len(d.subscribers)/2:
@@ -256,10 +262,15 @@ func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if len(t.uncopied) > 0 {
+		loop.Wake(t.turn)
+	}
+	var budget copyBudget
 	for i := range changes {
 		if r := changes[i].Record; r != nil && r.State.Terminal() {
 			if d := t.dependencies[r.ID]; d != nil {
-				resolved = t.end(resolved, d, finding{owner: r.Owner, outcome: r, whole: true, read: t.reads + 1})
+				budget = min(budget, copyBytes-1) // one copy costs no more than this write did, so a chain never waits
+				resolved = t.end(resolved, d, finding{owner: r.Owner, outcome: r, whole: true, read: t.reads + 1}, &budget)
 			}
 		}
 	}
@@ -297,7 +308,7 @@ type finding struct {
 // end appends the resolutions that follow from a finding, and ends their subscriptions. For a
 // task of another owner, the dependency counts as missing: its ID was used again. The caller
 // holds t.mu.
-func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolution {
+func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *copyBudget) []Resolution {
 	var missing, with, without *task.Ending
 	for _, s := range d.subscribers {
 		var e *task.Ending
@@ -311,7 +322,10 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolut
 		case w.After.OmitResults || f.outcome.State != task.Succeeded:
 			e = once(&without, func() *task.Ending { return f.outcome.Ending(true) })
 		case f.whole:
-			e = once(&with, func() *task.Ending { return f.outcome.Ending(false) })
+			if e = once(&with, func() *task.Ending { return f.outcome.Ending(false) }); !budget.allows(e) {
+				t.copyLater(d)
+				continue
+			}
 		default:
 			continue
 		}

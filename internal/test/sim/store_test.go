@@ -19,6 +19,8 @@ type storeFaults struct {
 	cut, slow, failWrites, loseAnswers, failMail atomic.Int32
 	// These fail all calls of one kind.
 	failNotes, failLooks, failReceive, failBeats atomic.Bool
+	// perNoteByte is how long a write takes for each byte of its notes, in nanoseconds.
+	perNoteByte atomic.Int64
 
 	mu   sync.Mutex // guards dice
 	dice dice
@@ -99,6 +101,11 @@ func (s *sharedStore) mail(ctx context.Context, f func() error) error {
 func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
 	if s.faults.strikes(&s.faults.failWrites) {
 		return nil, errStore
+	}
+	if each := s.faults.perNoteByte.Load(); each > 0 {
+		for i := range changes {
+			sleep(ctx, time.Duration(each*int64(task.NoteBytes(changes[i].Notes))))
+		}
 	}
 	verdicts, err := call(ctx, s, func() ([]task.Verdict, error) { return s.Store.Write(ctx, changes) })
 	if s.faults.strikes(&s.faults.loseAnswers) {

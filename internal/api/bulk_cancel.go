@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"slices"
+	"time"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
@@ -70,12 +71,14 @@ func (s *Tasks) scanAll(ctx context.Context, q task.Query, token string, use fun
 	}
 }
 
-// hold holds those of the tasks that the end of another could release.
+// hold holds those of the tasks that the end of another could release. Under keep-latest, such a task
+// is SCHEDULED although it is due.
 func (s *Tasks) hold(ctx context.Context, tasks []task.Record) error {
 	var waiting []task.Record
 	for i := range tasks {
 		r := &tasks[i]
-		if r.Waiting() || r.AwaitsChildren() || r.State == task.Scheduled && s.backend.LineKind(r.Function) != task.NoLine {
+		forItsKey := r.State == task.Scheduled && (time.Until(r.Due) < clockSkew || s.backend.LineKind(r.Function) != task.NoLine)
+		if r.Waiting() || r.AwaitsChildren() || forItsKey {
 			waiting = append(waiting, *r)
 		}
 	}

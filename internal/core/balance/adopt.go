@@ -101,7 +101,7 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 		case other != nil && a.choice == nil:
 			left++
 			continue
-		case other != nil || !a.fits(r):
+		case other != nil || !a.fits(r) || s.rotation.holds(now, r.ID):
 			a.leaveOut(now, r)
 			continue
 		}

@@ -6,7 +6,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-// This file has what retries and cancellations need of tasks that wait for others.
+// This file has what retries need of tasks that wait for others.
 
 // keepWithFailure keeps a task that a failed or expired dependency has just cancelled for as long as
 // a failure of its own, and as that dependency. So the graph can be retried while its failure is kept.
@@ -48,13 +48,6 @@ func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
 	s.schedule(e, e.task.Deadline)
 	s.changes.touch(e)
 	s.effects = append(s.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID, Durable: true}) // the notes must be on disk
-}
-
-// HoldBehind keeps a task that is behind another in its line from starting before the given time.
-func (s *State) HoldBehind(ref Ref, until time.Time) {
-	if e := s.tasks.get(ref); e != nil && e.state == task.Scheduled && e.behind() {
-		e.due, e.member().held = later(e.due, until), true
-	}
 }
 
 // Overtakes reports whether a task that waits for others is first in a line with a task that is not

@@ -212,7 +212,7 @@ func (s *State) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 	for i := range p.ByID {
 		if e, _ := s.load(now, &p.ByID[i]); e != nil {
 			s.cold.lingering = append(s.cold.lingering, e.ref)
-			s.passHold(e)
+			s.passHold(now, e)
 		}
 	}
 	for _, sh := range rd.emptied {

@@ -48,7 +48,7 @@ type member struct {
 	early bool
 	// verified says that no earlier task of the key is left out, although the lines are incomplete.
 	verified bool
-	held     bool // see HoldBehind
+	held     bool // see Hold
 }
 
 // follows reports whether an earlier task of the line is unfinished, or may be.

@@ -19,12 +19,6 @@ const (
 	lineLead = 4
 )
 
-// lineHold keeps the cold tasks of a line from being read in turn; see HoldCold.
-type lineHold struct {
-	tasks int // that are yet to be read by their IDs
-	until time.Time
-}
-
 func (f *function) lineShelfName(owner, key string) task.Shelf {
 	return task.Shelf{Function: f.name, Owner: owner, Key: key, Priority: task.LinePriority}
 }
@@ -142,28 +136,6 @@ func (s *State) reviewShelf(now time.Time, sh *shelf) {
 func (s *State) leaveColdLine(now time.Time, e *entry) {
 	s.changes.touch(e)
 	s.stepForward(now, e)
-}
-
-// HoldCold is HoldBehind for a stored task that may be cold. Its line is not read on until as many of
-// its tasks were read by their IDs, as for a cancellation; each of these is then held.
-func (s *State) HoldCold(r *task.Record, until time.Time) {
-	if ref, warm := s.Find(r.ID); warm {
-		s.HoldBehind(ref, until)
-	} else if f := s.functions[r.Function]; f != nil && r.State == task.Scheduled {
-		if sh := f.lineShelf(r.Owner, r.Key); sh != nil {
-			sh.hold = lineHold{sh.hold.tasks*btoi(s.isHeld(sh)) + 1, until}
-		}
-	}
-}
-
-func (s *State) isHeld(sh *shelf) bool { return sh.hold.tasks > 0 && sh.hold.until.After(s.cold.now) }
-
-// passHold passes the hold of its shelf to a task that was read by its ID.
-func (s *State) passHold(e *entry) {
-	if sh := e.fn.lineShelf(e.task.Owner, e.task.Key); sh != nil && s.isHeld(sh) {
-		sh.hold.tasks--
-		s.HoldBehind(e.ref, sh.hold.until)
-	}
 }
 
 // proposeRead proposes the members that were read from their shelves and wait to be verified. The pages

@@ -70,7 +70,12 @@ func TestColdLines_HeldTasksAreCancelledFromTheHead_OnlyTheOthersStart(t *testin
 	r.join("f", 1, 0)
 	r.settle()
 	for n := 1; n < tasks; n++ {
-		r.s.HoldCold(must(r.store.Get(t.Context(), r.task(n, "").ID)), r.now.Add(time.Minute))
+		id, until := r.task(n, "").ID, r.now.Add(time.Minute)
+		if ref, warm := r.s.Find(id); warm {
+			r.s.Hold(r.now, ref, until)
+		} else {
+			r.s.HoldStored(must(r.store.Get(t.Context(), id)), until)
+		}
 	}
 	for n := 1; n < tasks; n++ {
 		r.read(r.task(n, "").ID)

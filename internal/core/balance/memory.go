@@ -30,6 +30,8 @@ const (
 	failureBytes  = 112
 	pastBytes     = 160
 	markBytes     = 640 // an orphan, or a mark that is not written yet
+	// What the rotation remembers of a held task, or of a key that moves.
+	turnEntryBytes = 160
 	// A map of metadata, and each of its entries.
 	mapBytes, mapEntryBytes = 280, 64
 )
@@ -53,7 +55,7 @@ func (s *State) SetOutside(o Outside) { s.outside = o }
 // Memory returns what the State holds.
 func (s *State) Memory() Memory {
 	m := s.tasks.charged
-	m.Tasks += s.counts.bytes + s.counts.resident
+	m.Tasks += s.counts.bytes + s.counts.resident + (len(s.rotation.held)+len(s.rotation.moving))*turnEntryBytes
 	m.Keys = s.counts.keys*keyBytes + s.cold.shelves*shelfBytes + len(s.functions)*functionBytes + len(s.owners.usage)*ownerBytes
 	m.Dependencies += s.outside.Awaited * task.DependencyBytes
 	m.Attempts += (s.orphans.len + s.marks.unwritten) * markBytes

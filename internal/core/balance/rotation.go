@@ -36,8 +36,9 @@ type rotation struct {
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
 	departures [256]uint32
 
-	loading   []uint32 // see SetLoadingJournals
-	newlyHeld int      // rivals that have begun to wait for adopted tasks since the last round
+	held      map[string]time.Time // until when, by ID; see HoldStored
+	loading   []uint32             // see SetLoadingJournals
+	newlyHeld int                  // rivals that have begun to wait for adopted tasks since the last round
 }
 
 func (r *rotation) reserves(id string) bool {
@@ -62,6 +63,9 @@ func (s *State) BeginRound(now time.Time) *Adoption {
 
 // noteMove is for a task that has ended in the turn of its key.
 func (r *rotation) noteMove(e *entry) {
+	if r.tasks == 0 {
+		return
+	}
 	if r.moving == nil {
 		r.moving = map[unit]bool{}
 	}
@@ -143,7 +147,9 @@ func (a *Adoption) Rotate(now time.Time) {
 	}
 	if s.rotation.tasks = a.Left; a.Left == 0 {
 		s.replaceLeftOut(leftOutCounts{})
+		s.rotation.moving = nil
 	}
+	s.rotation.endHolds(now)
 	s.releaseAdopted(now)
 	s.assignDeferred(now)
 }
@@ -200,7 +206,7 @@ func (a *Adoption) admit(now time.Time, c candidate) bool {
 	s.ForgetKept(c.id)
 	e := s.tasks.byID[c.id]
 	if _, recalled := a.recalled[c.id]; c.record != nil && !recalled {
-		if e != nil && e.d != nil {
+		if e != nil && e.d != nil || s.rotation.holds(now, c.id) {
 			return false
 		}
 		if e != nil {
@@ -252,15 +258,20 @@ func (r *rotation) departuresOf(id string) *uint32 {
 }
 
 // RecallLeftOut adds a task that was left out, because a call names it. The task must be warm and
-// unfinished, and its Departures must be the same as before the read.
-func (s *State) RecallLeftOut(now time.Time, r *task.Record) {
+// unfinished, and its Departures must be the same as before the read. It is held for the given time.
+func (s *State) RecallLeftOut(now time.Time, r *task.Record, hold time.Duration) {
 	if s.ForgetKept(r.ID); s.Knows(r.ID) {
 		return
 	}
 	if a := s.adoption; a != nil && a.recalled != nil {
 		a.recalled[r.ID] = struct{}{}
 	}
-	s.addToReserve(now, r, false)
+	s.deferAssigning()
+	e := s.addToReserve(now, r, false)
+	if until := later(now.Add(hold), s.rotation.held[r.ID]); until.After(now) {
+		s.Hold(now, e.ref, until)
+	}
+	s.assignDeferred(now)
 }
 
 // mayBeLeftOut reports whether the store has all that is known of a task, and no call waits for it.

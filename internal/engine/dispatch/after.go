@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
@@ -167,38 +166,6 @@ func (d *Dispatcher) PlanRetry(ctx context.Context, r *task.Record) ([][]*task.R
 // FailedDependencies returns those tasks of PlanRetry that r names itself.
 func (d *Dispatcher) FailedDependencies(ctx context.Context, r *task.Record) ([]*task.Record, error) {
 	return waits.FailedDependencies(ctx, repairable{holder{d}}, r)
-}
-
-// holdTime is how long HoldTasks holds a task, in case its cancellation never comes.
-const holdTime = 2 * time.Minute
-
-// HoldTasks keeps tasks that are about to be cancelled from being released by the end of others: of
-// their dependencies, or of those before them in a line. It ignores the tasks of other balancers.
-func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
-	var others []string
-	d.mu.Lock()
-	for i := range tasks {
-		if ref, held := d.state.Find(tasks[i].ID); held {
-			d.state.HoldBehind(ref, d.now().Add(holdTime))
-			d.waits.Hold(waitKey(ref), time.Now().Add(holdTime))
-		} else if d.state.Cold() > 0 {
-			others = append(others, tasks[i].ID)
-		}
-	}
-	d.mu.Unlock()
-	if len(others) == 0 {
-		return nil
-	}
-	stored, err := d.opt.Store.GetMany(ctx, others) // another balancer sends only the IDs
-	if err != nil {
-		return &StoreError{err}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for i := range stored {
-		d.state.HoldCold(&stored[i], d.now().Add(holdTime))
-	}
-	return nil
 }
 
 // holder implements waits.Holder. Each read blocks for at most StoreLimit, and its error is a

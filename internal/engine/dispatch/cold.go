@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,8 +22,9 @@ type ColdStore interface {
 }
 
 // lockTask finds a durable task without an outcome on disk, and reads it first if it is cold or
-// left out. It returns with d.mu held, unless there is an error.
-func (d *Dispatcher) lockTask(ctx context.Context, id string) (ref balance.Ref, held bool, err error) {
+// left out. It returns with d.mu held, unless there is an error. A left-out task does not start
+// within the time hold.
+func (d *Dispatcher) lockTask(ctx context.Context, id string, hold time.Duration) (ref balance.Ref, held bool, err error) {
 	for absent := false; ; {
 		d.mu.Lock()
 		cold, leftOut, departures := d.state.Cold() > 0, d.state.LeftOut() > 0, d.state.Departures(id)
@@ -38,7 +40,7 @@ func (d *Dispatcher) lockTask(ctx context.Context, id string) (ref balance.Ref, 
 			absent = missing[id]
 		}
 		if absent && leftOut {
-			if absent, err = d.recallLeftOut(ctx, id, departures); err != nil {
+			if absent, err = d.recallLeftOut(ctx, id, departures, hold); err != nil {
 				return ref, false, err
 			}
 		}

@@ -107,7 +107,7 @@ func (d *Dispatcher) rotate(ctx context.Context) (left int, err error) {
 // recallLeftOut brings a task into memory if an adoption has left it out. departures is the state's
 // number from before the task was found to be neither warm nor cold. Unless the task is absent, the
 // caller must look for it again.
-func (d *Dispatcher) recallLeftOut(ctx context.Context, id string, departures uint32) (absent bool, err error) {
+func (d *Dispatcher) recallLeftOut(ctx context.Context, id string, departures uint32, hold time.Duration) (absent bool, err error) {
 	r, err := d.get(ctx, id)
 	if err != nil || r == nil || r.State.Terminal() || r.State == task.Running || r.Unnumbered() {
 		return true, err
@@ -125,7 +125,7 @@ func (d *Dispatcher) recallLeftOut(ctx context.Context, id string, departures ui
 		return false, nil
 	}
 	d.prepare(r, &loading{})
-	d.state.RecallLeftOut(d.now(), r)
+	d.state.RecallLeftOut(d.now(), r, hold)
 	d.settle()
 	return false, nil
 }

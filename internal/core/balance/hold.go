@@ -1,0 +1,83 @@
+package balance
+
+import (
+	"maps"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// A task that is about to be cancelled is held, so that neither the end of another task nor its own
+// return to memory starts it. A hold ends by itself, in case the cancellation never comes.
+
+// Hold keeps a task from starting before the given time, if it waits for a worker or for tasks of its key.
+func (s *State) Hold(now time.Time, ref Ref, until time.Time) {
+	e := s.tasks.get(ref)
+	if e == nil || !e.waiting() {
+		return
+	}
+	if s.rotation.reserves(e.task.ID) {
+		s.rotation.hold(e.task.ID, until)
+	}
+	switch {
+	case e.behind():
+		e.due, e.member().held = later(e.due, until), true
+	case e.state == task.Queued:
+		s.schedule(e, until)
+		s.assignBehind(now, e)
+	case e.due.Before(until):
+		s.schedule(e, until)
+	}
+}
+
+// HoldStored is Hold for a task that is only in the store. If it is left out, it gets no turn. If it
+// is cold, its line is not read on until as many of its tasks were read by their IDs, as for a
+// cancellation; each of these is then held.
+func (s *State) HoldStored(r *task.Record, until time.Time) {
+	f := s.functions[r.Function]
+	if f == nil || r.State != task.Scheduled {
+		return
+	}
+	if sh := f.lineShelf(r.Owner, r.Key); sh != nil && !staysWarm(&r.Task, f) {
+		sh.hold = lineHold{sh.hold.tasks*btoi(s.isHeld(sh)) + 1, until}
+	} else if s.rotation.counts.has(f) {
+		s.rotation.hold(r.ID, until)
+	}
+}
+
+// lineHold keeps the cold tasks of a line from being read in turn.
+type lineHold struct {
+	tasks int // that are yet to be read by their IDs
+	until time.Time
+}
+
+func (s *State) isHeld(sh *shelf) bool { return sh.hold.tasks > 0 && sh.hold.until.After(s.cold.now) }
+
+// passHold passes the hold of its shelf to a task that was read by its ID.
+func (s *State) passHold(now time.Time, e *entry) {
+	if sh := e.fn.lineShelf(e.task.Owner, e.task.Key); sh != nil && s.isHeld(sh) {
+		sh.hold.tasks--
+		s.Hold(now, e.ref, sh.hold.until)
+	}
+}
+
+// hold keeps the rounds from bringing a task into memory.
+func (r *rotation) hold(id string, until time.Time) {
+	if r.tasks == 0 {
+		return
+	}
+	if r.held == nil {
+		r.held = map[string]time.Time{}
+	}
+	r.held[id] = later(r.held[id], until)
+}
+
+func (r *rotation) holds(now time.Time, id string) bool { return r.held[id].After(now) }
+
+// endHolds is for the end of a round.
+func (r *rotation) endHolds(now time.Time) {
+	maps.DeleteFunc(r.held, func(_ string, until time.Time) bool { return !until.After(now) })
+	if r.tasks == 0 || len(r.held) == 0 {
+		r.held = nil
+	}
+}

@@ -1,0 +1,50 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// How long a task is held, in case its cancellation never comes: by HoldTasks, and by the cancellation
+// itself when that brings it into memory.
+const holdTime, recallHold = 2 * time.Minute, time.Second
+
+// HoldTasks keeps tasks that are about to be cancelled from being released by the end of others: of
+// their dependencies, or of earlier ones of their keys. It ignores the tasks of other balancers.
+func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
+	var others []string
+	holdWarm := func(id string) bool {
+		ref, warm := d.state.Find(id)
+		if warm {
+			d.state.Hold(d.now(), ref, d.now().Add(holdTime))
+			d.waits.Hold(waitKey(ref), time.Now().Add(holdTime))
+		}
+		return warm
+	}
+	d.mu.Lock()
+	for i := range tasks {
+		if !holdWarm(tasks[i].ID) && d.state.Cold()+d.state.LeftOut() > 0 {
+			others = append(others, tasks[i].ID)
+		}
+	}
+	d.settle()
+	d.mu.Unlock()
+	if len(others) == 0 {
+		return nil
+	}
+	stored, err := d.opt.Store.GetMany(ctx, others) // another balancer sends only the IDs
+	if err != nil {
+		return &StoreError{err}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range stored {
+		if !holdWarm(stored[i].ID) {
+			d.state.HoldStored(&stored[i], d.now().Add(holdTime))
+		}
+	}
+	d.settle()
+	return nil
+}

@@ -1,0 +1,72 @@
+package dispatch
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+// wantHeld holds a task of function f, and cancels the one that it waits for.
+func wantHeld(t *testing.T, d *Dispatcher, id, awaited string) {
+	t.Helper()
+	ses := attach(t, d, "w", 5, "f")
+	if err := d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: id}}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.CancelTask(t.Context(), awaited); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range [][]string{nil, {id}} {
+		if ids := startsWithin(t, ses, holdTime*3/4); !slices.Equal(ids, want) {
+			t.Fatalf("these tasks have started: %v; want %v", ids, want)
+		}
+		checkInvariants(t, d)
+	}
+}
+
+func waitingJoin(after string) task.Task {
+	join := ofFunction("f", alwaysAfter("join", after))
+	join.Durable.After.OmitResults = true
+	return join
+}
+
+func TestHoldTasks_JoinIsLeftOut_StartsOnlyAfterTheHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wantHeld(t, adoptBehindBallast(t, waitingJoin("0-0")), "join", "0-0")
+	})
+}
+
+func TestHoldTasks_JoinIsInTheReserve_StartsOnlyAfterTheHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := adoptBehindBallast(t, waitingJoin("0-0"))
+		if _, err := d.ExplainTask(t.Context(), "join"); err != nil {
+			t.Fatal(err)
+		}
+		wantHeld(t, d, "join", "0-0")
+	})
+}
+
+func TestHoldTasks_TaskWaitsForARival_StartsOnlyAfterTheHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"f": {OnLimit: task.KeepLatest, KeyMaxRunning: 1}}})
+		newer := requestFor("k", "new")
+		newer.Durable.Submitted = true // so it may not replace the older one
+		enqueueGraph(t, d, dependent("idle"), requestFor("k", "old", "idle"), newer)
+		wantHeld(t, d, "new", "old")
+	})
+}
+
+func TestCancelTask_QueuedTaskIsLeftOut_DoesNotStartIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := adoptBehindBallast(t, dependent("queued"))
+		attach(t, d, "w", 5, "queued")
+		time.Sleep(roundPause / 2)
+		if r, err := d.CancelTask(t.Context(), "queued"); err != nil || r.State != task.Cancelled || len(r.Attempts) > 0 {
+			t.Errorf("got %+v, %v; want a cancelled task without an attempt", r, err)
+		}
+	})
+}

@@ -108,6 +108,23 @@ func (b *batch) send() {
 // reminderDelay is longer than any world.
 const reminderDelay = 24 * time.Hour
 
+// addBallast fills about half of each balancer's memory with reminders that have a dependency.
+func (w *world) addBallast() {
+	for number, at := range w.balancers {
+		name := "ballast-" + at.name
+		c := &caller{w: w, Client: w.dial(name, "ops", number)}
+		var stories []*story
+		for i := range w.plan.MaxWarm/2 + diceOf(w.plan.Seed, name).IntN(3) {
+			s := &story{id: fmt.Sprint(name, "-", i)}
+			if s.task = (client.DurableTask{ID: s.id, Function: plain, Delay: reminderDelay}); i > 0 {
+				s.task.After.IDs = []string{stories[0].id}
+			}
+			stories = append(stories, s)
+		}
+		c.enqueue(stories...)
+	}
+}
+
 func (b *batch) newStory(function string) *story {
 	p, d := b.w.plan, b.dice
 	s := &story{id: fmt.Sprintf("%s.%02d", b.name, len(b.stories)*b.stride%100), owner: b.owner, batch: b.name}

@@ -61,6 +61,7 @@ const (
 	probes       feature = "probes"    // plain calls whose duration counts
 	runs         feature = "runs"      // steps, sleeps and children
 	questions    feature = "questions" // manual tasks
+	ballast      feature = "ballast"   // reminders that stay in memory; those of two balancers don't fit into one
 )
 
 var allFeatures = []feature{
@@ -129,7 +130,9 @@ func planOf(seed uint64) *plan {
 	p.LongShare = pick(d, 12, 40)
 	p.chooseWorkers(diceOf(seed, "workers"))
 	p.chooseLimits(diceOf(seed, "limits"))
-	if d.chance(75) {
+	if diceOf(seed, tightAdoptions.name).chance(12) {
+		p.press(d, tightAdoptions)
+	} else if d.chance(75) {
 		p.press(d, pick(d, themes...))
 	}
 	if diceOf(seed, first).chance(25) {

@@ -28,7 +28,7 @@ var (
 
 // The usual seeds have each theme and each shape. List only seeds that have passed many times.
 var (
-	usualSeeds = []uint64{6, 14, 1, 4, 9, 15, 19, 39}
+	usualSeeds = []uint64{6, 12, 1, 2, 9, 19, 33, 39, 53}
 	moreSeeds  = []uint64{5, 8, 11, 13, 17, 18, 21, 23, 24, 26, 27, 29, 31, 34, 36, 37, 38, 40, 41, 42}
 )
 
@@ -74,7 +74,7 @@ func run(t *testing.T, seed uint64) *findings {
 // explore runs new seeds until its time is over or Ctrl-C, and prints how often each rare path was reached.
 func explore(t *testing.T) {
 	if *onlyTheme != "" && !slices.Contains(slices.Concat(allFeatures, rarerFeatures), feature(*onlyTheme)) &&
-		!slices.ContainsFunc(themes, func(o theme) bool { return o.name == *onlyTheme }) {
+		!slices.ContainsFunc(append(themes, tightAdoptions), func(o theme) bool { return o.name == *onlyTheme }) {
 		t.Fatalf("-sim.theme %q: name a theme of themes_test.go, or a feature of plan_test.go", *onlyTheme)
 	}
 	first := *firstSeed

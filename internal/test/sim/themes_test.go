@@ -47,6 +47,16 @@ var themes = []theme{
 	},
 }
 
+// tightAdoptions keeps adopted tasks taking turns until the end. Like rarerFeatures, it has dice of its own.
+var tightAdoptions = theme{
+	"tight adoptions", []feature{ballast, backlogs, graphs, failures}, []string{latest, latest, strict, plain},
+	[]actionKind{pause, cancelAll, repair}, []faultKind{killBalancer, restartBalancer},
+	func(p *plan, d dice) {
+		p.several(d)
+		p.MaxWarm, p.MaxDurable, p.MaxMemory = pick(d, 32, 64), 0, 1<<30
+	},
+}
+
 // press adds a theme to the plan. In half of the plans, it also replaces the other functions, actions
 // and faults.
 func (p *plan) press(d dice, t theme) {

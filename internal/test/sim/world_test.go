@@ -114,6 +114,9 @@ func (w *world) configure() error {
 func (w *world) load() {
 	ctx, cancel := context.WithTimeout(w.ctx, loadTime)
 	defer cancel()
+	if w.plan.has(ballast) {
+		w.addBallast()
+	}
 	var actors sync.WaitGroup
 	for number := range 3 {
 		c := w.newCaller(number)

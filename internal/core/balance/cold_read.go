@@ -64,7 +64,7 @@ func (s *State) tickCold(now time.Time) {
 	s.cold.now = now
 	switch at := s.coldDeadline(); {
 	case at.IsZero() || at.After(now):
-	case s.occupied() >= s.sixteenths(18): // more than is accepted, so that new tasks can't starve these
+	case !s.hasRoomForDue():
 		s.cold.byWake.notBefore = now.Add(noRoomPause)
 	default:
 		s.cold.byWake.due = true
@@ -316,7 +316,10 @@ func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
 		if !passed {
 			break
 		}
-		if e != nil && e.wake().Sub(now) > lookahead { // the caller has extended its deadline
+		if e == nil {
+			continue
+		}
+		if s.noteDue(e); e.wake().Sub(now) > lookahead { // the caller has extended its deadline
 			s.offer(e)
 		}
 	}

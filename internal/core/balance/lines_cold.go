@@ -92,7 +92,7 @@ func (s *State) lineShelfFor(m *member, pressure int) (name task.Shelf, cold boo
 func (s *State) refillLine(sh *shelf) {
 	switch {
 	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(s.pageOf(sh), lineLead)):
-	case s.isHeld(sh) || !sh.fn.lined() && s.occupied() >= s.sixteenths(18):
+	case s.isHeld(sh) || !sh.fn.lined() && !s.hasRoomForDue():
 		sh.paused, s.cold.paused = true, append(s.cold.paused, sh)
 	default:
 		s.cold.want(sh)
@@ -134,6 +134,7 @@ func (s *State) reviewShelf(now time.Time, sh *shelf) {
 
 // leaveColdLine is for a task from the shelf of a line that has ended. The next write finds its new place.
 func (s *State) leaveColdLine(now time.Time, e *entry) {
+	s.noteDue(e)
 	s.changes.touch(e)
 	s.stepForward(now, e)
 }

@@ -42,6 +42,8 @@ type coldTasks struct {
 	paused       []*shelf // see resumeLines
 	// held has the tasks that wait until their stored rivals are read. They may have left that state.
 	held []Ref
+	// extra has the tasks that noteDue has counted. They may have left memory.
+	extra []Ref
 
 	now     time.Time               // of the latest Tick or Written
 	planned map[task.Shelf]struct{} // the new shelves of the present write

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // ColdStore is the index of a Store that keeps cold tasks; see task.Cold. Both methods cover all
@@ -130,6 +131,16 @@ func (h coldState) loaded(pages *task.ColdPages) (absent map[string]bool, room *
 	}
 	d.settle()
 	return loaded.Absent, room
+}
+
+// reportRoom reports a stall while memory has no room for cold tasks that are due. Left-out tasks have
+// such a stall already. The caller holds d.mu.
+func (h coldState) reportRoom() {
+	if h.d.state.DueLackRoom() && h.d.state.LeftOut() == 0 {
+		h.d.stalls.Fail(stall.Stall{
+			Kind: stall.Memory, Problem: "memory has no room for the stored tasks that are due or expire", Remedy: moreRoom, Patience: time.Second,
+		}, "", time.Second)
+	}
 }
 
 // endColdTrails drops the traces of tasks that a write has made cold. They begin again with the next

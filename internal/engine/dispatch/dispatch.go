@@ -254,6 +254,7 @@ func (d *Dispatcher) tick() time.Time {
 	d.account.Set(account.Output, d.Outputs().Stats().Bytes)
 	d.state.Tick(now)
 	d.settle()
+	coldState{d}.reportRoom()
 	d.expireJoined(now) // after the tasks' own deadlines
 	if d.clock.sweepDue(now, d.opt.Heartbeat/sweeps) {
 		d.sweep(now)

@@ -64,11 +64,14 @@ func (d *Dispatcher) runRotation(ctx context.Context) {
 	}
 }
 
+// moreRoom is the remedy for stall.Memory.
+const moreRoom = "raise --memory or --max-warm-tasks, or wait until the backlog has shrunk"
+
 // reportLeftOut reports the result of a round as a stall.
 func (d *Dispatcher) reportLeftOut(left int, err error) {
 	s := stall.Stall{
 		Problem: fmt.Sprintf("memory has no room for about %d adopted tasks, so they take turns", left),
-		Remedy:  "raise --memory or --max-warm-tasks, or wait until the backlog has shrunk",
+		Remedy:  moreRoom,
 	}
 	if err != nil {
 		s.Problem, s.Remedy = s.Problem+"; "+err.Error(), "repair the store; the balancer tries again by itself"

@@ -20,7 +20,7 @@ type Kind string
 // The kinds of stalls.
 const (
 	Adoption     Kind = "adoption"     // an adopted journal can't be loaded
-	Memory       Kind = "memory"       // adopted tasks don't fit, and take turns
+	Memory       Kind = "memory"       // adopted or due tasks don't fit
 	Backlog      Kind = "backlog"      // cold tasks can't be read
 	Home         Kind = "home"         // the home of a function is missing, or does not answer
 	Payloads     Kind = "payloads"     // payloads or inputs of tasks can't be read

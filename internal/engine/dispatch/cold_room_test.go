@@ -1,0 +1,56 @@
+package dispatch
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
+	"reparto/internal/store/memory"
+)
+
+// restartOverfull restarts a balancer with too little memory for its tasks with dependencies. Each of
+// the functions f0, f1 and so on has one cold task, which is due in a minute.
+func restartOverfull(t *testing.T, functions int) *Dispatcher {
+	t.Helper()
+	s := newBacklogStore(memory.New())
+	d := open(t, Options{Store: s, Cold: s, Balance: balance.Options{Window: testWindow}})
+	mustEnqueue(t, d, dependent("idle"))
+	enqueueBacklog(t, d, 2*testWarm, func(_ int, tk *task.Task) { *tk = ofFunction("waits", dependent(tk.ID, "idle")) })
+	for i := range functions {
+		delayed := dependent(fmt.Sprint("f", i))
+		delayed.Durable.RunAt = time.Now().Add(time.Minute)
+		mustEnqueue(t, d, delayed)
+	}
+	d.Close()
+	return s.open(t)
+}
+
+func TestCold_WaitingTasksOverfillTheMemory_DelayedTaskRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := restartOverfull(t, 1)
+		if ids := startsWithin(t, attach(t, d, "w", 1, "f0"), time.Minute+time.Second); !slices.Equal(ids, []string{"f0"}) {
+			t.Errorf("these tasks have started: %v", ids)
+		}
+	})
+}
+
+func TestCold_DueTasksHaveNoRoom_IsAStallUntilTheyHave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := restartOverfull(t, testWarm/4)
+		time.Sleep(2 * time.Minute)
+		if stalls := d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Memory || warmTasks(d) > 2*testWarm+testWarm/8 {
+			t.Errorf("%d tasks are in memory, with the stalls %+v", warmTasks(d), stalls)
+		}
+		if _, err := d.CancelTask(t.Context(), "idle"); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(5 * time.Second); len(d.Info().Stalls) > 0 {
+			t.Errorf("these stalls remain: %+v", d.Info().Stalls)
+		}
+	})
+}

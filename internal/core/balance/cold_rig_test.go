@@ -56,14 +56,19 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// restart replaces the State by one that has loaded the store.
-func (r *coldRig) restart() {
+// reset replaces the State by an empty one.
+func (r *coldRig) reset() {
 	r.s, r.workers = New(r.opt), map[string]*Session{}
 	r.held, r.writing, r.forget, r.query, r.pages, r.running = nil, nil, nil, nil, nil, nil
 	r.s.UseShelves()
 	for name, l := range r.limits {
 		r.s.LimitFunction(r.now, name, l)
 	}
+}
+
+// restart replaces the State by one that has loaded the store.
+func (r *coldRig) restart() {
+	r.reset()
 	for p := (task.Page{Limit: 5}); ; {
 		page, next, _ := r.store.Load(r.t.Context(), p)
 		for i := range page {

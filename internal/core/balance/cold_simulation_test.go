@@ -103,11 +103,15 @@ type coldChaos struct {
 	rng          *rand.Rand
 	tasks        []*task.Task
 	acknowledged map[string]bool
-	newIDs       bool // no client repeats an ID
+	newIDs       bool             // no client repeats an ID
+	change       func(*task.Task) // of each new task; may be nil
 }
 
 func (c *coldChaos) submit() {
 	t := c.randomTask(c.rng, len(c.tasks), "", "k", "k", "k", fmt.Sprint(c.rng.IntN(30)), fmt.Sprint(c.rng.IntN(30)))
+	if c.change != nil {
+		c.change(t)
+	}
 	if old := c.rng.IntN(8 * (len(c.tasks) + 1)); !c.newIDs && old < len(c.tasks) && c.acknowledged[c.tasks[old].ID] {
 		t.ID = c.tasks[old].ID
 		if c.rng.IntN(3) == 0 {
@@ -207,19 +211,23 @@ func (c *coldChaos) wantCounts() {
 	}
 }
 
-func (c *coldChaos) wantAllEnded() {
+func (c *coldChaos) wantOutcomes() {
 	for id := range c.acknowledged {
 		if r := must(c.store.Get(c.t.Context(), id)); r == nil || !r.State.Terminal() {
 			c.t.Errorf("task %s was acknowledged, and the store has %+v", id, r)
 		}
 	}
+}
+
+func (c *coldChaos) wantAllEnded() {
+	c.wantOutcomes()
 	if left := must(c.store.Shelves(c.t.Context())); !c.s.Empty() || c.s.cold.shelves+len(left)+len(c.s.owners.usage) > 0 {
 		c.t.Errorf("left: %+v, %d shelves, %d owners, and in the store %+v", c.s.Counts(), c.s.cold.shelves, len(c.s.owners.usage), left)
 	}
 }
 
-// windDown ends the faults, and verifies that all tasks end.
-func (c *coldChaos) windDown() {
+// endFaults completes the calls of the store, and gives each function a worker.
+func (c *coldChaos) endFaults() {
 	if c.query != nil {
 		c.endRead()
 	}
@@ -228,13 +236,18 @@ func (c *coldChaos) windDown() {
 	}
 	c.write()
 	c.settle()
-	c.wantCounts()
 	for _, f := range []string{"f", "g"} {
 		if c.workers[f] != nil {
 			c.leave(f)
 		}
 		c.join(f, 2, 0)
 	}
+}
+
+// windDown ends the faults, and verifies that all tasks end.
+func (c *coldChaos) windDown() {
+	c.endFaults()
+	c.wantCounts()
 	for range 100 { // much less than the time to live of most
 		c.drain()
 		c.advance(2 * time.Second)

@@ -84,7 +84,8 @@ func (s *State) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 	}
 	if e.state == task.Scheduled {
 		name = task.Shelf{Function: e.fn.name, Owner: e.task.Owner}
-		return name, pressure > s.window() && s.hasRoomForShelf(e.fn, name)
+		postponed := e.rival() != nil && e.due.After(s.cold.now) // by Hold; the index would hide its age
+		return name, !postponed && pressure > s.window() && s.hasRoomForShelf(e.fn, name)
 	}
 	if name = e.queueShelf(); e.parked() {
 		name.Key = overflowKey

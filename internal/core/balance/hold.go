@@ -25,7 +25,7 @@ func (s *State) Hold(now time.Time, ref Ref, until time.Time) {
 	case e.state == task.Queued:
 		s.schedule(e, until)
 		s.assignBehind(now, e)
-	case e.due.Before(until):
+	case !e.due.After(now): // it waits for a rival, or has just been restored
 		s.schedule(e, until)
 	}
 }

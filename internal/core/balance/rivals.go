@@ -163,11 +163,16 @@ func (r *rival) covered() (all []*entry) {
 	return all
 }
 
+// mayJoinRivals reports whether e is no rival, and becomes one when its caller's delay has ended.
+func (e *entry) mayJoinRivals() bool {
+	return e.fn.keepsLatest() && e.rival() == nil && !e.foreign() && !e.replaced && !e.task.HasSaves
+}
+
 // joinRivals makes a task a rival, unless it is one, has saves, or waits for its caller's delay. It
 // returns nil if the task is none afterwards.
 func (s *State) joinRivals(now time.Time, e *entry) *rival {
-	if r := e.rival(); r != nil || !e.fn.keepsLatest() || e.foreign() || e.replaced || e.task.HasSaves {
-		return r
+	if !e.mayJoinRivals() {
+		return e.rival()
 	}
 	if e.d != nil && e.state == task.Scheduled && e.attempt == 0 && e.task.Durable.RunAt.Add(-s.wall.ahead()).After(now) {
 		return nil
@@ -212,6 +217,8 @@ func (s *State) trackRivals(now time.Time, f *function) {
 	for _, e := range all {
 		if r := s.joinRivals(now, e); !wanted && r != nil && r.held {
 			s.requeueHeld(r)
+		} else if e.waitsForTasks() {
+			s.setTimer(e)
 		}
 	}
 	if !wanted {

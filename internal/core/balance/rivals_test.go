@@ -3,6 +3,7 @@ package balance
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -87,6 +88,35 @@ func TestKeepLatest_OlderTaskWaitsForADependency_IsReplaced(t *testing.T) {
 	r.wantSuperseded("a/1")
 }
 
+func TestKeepLatest_DelayEndsDuringAWaitForADependency_TaskIsReplacedFromThenOn(t *testing.T) {
+	for _, before := range []task.FunctionLimits{latest, {}} {
+		r := newRig(t, Options{}, before)
+		r.join("w", 9)
+		r.submit("a", 1, r.delayed(time.Second), func(t *task.Task) { t.SetAfter(task.After{IDs: []string{"x"}, Count: 1, Open: 1}) })
+		r.write()
+		r.limit(latest)
+		r.pass(2 * time.Second)
+		r.submit("a", 1, enqueued)
+		r.write()
+		r.wantAttempts("a/2")
+		r.wantSuperseded("a/1")
+	}
+}
+
+func TestKeepLatest_CancellationOfAHeldTaskNeverComes_NewerOneReplacesIt(t *testing.T) {
+	r := newColdRig(t, Options{Window: 1})
+	r.s.LimitFunction(r.now, "f", latest)
+	for n, key := range []string{"a", "b", "c"} {
+		r.enqueue(r.task(n, key))
+	}
+	ref, _ := r.s.Find("t00000")
+	r.s.Hold(r.now, ref, r.now.Add(time.Minute))
+	r.settle()
+	if r.enqueue(r.task(3, "a")); r.outcomes["t00000"] != task.Cancelled {
+		t.Errorf("the outcomes are %v", r.outcomes)
+	}
+}
+
 func TestDebounce_FixedDeadline_DoesNotMove(t *testing.T) {
 	r := newRig(t, Options{}, debounced(time.Minute))
 	r.join("w", 9)
@@ -106,22 +136,13 @@ func TestKeepLatest_ColdBacklogWithFaults_NoTaskStartsAfterANewerOne(t *testing.
 	overflowed := false
 	for seed := range testkit.Scale[uint64](10, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 48}), rng: rand.New(rand.NewPCG(seed, 2)), acknowledged: map[string]bool{}}
-			c.limits = map[string]task.FunctionLimits{"f": latest, "g": {OnLimit: task.KeepLatest, KeyMaxRunning: 1}}
-			c.newIDs = true
-			c.restart()
-			var came []time.Time
+			c := newKeyChaos(t, seed, latest)
 			for range 1500 {
-				before := c.now
-				for c.act(); len(came) < len(c.tasks); {
-					came = append(came, before)
-				}
+				c.actAndNote()
 				overflowed = overflowed || len(c.s.cold.overflows) > 0
 			}
 			c.windDown()
-			for _, ids := range c.started {
-				c.wantNoStaleStart(ids, came)
-			}
+			c.wantNoStaleStart()
 		})
 	}
 	if !overflowed {
@@ -129,14 +150,35 @@ func TestKeepLatest_ColdBacklogWithFaults_NoTaskStartsAfterANewerOne(t *testing.
 	}
 }
 
-func (c *coldChaos) wantNoStaleStart(started []string, came []time.Time) {
-	newest := map[ownedKey]int{}
-	for _, id := range started {
+// keyChaos is a coldChaos whose functions keep an order: f by the given limits, and g by keep-latest.
+type keyChaos struct {
+	*coldChaos
+	came []time.Time // for each task
+}
+
+func newKeyChaos(t *testing.T, seed uint64, limits task.FunctionLimits) *keyChaos {
+	c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 48}), rng: rand.New(rand.NewPCG(seed, 2)), acknowledged: map[string]bool{}}
+	c.limits = map[string]task.FunctionLimits{"f": limits, "g": {OnLimit: task.KeepLatest, KeyMaxRunning: 1}}
+	c.newIDs = true
+	c.restart()
+	return &keyChaos{coldChaos: c}
+}
+
+func (c *keyChaos) actAndNote() {
+	before := c.now
+	for c.act(); len(c.came) < len(c.tasks); {
+		c.came = append(c.came, before)
+	}
+}
+
+func (c *keyChaos) wantNoStaleStart() {
+	newest := map[functionKey]int{}
+	for _, id := range slices.Concat(c.started["f"], c.started["g"]) {
 		var n int
 		must(fmt.Sscanf(id, "t%d", &n))
 		t := c.tasks[n]
-		key := ownedKey{t.Owner, t.Key}
-		if last := newest[key]; last > n && came[last].After(t.Durable.RunAt) {
+		key := functionKeyOf(t)
+		if last := newest[key]; last > n && c.came[last].After(t.Durable.RunAt) {
 			c.t.Errorf("task %s started after the newer %s", id, c.tasks[last].ID)
 		}
 		newest[key] = max(newest[key], n)

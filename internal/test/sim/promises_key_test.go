@@ -60,13 +60,13 @@ func (f *findings) checkStrictOrder() {
 }
 
 // checkLatestWins: under keep-latest or a debounce, an older task never starts after a newer one of
-// its key has. Only a delay, and a retry of that very ID, make it new.
+// its key has. Only the end of a delay, and a retry of that very ID, make it new.
 func (f *findings) checkLatestWins() {
 	for _, function := range []string{latest, debounced} {
 		for _, tasks := range f.lines(function) {
 			for _, older := range tasks {
 				for _, newer := range tasks {
-					if !f.precedes(older, newer) || older.task.Delay > 0 {
+					if !f.precedes(older, newer) || older.task.Delay > 0 && newer.sent.from <= older.sent.to+older.task.Delay+f.plan.tolerance() {
 						continue
 					}
 					if a := f.overtaken(older, newer); a != nil && !older.continues(a) && f.unique(older) && !f.history.may(retriesByID, older, span{0, a.from}) {

@@ -52,6 +52,7 @@ const (
 	Reason_DRAINING Reason = 4
 	// UNAVAILABLE: the balancer can't write to its disk, so it accepts no durable
 	// tasks. In CancelTask and in the failure of a task: the task was given up for that.
+	// In a cluster also: the balancer that holds the task, or its function's home, has not answered.
 	Reason_STORE_UNAVAILABLE Reason = 5
 	// FAILED_PRECONDITION: the store can't hold this one task: it is damaged there, or
 	// larger than a record may be. As a failure: the store could not keep what became

@@ -7,7 +7,6 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/mail"
 )
 
@@ -28,7 +27,7 @@ func (b *Backend) AnswerTask(ctx context.Context, a *task.Answer) (*task.Record,
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case err != nil:
-		return nil, &dispatch.StoreError{Cause: fmt.Errorf("balancer %s holds the task: %w; repeat the answer", b.c.holderName(r.Journal.ID), err)}
+		return nil, b.AskFailed(fmt.Errorf("balancer %s holds the task: %w; repeat the answer", b.c.holderName(r.Journal.ID), err))
 	case reply.GetWaiting() != "":
 		return nil, &task.EarlyAnswerError{WaitsFor: reply.GetWaiting()}
 	}

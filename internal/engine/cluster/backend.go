@@ -42,7 +42,7 @@ func (b *Backend) CancelTask(ctx context.Context, id string) (*task.Record, erro
 	case err != nil && limited.Err() == nil:
 		return nil, err
 	}
-	return nil, &dispatch.StoreError{Cause: fmt.Errorf("balancer %s holds the task and has not confirmed within %v that it is cancelled; ask again", holder, b.c.opt.AnswerLimit)}
+	return nil, b.HolderUnavailable(fmt.Errorf("balancer %s holds the task and has not confirmed within %v that it is cancelled; ask again", holder, b.c.opt.AnswerLimit))
 }
 
 func (c *Cluster) cancelForPeer(ctx context.Context, _ uint32, m *message) error {

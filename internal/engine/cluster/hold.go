@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/mail"
 )
 
@@ -34,7 +33,7 @@ func (b *Backend) HoldTasks(ctx context.Context, tasks []task.Record) error {
 	}
 	for _, journal := range slices.Sorted(maps.Keys(ids)) {
 		if _, err := holdTasks.Ask(ctx, b.c.mail, journal, ids[journal]); err != nil && !errors.Is(err, mail.ErrTooOld) {
-			return &dispatch.StoreError{Cause: fmt.Errorf("balancer %s holds some of the tasks: %w; ask again", b.c.holderName(journal), err)}
+			return b.AskFailed(fmt.Errorf("balancer %s holds some of the tasks: %w; ask again", b.c.holderName(journal), err))
 		}
 	}
 	return b.Dispatcher.HoldTasks(ctx, tasks)

@@ -175,6 +175,37 @@ func TestHome_ManyCalls_ShareMessages(t *testing.T) {
 	})
 }
 
+func TestHome_CallGetsNoAnswer_ErrorBeginsWithTheCause(t *testing.T) {
+	for want, fail := range map[string]func(home, other *balancer){
+		"balancer balancer-1 ":           func(home, _ *balancer) { home.hang() },
+		"durable tasks can't be written": func(home, other *balancer) { home.hang(); other.store.cut.Store(true) },
+	} {
+		for name, call := range map[string]func(*testing.T, *balancer, *task.Record) (any, error){
+			"enqueue": func(t *testing.T, b *balancer, _ *task.Record) (any, error) { return nil, b.try(t, durable("new")).Err },
+			"retry": func(t *testing.T, b *balancer, _ *task.Record) (any, error) {
+				return b.RetryTask(t.Context(), "cancelled")
+			},
+			"cancel": func(t *testing.T, b *balancer, r *task.Record) (any, error) { return b.CancelTask(t.Context(), r.ID) },
+			"hold": func(t *testing.T, b *balancer, r *task.Record) (any, error) {
+				return nil, b.HoldTasks(t.Context(), []task.Record{*r})
+			},
+		} {
+			homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+				home.enqueue(t, "running", "cancelled")
+				if _, err := home.CancelTask(t.Context(), "cancelled"); err != nil {
+					t.Fatal(err)
+				}
+				running := other.record(t, "running")
+				fail(home, other)
+				_, err := call(t, other, running)
+				if e, ok := errors.AsType[*dispatch.StoreError](err); !ok || !strings.HasPrefix(e.Error(), want) {
+					t.Errorf("%s: %v; want a StoreError that begins with %q", name, err, want)
+				}
+			})
+		}
+	}
+}
+
 func TestHome_BalancerHangs_MovesWithItsJournal(t *testing.T) {
 	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, w *worker) {
 		journal, next := home.c.ownJournal(), other.attach(t, "next")
@@ -182,7 +213,7 @@ func TestHome_BalancerHangs_MovesWithItsJournal(t *testing.T) {
 		running := w.only(t)
 		home.hang()
 		b := other.try(t, durable("t2"))
-		if _, ok := errors.AsType[*dispatch.StoreError](b.Err); !ok || !strings.Contains(b.Err.Error(), "home of function f") {
+		if _, ok := errors.AsType[*dispatch.StoreError](b.Err); !ok || !strings.HasPrefix(b.Err.Error(), "balancer balancer-1 is the home of function f") {
 			t.Errorf("before the adoption: %v", b.Err)
 		}
 		time.Sleep(15 * time.Second)

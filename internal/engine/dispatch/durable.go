@@ -15,14 +15,25 @@ var (
 	ErrWorkerNotFound = errors.New("no worker of that id is connected")
 )
 
-// StoreError means that the store can't be written to or read from.
+// StoreError means that the store can't be written to or read from, unless its Cause is a *HolderError.
 type StoreError struct{ Cause error }
 
 func (e *StoreError) Error() string {
+	if _, ofHolder := errors.AsType[*HolderError](e.Cause); ofHolder {
+		return e.Cause.Error()
+	}
 	return "durable tasks can't be written or read at the moment: " + e.Cause.Error()
 }
 
 func (e *StoreError) Unwrap() error { return e.Cause }
+
+// HolderError is the Cause of a StoreError if the store works, and the balancer that holds a task or a
+// home is not available. Callers treat both alike: the call may take effect, and may be repeated.
+type HolderError struct{ Cause error }
+
+func (e *HolderError) Error() string { return e.Cause.Error() }
+
+func (e *HolderError) Unwrap() error { return e.Cause }
 
 // Enqueuing is one task of a batch for Enqueue. Enqueue sets Task.ID if it is empty. It
 // sets Existed, State and RunAt, or Err: ErrDraining, ErrIDConflict, a *QueueFullError, a

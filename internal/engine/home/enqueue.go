@@ -166,7 +166,25 @@ func (r *Router) unanswered(ctx context.Context, function string, journal uint32
 			holder = "balancer " + j.HolderName
 		}
 	}
-	return &dispatch.StoreError{Cause: fmt.Errorf("%s is the home of function %s: %w; the call may still take effect", holder, function, why)}
+	return r.AskFailed(fmt.Errorf("%s is the home of function %s: %w; the call may still take effect", holder, function, why))
+}
+
+// AskFailed returns the *dispatch.StoreError for a question to another balancer. err wraps the error
+// of the mail, which may be that of the store.
+func (r *Router) AskFailed(err error) error {
+	if errors.Is(err, mail.ErrNoAnswer) || errors.Is(err, mail.ErrTooOld) {
+		return r.HolderUnavailable(err)
+	}
+	return &dispatch.StoreError{Cause: err}
+}
+
+// HolderUnavailable returns the *dispatch.StoreError for a call that has waited for another balancer in
+// vain. It blames the store only if this balancer's own writes or beats fail: answers come through it.
+func (r *Router) HolderUnavailable(err error) error {
+	if r.Info().StoreError == nil && time.Since(r.beat.Load().Began) <= 2*r.opt.BeatInterval {
+		err = &dispatch.HolderError{Cause: err}
+	}
+	return &dispatch.StoreError{Cause: err}
 }
 
 // awaitChange pauses before a call is repeated that got dispatch.ErrNotHome. If that is of no use,
@@ -183,5 +201,5 @@ func (r *Router) awaitChange(ctx, limited context.Context) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	return &dispatch.StoreError{Cause: errors.New("the home of the function is being claimed, or is moving to another balancer")}
+	return r.HolderUnavailable(errors.New("the home of the function is being claimed, or is moving to another balancer"))
 }

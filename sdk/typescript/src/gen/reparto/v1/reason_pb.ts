@@ -70,6 +70,7 @@ export enum Reason {
   /**
    * UNAVAILABLE: the balancer can't write to its disk, so it accepts no durable
    * tasks. In CancelTask and in the failure of a task: the task was given up for that.
+   * In a cluster also: the balancer that holds the task, or its function's home, has not answered.
    *
    * @generated from enum value: STORE_UNAVAILABLE = 5;
    */

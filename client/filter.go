@@ -83,6 +83,10 @@ type BulkResult struct {
 	Dependents *Dependents `json:"dependents,omitempty"`
 	// Dependencies is how many further tasks RetryTasks has retried, because the others need them.
 	Dependencies int64 `json:"dependencies,omitzero"`
+	// Refused is how many other tasks RetryTasks has left out: those with a dependency that it can't
+	// retry, children that are not detached, and those that the caller may not submit. RetryTask
+	// retries such a task, or says why it can't.
+	Refused int64 `json:"refused,omitzero"`
 	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
 	Needed int64 `json:"needed,omitzero"`
 }
@@ -130,6 +134,7 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()
+			all.Refused += retried.GetRefused()
 			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {

@@ -160,6 +160,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			if r.Needed > 0 {
 				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}
+			if r.Refused > 0 {
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; client list shows their IDs, and client retry ID retries one or says why it can't", count(int(r.Refused), "task", "tasks"))
+			}
 			if r.Ordered > 0 {
 				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
 			}

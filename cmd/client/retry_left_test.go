@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"reparto/client"
@@ -45,4 +46,18 @@ func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *test
 	b.want(t, cli.OK, `ID [^\n]*\n(\w+-0 [^\n]*\n){2}`, "list", "--state", "cancelled")
 	b.want(t, cli.OK, `1 task would be queued again\nincluded: 1 dependency that must run first\n`, "retry", "--all", "--id-prefix", "second-0", "--dry-run")
 	b.want(t, cli.Usage, `.*--after is empty.*`, "cancel", "--all", "--function", "absent", "--after", "")
+}
+
+func TestRetryAll_DependencyWasDeleted_SaysWhatItLeftAndHowToLearnWhy(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id", "first", "absent", "x")
+	b.want(t, cli.OK, `.*`, "enqueue", "--id", "second", "--after", "first", "absent", "x")
+	b.want(t, cli.OK, `.*`, "cancel", "--all", "--function", "absent")
+	b.want(t, cli.OK, `.*`, "delete", "first")
+	const left = `left out: 1 task .*client retry ID .*`
+	b.want(t, cli.OK, `0 tasks would be queued again\n`+left, "retry", "--all", "--function", "absent", "--dry-run")
+	b.want(t, cli.OK, `\{"refused":1\}\n`+left, "retry", "--all", "--function", "absent", "--output", "json")
+	if _, _, said := b.asked(t, "", "retry", "second"); !strings.Contains(said, "first") {
+		t.Errorf("the retry by ID does not name the dependency: %s", said)
+	}
 }

@@ -32,6 +32,10 @@ type retrier struct {
 	done  sync.Map // the owners of the tasks that were retried, by their IDs
 	// overtaken counts the listed tasks that a newer one has outdated since the listing.
 	overtaken atomic.Int64
+	// refused counts the tasks that listed has left out.
+	refused atomic.Int64
+	// selection is nil unless bulk is set.
+	selection *selection
 }
 
 func newRetrier(backend TaskBackend, include bool) *retrier {
@@ -124,6 +128,7 @@ func (r *retrier) all(ctx context.Context, tasks []*task.Record) error {
 	records := make([]task.Record, len(tasks))
 	for i, t := range tasks {
 		records[i].ID = t.ID
+		r.selection.noteDependency(ctx, t)
 	}
 	return new(bulk).change(ctx, records, func(ctx context.Context, t *task.Record) (bool, error) {
 		err := r.one(ctx, t.ID)
@@ -166,6 +171,7 @@ func (r *retrier) retried() (tasks []task.Record) {
 func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	err := r.dependencies(ctx, t)
 	if leavesOut(err) {
+		r.refused.Add(1)
 		return false, nil
 	}
 	if err == nil {

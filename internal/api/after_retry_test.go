@@ -76,7 +76,7 @@ func TestRetryTask_DependencyWasDeleted_IsRefusedUntilItIsEnqueuedAgain(t *testi
 	h.deleteAll("page", 2)
 	wants(t, h.retryNode("book"), refused{code: codes.FailedPrecondition, reason: "DEPENDENCY_NOT_FOUND"})
 	resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
-	if err != nil || resp.Matched != 3 || resp.Changed != 0 {
+	if err != nil || resp.Refused != 3 || resp.Changed != 0 {
 		t.Errorf("in bulk: %v, %v; want no change", resp, err)
 	}
 	h.graph(step("bad-1", "other"), step("bad-2", "other"))
@@ -140,17 +140,5 @@ func TestRetryTask_ReusedIDClosesACycle_IsRefused(t *testing.T) {
 	testkit.Eventually(t, "the new task has ended", func() bool { return h.node("bad-1").Cause != nil })
 	for _, id := range []string{"book", "bad-1", "left"} {
 		wants(t, h.retryNode(id), refused{code: codes.FailedPrecondition, reason: "DEPENDENCY_FAILED"})
-	}
-}
-
-func TestRetryTasks_DependencyCannotBeRetried_DryRunLeavesTheTaskOut(t *testing.T) {
-	deleted := failedBook(t)
-	deleted.deleteAll("page", 2)
-	lined := cancelledGraph(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, step("a", "lined"), step("b", "f", "a"), step("c", "f", "b"))
-	for h, want := range map[*house]int64{deleted: 0, lined: 0, failedBook(t): 3} {
-		resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true})
-		if err != nil || resp.Matched != want {
-			t.Errorf("got %v, %v; want %d tasks", resp, err, want)
-		}
 	}
 }

@@ -62,7 +62,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
-	var ordered int64
+	var ordered, denied int64
 	var unread error
 	graph := newRetrier(s.backend, req.GetIncludeDependents())
 	graph.bulk, graph.dry = true, req.GetDryRun()
@@ -75,9 +75,12 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	}
 	changing, cancel := graph.outlasting(ctx)
 	defer cancel()
+	graph.selection = &selection{selects: func(ctx context.Context, r *task.Record) bool { return s.selects(ctx, &q, r) }}
 	trial := newDryRetry(graph)
 	retryable := func(r *task.Record) bool {
+		graph.selection.noteListed(r.ID)
 		if !all && mayCause(who, &r.Task) != nil {
+			denied++
 			return false
 		}
 		lined := s.backend.LineKind(r.Function) != task.NoLine
@@ -99,7 +102,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if err == nil && unread != nil {
 		err = failed(ctx, s.log.log, unread)
 	}
-	overtaken := graph.overtaken.Load()
+	overtaken, refused := graph.overtaken.Load(), graph.refused.Load()                                                    // before the dependents add theirs
 	dependents, unfinished := graph.dependents(changing, func(r *task.Record) bool { return s.selects(changing, &q, r) }) // also after an error
 	if err != nil {
 		return nil, err
@@ -107,11 +110,23 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if unfinished != nil {
 		return nil, failed(ctx, s.log.log, unfinished)
 	}
-	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Matched: b.matched - overtaken, Changed: b.changed.Load(), NextPageToken: b.next}
-	if resp.Dependencies = int64(len(graph.retried())) - dependents.GetRetried() - resp.Changed; graph.dry {
-		resp.Dependencies -= resp.Matched
-	}
+	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Refused: denied + refused, NextPageToken: b.next}
+	graph.count(resp, b, overtaken+refused)
 	return resp, nil
+}
+
+// count sets Matched, Changed and Dependencies. leftOut is how many tasks listed has left out: a dry
+// run does so before b counts them, and a real one afterwards.
+func (r *retrier) count(resp *pb.RetryTasksResponse, b *bulk, leftOut int64) {
+	retried := r.retried()
+	unlisted := r.selection.countUnlisted(retried)
+	others := int64(len(retried)) - resp.GetDependents().GetRetried() - unlisted
+	if r.dry { // another call lists the unlisted ones
+		resp.Matched, resp.Dependencies = b.matched, others-b.matched
+		return
+	}
+	changed := b.changed.Load()
+	resp.Matched, resp.Changed, resp.Dependencies = b.matched-leftOut+unlisted, changed+unlisted, others-changed
 }
 
 func everyTask(*task.Record) bool { return true }

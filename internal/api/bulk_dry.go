@@ -25,6 +25,7 @@ func (d dryRetry) listed(ctx context.Context, t *task.Record) (bool, error) {
 	if err == nil {
 		d.note(t)
 	} else if leavesOut(err) {
+		d.retrier.refused.Add(1)
 		return false, nil
 	}
 	return err == nil, err
@@ -52,6 +53,7 @@ func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
 	failed, err := d.retrier.backend.FailedDependencies(ctx, t)
 	for i := 0; i < len(failed) && err == nil; i++ {
 		if _, err = d.retrier.mayRetry(ctx, failed[i]); err == nil {
+			d.retrier.selection.noteDependency(ctx, failed[i])
 			err = d.obstacle(ctx, failed[i])
 		}
 	}

@@ -4344,8 +4344,7 @@ type RetryTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tasks that the filter selected and that can be retried.
 	Matched int64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
-	// Those of them that were queued again. Others were retried or deleted meanwhile, or the
-	// caller may not submit tasks for their function.
+	// Those of them that were queued again. Others were retried or deleted meanwhile.
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -4356,7 +4355,11 @@ type RetryTasksResponse struct {
 	// Without those that the filter selects. Not set if there are none.
 	Dependents *RetriedDependents `protobuf:"bytes,11,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	// Further tasks that were queued again, because the matched ones or their dependents need them.
-	Dependencies  int64 `protobuf:"varint,12,opt,name=dependencies,proto3" json:"dependencies,omitempty"`
+	Dependencies int64 `protobuf:"varint,12,opt,name=dependencies,proto3" json:"dependencies,omitempty"`
+	// Tasks that were left out, and are in neither `matched` nor `ordered`: those with a dependency that
+	// this call can't retry, children that are not detached, and those that the caller may not submit.
+	// RetryTask of each retries it, or says why it can't.
+	Refused       int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4429,6 +4432,13 @@ func (x *RetryTasksResponse) GetDependents() *RetriedDependents {
 func (x *RetryTasksResponse) GetDependencies() int64 {
 	if x != nil {
 		return x.Dependencies
+	}
+	return 0
+}
+
+func (x *RetryTasksResponse) GetRefused() int64 {
+	if x != nil {
+		return x.Refused
 	}
 	return 0
 }
@@ -5980,7 +5990,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12-\n" +
-	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xed\x01\n" +
+	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\x87\x02\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
@@ -5990,7 +6000,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"dependents\x18\v \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
 	"dependents\x12\"\n" +
-	"\fdependencies\x18\f \x01(\x03R\fdependencies\"|\n" +
+	"\fdependencies\x18\f \x01(\x03R\fdependencies\x12\x18\n" +
+	"\arefused\x18\r \x01(\x03R\arefused\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +

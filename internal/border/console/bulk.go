@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -49,6 +50,9 @@ func (p *page) dryRun() (any, error) {
 	if n.ordered > 0 {
 		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
 	}
+	if n.refused > 0 {
+		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutRefused"], p.number(n.refused)))
+	}
 	if n.left > 0 {
 		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutDependents"], p.number(n.left)))
 	}
@@ -61,7 +65,7 @@ func (p *page) dryRun() (any, error) {
 		if n.dependencies > 0 {
 			d.Sentence += " " + fmt.Sprintf(p.T["AlsoDependencies"], p.number(n.dependencies))
 		}
-		if p.selectsChildren(f) {
+		if n.refused+n.ordered > 0 && p.selectsChildren(f) {
 			d.LeftOut = strings.TrimSpace(d.LeftOut + " " + p.T["LeftOutChildren"])
 		}
 		if n.dependents > 0 {
@@ -93,6 +97,9 @@ func (p *page) changeAll() (next string, err error) {
 	if rest != "" {
 		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
 	}
+	if left := n.ordered + n.refused + n.left + n.needed; left > 0 {
+		next = withParameter(next, "left", strconv.FormatInt(left, 10))
+	}
 	return withNotice(next, noticeOf[do], n.changed), err
 }
 
@@ -103,7 +110,7 @@ const (
 )
 
 // bulkCounts are the sums of the responses to a change of many tasks.
-type bulkCounts struct{ matched, changed, ordered, dependents, dependencies, left, needed int64 }
+type bulkCounts struct{ matched, changed, ordered, refused, dependents, dependencies, left, needed int64 }
 
 // bulk changes or counts all tasks that match, from the request's page on. If time was up before
 // all were found, rest is the page token for the others.
@@ -138,6 +145,7 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			n.ordered, n.dependencies = n.ordered+retried.GetOrdered(), n.dependencies+retried.GetDependencies()
+			n.refused += retried.GetRefused()
 			n.dependents, n.left = n.dependents+retried.GetDependents().GetRetried(), n.left+retried.GetDependents().GetLeft()
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {

@@ -59,3 +59,14 @@ func TestBulk_Delete_RemovesOnlyFinishedTasksThatMatch(t *testing.T) {
 		}
 	}
 }
+
+func TestBulk_TasksAreLeftOut_CountsThemBeforeAndAfter(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.enqueue("", &pb.EnqueueTask{TaskId: "a", Function: "f"}, &pb.EnqueueTask{TaskId: "b", Function: "f", After: &pb.After{TaskIds: []string{"a"}}})
+	s.post("bulk", "do", "cancel", "function", "f")
+	s.post("bulk", "do", "delete", "id", "a")
+	_, _, page := s.get("bulk?do=retry&function=f")
+	shows(t, page, "you may not submit them: 1.")
+	_, _, page = s.post("bulk", "do", "retry", "function", "f")
+	shows(t, page, "Tasks left out: 1.")
+}

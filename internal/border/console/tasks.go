@@ -180,6 +180,9 @@ func (p *page) notice() string {
 	switch key := p.r.FormValue("notice"); key {
 	case "HasRetried", "HasCancelled", "HasDeleted", "RunsAdded":
 		text := fmt.Sprintf(p.T[key], p.number(n))
+		if left, _ := strconv.ParseInt(p.r.FormValue("left"), 10, 64); left > 0 {
+			text += " " + fmt.Sprintf(p.T["HasLeftOut"], p.number(left))
+		}
 		if p.r.FormValue("more") != "" {
 			text += " " + p.T["MoreRemain"]
 		}

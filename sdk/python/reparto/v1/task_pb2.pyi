@@ -575,20 +575,22 @@ class RetryTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ..., include_dependents: bool = ...) -> None: ...
 
 class RetryTasksResponse(_message.Message):
-    __slots__ = ["changed", "dependencies", "dependents", "matched", "next_page_token", "ordered"]
+    __slots__ = ["changed", "dependencies", "dependents", "matched", "next_page_token", "ordered", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     ORDERED_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
     dependencies: int
     dependents: RetriedDependents
     matched: int
     next_page_token: str
     ordered: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ...) -> None: ...
+    refused: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
 
 class RunTaskRequest(_message.Message):
     __slots__ = ["task", "wait"]

@@ -42,7 +42,7 @@ from ._filters import TaskFilter
 from ._function import Function, TaskId
 from ._graphs import Step
 from ._hooks import Next, PlainNext
-from ._info import Attempt, NoRetry, Progress, State, StepInfo, TaskInfo
+from ._info import Attempt, NoRetry, Progress, RetriedDependents, State, StepInfo, TaskInfo
 from ._inputs import Input
 from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import (
@@ -108,6 +108,7 @@ __all__ = [
     "ProcessDied",
     "Progress",
     "RepartoError",
+    "RetriedDependents",
     "Retry",
     "ScheduleInfo",
     "ScheduleOptions",

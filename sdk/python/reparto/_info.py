@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from typing import Any, Literal
 
@@ -99,6 +99,24 @@ class StepInfo:
 
 
 @dataclass(frozen=True)
+class RetriedDependents:
+    """The tasks that were cancelled with DEPENDENCY_FAILED because of a retried one.
+
+    Attributes:
+        retried: How many were retried with it.
+        left: How many stay cancelled.
+        incomplete: More may be left.
+        continue_ids: A `retry` of each with `include_dependents` continues with those that are
+            left, or says why it can't.
+    """
+
+    retried: int = 0
+    left: int = 0
+    incomplete: bool = False
+    continue_ids: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class TaskInfo:
     """An enqueued task at one moment. Times are in UTC. `Client.wait` returns its result.
 
@@ -124,6 +142,7 @@ class TaskInfo:
         has_saves: Its handler has saved a step, slept or started a child.
         attempt, started_at: The number of the last attempt, and when that began.
         payload_preview: The first 128 bytes. Only from `Client.list` with `previews=True`.
+        dependents: Only from `Client.retry`, if tasks were cancelled because of this one.
     """
 
     id: str
@@ -160,11 +179,21 @@ class TaskInfo:
     attempt: int = 0
     started_at: datetime | None = None
     payload_preview: bytes = field(default=b"", repr=False)
+    dependents: RetriedDependents | None = field(default=None, compare=False)
 
     @property
     def done(self) -> bool:
         """Whether the task has its outcome."""
         return self.finished_at is not None
+
+
+def retried_info_of(response: pb.RetryTaskResponse) -> TaskInfo:
+    info, counts = info_of(response.task), response.dependents
+    if not response.HasField("dependents"):
+        return info
+    ids = tuple(counts.continue_task_ids)
+    dependents = RetriedDependents(counts.retried, counts.left, counts.incomplete, ids)
+    return replace(info, dependents=dependents)
 
 
 def info_of(task: pb.Task) -> TaskInfo:

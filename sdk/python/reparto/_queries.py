@@ -12,7 +12,7 @@ from . import _codecs, _filters, _keywords, _output_items, _reports
 from ._base import _Base
 from ._errors import NoVerdict
 from ._filters import Order, TaskFilter
-from ._info import TaskInfo, info_of
+from ._info import TaskInfo, info_of, retried_info_of
 from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
 from ._text import quote
@@ -102,6 +102,8 @@ class _Queries(_Base):
     async def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
 
+        `TaskInfo.dependents` counts the tasks that were cancelled because of it.
+
         Args:
             include_dependents: Also retry the tasks that are cancelled because of this one, which
                 may then have been retried before.
@@ -112,7 +114,7 @@ class _Queries(_Base):
         """
         call = self._transport().call
         request = pb.RetryTaskRequest(task_id=id, include_dependents=include_dependents)
-        return info_of((await call("TaskService/RetryTask", request, pb.RetryTaskResponse)).task)
+        return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
 
     @_keywords.checked
     async def delete(self, id: str) -> None:
@@ -264,12 +266,12 @@ class _Queries(_Base):
         return _reports.failure_reasons_of(found)
 
     async def _bulk(self, call: str, request: Any, response: type[Any]) -> BulkResult:
-        matched = changed = ordered = needed = retried = left = first = 0
+        matched = changed = ordered = needed = retried = left = first = refused = 0
         async for page in pages(self._transport, f"TaskService/{call}", request, response):
             matched, changed = matched + page.matched, changed + page.changed
             ordered += getattr(page, "ordered", 0)
             needed += getattr(page, "needed", 0)
             if isinstance(page, pb.RetryTasksResponse):
                 retried, left = retried + page.dependents.retried, left + page.dependents.left
-                first += page.dependencies
-        return BulkResult(matched, changed, ordered, needed, retried, left, first)
+                first, refused = first + page.dependencies, refused + page.refused
+        return BulkResult(matched, changed, ordered, needed, retried, left, first, refused)

@@ -35,6 +35,9 @@ class BulkResult:
         dependents: Tasks that were cancelled because of the retried ones, and were retried too.
         dependents_left: Those that stay cancelled.
         dependencies: Further tasks that were retried, because the others need them.
+        refused: Other tasks that `retry_tasks` has left out: those with a dependency that it can't
+            retry, children that are not detached, and those that you may not submit. `retry`
+            retries such a task, or says why it can't.
     """
 
     matched: int = 0
@@ -44,6 +47,7 @@ class BulkResult:
     dependents: int = 0
     dependents_left: int = 0
     dependencies: int = 0
+    refused: int = 0
 
 
 @dataclass(frozen=True)

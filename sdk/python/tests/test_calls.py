@@ -328,6 +328,22 @@ async def test_dependents_are_selected_and_retried(client):
     assert counted == BulkResult(1, 0, dependents_left=1, dependencies=1)
 
 
+async def test_retry_counts_the_dependents(client):
+    for id in "a", "other":
+        await client.enqueue("absent", id=id)
+    await client.enqueue("absent", id="b", after="a")
+    await client.enqueue("absent", id="join", after=["b", "other"])
+    await client.cancel("a")
+    with pytest.raises(NoVerdict, match="DEPENDENCY_FAILED"):
+        await client.wait("join")
+    await client.cancel("other")
+    left = (await client.retry("a")).dependents
+    assert (left.retried, left.left, left.continue_ids, left.incomplete) == (0, 2, ("a",), False)
+    some = (await client.retry("a", include_dependents=True)).dependents
+    assert (some.retried, some.left, some.continue_ids) == (1, 1, ("join",))
+    assert (await client.retry("join")).dependents is None
+
+
 async def test_dependents_revive_no_task_that_was_cancelled_by_hand(client):
     for id in "ab":
         await client.enqueue("absent", id=id)

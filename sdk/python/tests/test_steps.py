@@ -269,6 +269,9 @@ async def test_failure_of_a_child_is_a_value_or_fails_the_parent_until_a_retry(a
     await app.answer("ask", fail="REJECTED", message="too much")
     with pytest.raises(TaskFailed, match="DEPENDENCY_FAILED: REJECTED: too much.*child 'ask'"):
         await app.result()
+    for dry_run in True, False:
+        left = await app.client.retry_tasks(parent_id="main", dry_run=dry_run)
+        assert (left.matched, left.changed, left.refused) == (0, 0, 1)
     await app.client.retry("main")
     await app.answer("ask", "now")
     assert await app.result() == "now" and caught == [("ask", State.FAILED, "REJECTED", "too much")]

@@ -10,6 +10,7 @@ export type { Step, StepOptions } from "./client/graphs.js";
 export type {
   Attempt,
   Result,
+  RetriedDependents,
   StepInfo,
   TaskChange,
   TaskDetails,

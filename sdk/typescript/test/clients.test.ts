@@ -210,9 +210,21 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       matched: 1,
       changed: 1,
       ordered: 0,
-      dependents: kind === "fake" ? undefined : { retried: 0, left: 1 },
+      dependents: { retried: 0, left: 1 },
     });
     expect([await selected({ key: "k" }), await selected({ state: "queued" })]).toEqual(["a1", "a1"]);
+  });
+
+  test("retry counts the dependents that it leaves", async () => {
+    const c = await start();
+    await c.enqueue("none", "", { id: "a" });
+    await c.enqueue("none", "", { id: "b", after: "a" });
+    await c.enqueue("none", "", { id: "c", after: "b" });
+    await c.cancel("a");
+    await expect(c.wait("c")).rejects.toMatchObject({ reason: "DEPENDENCY_FAILED" });
+    const { dependents } = await c.retry("a");
+    expect(dependents).toEqual({ retried: 0, left: 2, incomplete: false, continueIds: ["a"] });
+    expect(await c.retry("c")).not.toHaveProperty("dependents");
   });
 
   test("watchAll continues from a position", async () => {

@@ -148,6 +148,8 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     await c.answer(ask, "no way", { fail: "REJECTED" });
     await expect(c.wait(id)).rejects.toMatchObject({ reason: "DEPENDENCY_FAILED", retry: false });
     await expect(c.wait(id)).rejects.toThrow(/REJECTED: no way.*"ask"/);
+    for (const dryRun of [true, false])
+      expect(await c.retryTasks({ parentId: id }, { dryRun })).toMatchObject({ matched: 0, refused: 1 });
     await c.retry(id);
     await suspends(id);
     await c.answer(ask, "yes");

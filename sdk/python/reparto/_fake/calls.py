@@ -51,9 +51,17 @@ class TaskService:
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]
+        cancelled = self._tasks.cancelled_by(retried)
         if request.include_dependents:
             self._retry_each(self._included(retried))
-        return pb.RetryTaskResponse(task=record.task)
+        left = [each.task.task_id for each in cancelled if _is_retryable(each)]
+        causes = {each for dependent in cancelled for each in dependent.dependencies}
+        roots = sorted(each.task.task_id for each in causes.intersection(retried))
+        continue_ids = left if request.include_dependents else roots
+        counts = pb.RetriedDependents(
+            retried=len(cancelled) - len(left), left=len(left), continue_task_ids=continue_ids
+        )
+        return pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
 
     def DeleteTask(self, request: pb.DeleteTaskRequest) -> pb.DeleteTaskResponse:
         if not (record := self._tasks.find(request.task_id)).done:
@@ -83,15 +91,18 @@ class TaskService:
         return pb.CancelTasksResponse(**counts)
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
-        matched = list(filter(_is_retryable, self._select(request.filter)))
+        selected = list(filter(_is_retryable, self._select(request.filter)))
+        matched = [r for r in selected if not r.task.parent_id or r.task.detached]
         retried = matched + self._tasks.needed_by(matched)
         included = self._included(retried) if request.include_dependents else []
+        chosen = set(matched)
         response = pb.RetryTasksResponse(
+            refused=len(selected) - len(matched),
             dependencies=len(self._tasks.needed_by(matched + included)),
             dependents=pb.RetriedDependents(
                 retried=len(included), left=len(self._tasks.cancelled_by(retried)) - len(included)
             ),
-            **self._bulk(request, _is_retryable, lambda record: self._retry_each([record])),
+            **self._bulk(request, chosen.__contains__, lambda record: self._retry_each([record])),
         )
         if not request.dry_run:
             self._retry_each(included)

@@ -22,6 +22,11 @@ export interface BulkResult {
   dependents?: { retried: number; left: number };
   /** Further tasks that `retryTasks` retried, because the others need them. Absent if there are none. */
   dependencies?: number;
+  /**
+   * Other tasks that `retryTasks` left out: those with a dependency that it can't retry, children that are not
+   * detached, and those that you may not submit. `retry` retries one, or says why it can't. Absent if there are none.
+   */
+  refused?: number;
 }
 
 /** The failed tasks of one function, reason and type of error. */
@@ -67,6 +72,7 @@ export async function changeAll(
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     if ("ordered" in page) total.ordered += Number(page.ordered);
+    if ("refused" in page && page.refused) total.refused = (total.refused ?? 0) + Number(page.refused);
     if ("needed" in page && page.needed) total.needed = (total.needed ?? 0) + Number(page.needed);
     if ("dependencies" in page && page.dependencies)
       total.dependencies = (total.dependencies ?? 0) + Number(page.dependencies);

@@ -3,7 +3,13 @@ import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
 import { Content, type Data, type TypedFunction } from "../content.js";
 import { NoVerdict } from "../errors.js";
-import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
+import {
+  TaskView,
+  type EnqueueTask,
+  type RetriedDependents,
+  type StreamTask,
+  type Task,
+} from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds } from "../time.js";
@@ -432,14 +438,19 @@ export class Client {
   ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
     const request = { taskId: string("id", id), includeDependents };
-    const { task } = await this.#caller.call<{ task?: Task }>(
+    const { task, dependents } = await this.#caller.call<{ task?: Task; dependents?: RetriedDependents }>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
         return this.#caller.tasks[method](request, call);
       },
     );
-    return infoOf(task!);
+    if (!dependents) return infoOf(task!);
+    const { retried, left, incomplete, continueTaskIds: continueIds } = dependents;
+    return {
+      ...infoOf(task!),
+      dependents: { retried: Number(retried), left: Number(left), incomplete, continueIds },
+    };
   }
 }
 

@@ -33,11 +33,23 @@ export class Result<T = unknown> extends Content<T> {
 /** The last four are final. */
 export type TaskState = "scheduled" | "queued" | "running" | "succeeded" | "failed" | "cancelled" | "expired";
 
+/** The tasks that were cancelled with DEPENDENCY_FAILED because of a retried one. */
+export interface RetriedDependents {
+  retried: number;
+  /** How many stay cancelled. If `incomplete` is set, there may be more. */
+  left: number;
+  incomplete: boolean;
+  /** A `retry` of each with `includeDependents` continues with those that are left, or says why it can't. */
+  continueIds: string[];
+}
+
 /** The state of an enqueued task. `Client.wait` returns its result. */
 export interface TaskInfo {
   id: string;
   function: string;
   state: TaskState;
+  /** Only from `Client.retry`, if tasks were cancelled because of this one. */
+  dependents?: RetriedDependents;
   /** Empty if the task has none. */
   key: string;
   priority: number;

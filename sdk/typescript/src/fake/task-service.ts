@@ -58,7 +58,7 @@ export class TaskCalls {
       }),
       listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
       cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
-      retryTask: ({ taskId }) => this.#change(taskId, "retry", ({ retryable }) => retryable),
+      retryTask: ({ taskId }) => this.#retry(taskId),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
@@ -154,14 +154,26 @@ export class TaskCalls {
     return { task: detailed(entry) };
   }
 
+  #retry(id: string) {
+    const dependents = dependentsLeft(withDependencies([this.ledger.get(id)]));
+    return { ...this.#change(id, "retry", ({ retryable }) => retryable), dependents };
+  }
+
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {
-    const again = new Set(
-      request.filter && select(this.ledger, request.filter).filter(({ retryable }) => retryable),
-    );
-    for (const { task, dependencies } of again)
-      if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
-    const counts = this.#changeAll(request, "retry", ({ retryable }) => retryable);
-    return { ...counts, dependencies: BigInt(again.size) - counts.matched };
+    const selected = request.filter
+      ? select(this.ledger, request.filter).filter(({ retryable }) => retryable)
+      : [];
+    const applies = ({ retryable, task }: Entry) => retryable && (!task.parentId || task.detached);
+    const again = withDependencies(selected.filter(applies));
+    const dependents = dependentsLeft(again);
+    const { matched } = this.#changeAll(request, "retry", applies);
+    return {
+      matched,
+      changed: request.dryRun ? 0n : matched, // some of them as dependencies of others
+      dependents,
+      dependencies: BigInt(again.size) - matched,
+      refused: BigInt(selected.length) - matched,
+    };
   }
 
   #changeAll(
@@ -180,4 +192,26 @@ export class TaskCalls {
     }
     return { matched: BigInt(selected.length), changed: count };
   }
+}
+
+/** Returns the tasks, and the dependencies that their retry includes. */
+function withDependencies(entries: Entry[]): Set<Entry> {
+  const again = new Set(entries);
+  for (const { task, dependencies } of again)
+    if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
+  return again;
+}
+
+/** Counts the other tasks that are cancelled because of the retried ones. */
+function dependentsLeft(retried: Set<Entry>) {
+  const reached = new Set(retried);
+  const roots = new Set<string>();
+  for (const entry of reached)
+    for (const dependent of entry.dependents) {
+      if (!dependent.task.cause || reached.has(dependent)) continue;
+      reached.add(dependent);
+      if (retried.has(entry)) roots.add(entry.task.taskId);
+    }
+  const left = BigInt(reached.size - retried.size);
+  return left ? { left, continueTaskIds: [...roots] } : undefined;
 }

@@ -56,7 +56,7 @@ func TestRetryAll_DependencyWasDeleted_SaysWhatItLeftAndHowToLearnWhy(t *testing
 	b.want(t, cli.OK, `.*`, "delete", "first")
 	const left = `left out: 1 task .*client retry ID .*`
 	b.want(t, cli.OK, `0 tasks would be queued again\n`+left, "retry", "--all", "--function", "absent", "--dry-run")
-	b.want(t, cli.OK, `\{"refused":1\}\n`+left, "retry", "--all", "--function", "absent", "--output", "json")
+	b.want(t, cli.OK, `\{"matched":1,"refused":1\}\n`+left, "retry", "--all", "--function", "absent", "--output", "json")
 	if _, _, said := b.asked(t, "", "retry", "second"); !strings.Contains(said, "first") {
 		t.Errorf("the retry by ID does not name the dependency: %s", said)
 	}

@@ -76,7 +76,7 @@ func TestRetryTask_DependencyWasDeleted_IsRefusedUntilItIsEnqueuedAgain(t *testi
 	h.deleteAll("page", 2)
 	wants(t, h.retryNode("book"), refused{code: codes.FailedPrecondition, reason: "DEPENDENCY_NOT_FOUND"})
 	resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
-	if err != nil || resp.Refused != 3 || resp.Changed != 0 {
+	if err != nil || resp.Matched != 3 || resp.Changed != 0 {
 		t.Errorf("in bulk: %v, %v; want no change", resp, err)
 	}
 	h.graph(step("bad-1", "other"), step("bad-2", "other"))

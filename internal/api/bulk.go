@@ -91,6 +91,10 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 			ordered++
 		}
 		retries := !lined && unread == nil
+		if retries && graph.mayRetryChild(ctx, r) != nil {
+			denied++
+			return false
+		}
 		if retries && graph.dry {
 			retries, unread = trial.listed(ctx, r)
 		}
@@ -102,7 +106,8 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if err == nil && unread != nil {
 		err = failed(ctx, s.log.log, unread)
 	}
-	overtaken, refused := graph.overtaken.Load(), graph.refused.Load()                                                    // before the dependents add theirs
+	// Read these before the dependents add theirs.
+	overtaken, refused := graph.overtaken.Load(), graph.refused.Load()
 	dependents, unfinished := graph.dependents(changing, func(r *task.Record) bool { return s.selects(changing, &q, r) }) // also after an error
 	if err != nil {
 		return nil, err
@@ -111,13 +116,13 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		return nil, failed(ctx, s.log.log, unfinished)
 	}
 	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Refused: denied + refused, NextPageToken: b.next}
-	graph.count(resp, b, overtaken+refused)
+	graph.count(resp, b, overtaken)
 	return resp, nil
 }
 
-// count sets Matched, Changed and Dependencies. leftOut is how many tasks listed has left out: a dry
-// run does so before b counts them, and a real one afterwards.
-func (r *retrier) count(resp *pb.RetryTasksResponse, b *bulk, leftOut int64) {
+// count sets Matched, Changed and Dependencies. In a real run, Matched includes the tasks whose
+// dependencies can't be retried, since released programs find them by comparing it with Changed.
+func (r *retrier) count(resp *pb.RetryTasksResponse, b *bulk, overtaken int64) {
 	retried := r.retried()
 	unlisted := r.selection.countUnlisted(retried)
 	others := int64(len(retried)) - resp.GetDependents().GetRetried() - unlisted
@@ -126,7 +131,7 @@ func (r *retrier) count(resp *pb.RetryTasksResponse, b *bulk, leftOut int64) {
 		return
 	}
 	changed := b.changed.Load()
-	resp.Matched, resp.Changed, resp.Dependencies = b.matched-leftOut+unlisted, changed+unlisted, others-changed
+	resp.Matched, resp.Changed, resp.Dependencies = b.matched-overtaken+unlisted, changed+unlisted, others-changed
 }
 
 func everyTask(*task.Record) bool { return true }

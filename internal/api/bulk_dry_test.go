@@ -18,15 +18,16 @@ import (
 	"reparto/internal/store/memory"
 )
 
-// retriesAll checks the counts of a dry run, and then those of the real one.
-func (h *house) retriesAll(f *pb.TaskFilter, want *pb.RetryTasksResponse) {
+// retriesAll checks the counts of a dry run, and then those of the real one. That also matches the
+// tasks that their dependencies block.
+func (h *house) retriesAll(f *pb.TaskFilter, blocked int64, want *pb.RetryTasksResponse) {
 	h.t.Helper()
 	for _, dry := range []bool{true, false} {
 		got, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: f, DryRun: dry, IncludeDependents: true})
 		if err != nil || !proto.Equal(got, want) {
 			h.t.Errorf("dry run %v: got %v, %v; want %v", dry, got, err, want)
 		}
-		want.Changed = want.GetMatched()
+		want.Changed, want.Matched = want.GetMatched(), want.GetMatched()+blocked
 	}
 }
 
@@ -35,18 +36,18 @@ func TestRetryTasks_DependencyCannotBeRetried_BothRunsCountTheTask(t *testing.T)
 	t.Run("deleted", func(t *testing.T) {
 		h := failedBook(t)
 		h.deleteAll("page", 2)
-		h.retriesAll(f, &pb.RetryTasksResponse{Refused: 3})
+		h.retriesAll(f, 3, &pb.RetryTasksResponse{Refused: 3})
 	})
 	t.Run("in a line", func(t *testing.T) {
 		h := cancelledGraph(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, step("t1", "f"), step("t2", "lined", "t1"), step("t3", "f", "t2"), step("other", "f", "t3"))
-		h.retriesAll(&pb.TaskFilter{IdPrefix: "t"}, &pb.RetryTasksResponse{
+		h.retriesAll(&pb.TaskFilter{IdPrefix: "t"}, 1, &pb.RetryTasksResponse{
 			Matched: 1, Ordered: 1, Refused: 1, Dependents: &pb.RetriedDependents{Left: 1, ContinueTaskIds: []string{"other"}},
 		})
 	})
 	t.Run("replaced", func(t *testing.T) {
 		h := cancelledGraph(t, task.FunctionLimits{MaxRunning: 1, OnLimit: task.KeepLatest}, step("a", "lined"), step("b", "f", "a"))
 		h.graph(step("newer", "lined"))
-		h.retriesAll(f, &pb.RetryTasksResponse{Refused: 1})
+		h.retriesAll(f, 1, &pb.RetryTasksResponse{Refused: 1})
 	})
 }
 
@@ -74,7 +75,7 @@ func TestRetryTasks_CallerMayNoLongerSubmit_BothRunsCountTheTask(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	mayOnlySubmit(t, "f").retriesAll(all, &pb.RetryTasksResponse{Matched: 1, Refused: 2})
+	mayOnlySubmit(t, "f").retriesAll(all, 1, &pb.RetryTasksResponse{Matched: 1, Refused: 2})
 }
 
 func TestRetryTasks_DependencyIsOnALaterPage_BothRunsCountItAsMatched(t *testing.T) {
@@ -91,6 +92,6 @@ func TestRetryTasks_DependencyIsOnALaterPage_BothRunsCountItAsMatched(t *testing
 				t.Fatal(err)
 			}
 		}
-		h.retriesAll(f, &pb.RetryTasksResponse{Matched: 1002, Dependencies: 1})
+		h.retriesAll(f, 0, &pb.RetryTasksResponse{Matched: 1002, Dependencies: 1})
 	})
 }

@@ -4344,7 +4344,8 @@ type RetryTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tasks that the filter selected and that can be retried.
 	Matched int64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
-	// Those of them that were queued again. Others were retried or deleted meanwhile.
+	// Those of them that were queued again. Others were retried or deleted meanwhile, or have a
+	// dependency that this call can't retry; a dry run does not match those.
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -4356,7 +4357,7 @@ type RetryTasksResponse struct {
 	Dependents *RetriedDependents `protobuf:"bytes,11,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	// Further tasks that were queued again, because the matched ones or their dependents need them.
 	Dependencies int64 `protobuf:"varint,12,opt,name=dependencies,proto3" json:"dependencies,omitempty"`
-	// Tasks that were left out, and are in neither `matched` nor `ordered`: those with a dependency that
+	// Tasks that were left out, apart from those in `ordered`: those with a dependency that
 	// this call can't retry, children that are not detached, and those that the caller may not submit.
 	// RetryTask of each retries it, or says why it can't.
 	Refused       int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`

@@ -2336,7 +2336,8 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
   matched: bigint;
 
   /**
-   * Those of them that were queued again. Others were retried or deleted meanwhile.
+   * Those of them that were queued again. Others were retried or deleted meanwhile, or have a
+   * dependency that this call can't retry; a dry run does not match those.
    *
    * @generated from field: int64 changed = 2;
    */
@@ -2373,7 +2374,7 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
   dependencies: bigint;
 
   /**
-   * Tasks that were left out, and are in neither `matched` nor `ordered`: those with a dependency that
+   * Tasks that were left out, apart from those in `ordered`: those with a dependency that
    * this call can't retry, children that are not detached, and those that the caller may not submit.
    * RetryTask of each retries it, or says why it can't.
    *

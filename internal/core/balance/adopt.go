@@ -109,6 +109,7 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 		if a.choice != nil {
 			s.countLeftOut(&s.rotation.counts, r, -1)
 		}
+		s.replaceReturned(now, e)
 		a.review(e, r)
 		s.offer(e)
 		if a.Cooling += btoi(e.d.offered); e.state == task.Queued && !e.parked() {

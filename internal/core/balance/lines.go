@@ -36,6 +36,8 @@ type line struct {
 	key     *keyQueue
 	members []*member
 	latest  *member // the one that was added last; nil if that has left
+	// replacers are the members whose debounce may have missed tasks that are left out.
+	replacers []*member
 }
 
 // member is a task in a line.
@@ -98,6 +100,7 @@ func (t *lineTable) remove(m *member) {
 	if delete(t.members, m.entry); len(t.members) == 0 && t.peak > maxPooledEntries {
 		t.members, t.peak = map[*entry]*member{}, 0 // a map never shrinks
 	}
+	l.replacers = slices.DeleteFunc(l.replacers, func(o *member) bool { return o == m })
 	if l.latest == m {
 		l.latest = nil
 	}

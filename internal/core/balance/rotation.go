@@ -31,7 +31,7 @@ type rotation struct {
 	tasks    int // an upper bound; 0 only if there are none
 	counts   leftOutCounts
 	reserved map[string]struct{} // the IDs of the tasks in the reserve
-	moving   map[unit]bool       // the incomplete lines whose first task has ended since the last round began
+	moving   map[unit]bool       // the keys of which a task has ended in its turn since the last round began
 	last     unit                // the last one that has had its turn
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
 	departures [256]uint32
@@ -239,6 +239,7 @@ func (s *State) addToReserve(now time.Time, r *task.Record, verified bool) *entr
 	}
 	s.rotation.reserved[r.ID] = struct{}{}
 	s.makeAbsent(e)
+	s.replaceReturned(now, e)
 	if e.state == task.Queued && !e.parked() {
 		e.resort(nil)
 		s.assignWaiting(now, e.fn)

@@ -36,13 +36,13 @@ func waitingJoin(after string) task.Task {
 
 func TestHoldTasks_JoinIsLeftOut_StartsOnlyAfterTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wantHeld(t, adoptBehindBallast(t, waitingJoin("0-0")), "join", "0-0")
+		wantHeld(t, adoptBehindBallast(t, latestOnly, waitingJoin("0-0")), "join", "0-0")
 	})
 }
 
 func TestHoldTasks_JoinIsInTheReserve_StartsOnlyAfterTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := adoptBehindBallast(t, waitingJoin("0-0"))
+		d := adoptBehindBallast(t, latestOnly, waitingJoin("0-0"))
 		if _, err := d.ExplainTask(t.Context(), "join"); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func TestHoldTasks_JoinIsInTheReserve_StartsOnlyAfterTheHold(t *testing.T) {
 
 func TestHoldTasks_TaskWaitsForARival_StartsOnlyAfterTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"f": {OnLimit: task.KeepLatest, KeyMaxRunning: 1}}})
+		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"f": latestOnly}})
 		newer := requestFor("k", "new")
 		newer.Durable.Submitted = true // so it may not replace the older one
 		enqueueGraph(t, d, dependent("idle"), requestFor("k", "old", "idle"), newer)
@@ -62,7 +62,7 @@ func TestHoldTasks_TaskWaitsForARival_StartsOnlyAfterTheHold(t *testing.T) {
 
 func TestCancelTask_QueuedTaskIsLeftOut_DoesNotStartIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := adoptBehindBallast(t, dependent("queued"))
+		d := adoptBehindBallast(t, latestOnly, dependent("queued"))
 		attach(t, d, "w", 5, "queued")
 		time.Sleep(roundPause / 2)
 		if r, err := d.CancelTask(t.Context(), "queued"); err != nil || r.State != task.Cancelled || len(r.Attempts) > 0 {

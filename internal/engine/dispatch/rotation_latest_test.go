@@ -13,9 +13,11 @@ import (
 	"reparto/internal/core/task"
 )
 
+var latestOnly = task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1}
+
 // adoptBehindBallast adopts tasks that are all left out, since memory is full of others that never run.
-// Function f keeps the latest.
-func adoptBehindBallast(t *testing.T, tasks ...task.Task) *Dispatcher {
+// The limits are those of function f.
+func adoptBehindBallast(t *testing.T, limits task.FunctionLimits, tasks ...task.Task) *Dispatcher {
 	t.Helper()
 	const ballast = 2 * testWarm
 	d, s, journal := abandoned(t, ballast+len(tasks), false, func(i int, tk *task.Task) {
@@ -23,7 +25,7 @@ func adoptBehindBallast(t *testing.T, tasks ...task.Task) *Dispatcher {
 			*tk = tasks[i-ballast]
 		}
 	})
-	d = reopenToKeepLatest(t, d, unloaded{s})
+	d = reopenWith(t, d, unloaded{s}, limits)
 	if _, err := d.Adopt(t.Context(), journal); err != nil {
 		t.Fatal(err)
 	}
@@ -31,13 +33,13 @@ func adoptBehindBallast(t *testing.T, tasks ...task.Task) *Dispatcher {
 	return d
 }
 
-func reopenToKeepLatest(t *testing.T, d *Dispatcher, s Store) *Dispatcher {
+func reopenWith(t *testing.T, d *Dispatcher, s Store, limits task.FunctionLimits) *Dispatcher {
 	t.Helper()
 	o := d.Options()
 	d.Close()
 	o.Store, o.Cold = s, nil
 	d = open(t, o)
-	if err := d.SetFunctionLimits(t.Context(), "f", task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1}); err != nil {
+	if err := d.SetFunctionLimits(t.Context(), "f", limits); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -91,7 +93,7 @@ func TestKeepLatest_OlderTasksAreLeftOut_NoneStartsAfterTheNewer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				older := c.older()
-				d := adoptBehindBallast(t, older...)
+				d := adoptBehindBallast(t, latestOnly, older...)
 				mustEnqueue(t, d, requestFor("k", "new"))
 				if ids := startsWithin(t, attach(t, d, "w", 5, "f"), 30*time.Second); !slices.Equal(ids, []string{"new"}) {
 					t.Errorf("these tasks have started: %v", ids)
@@ -109,12 +111,32 @@ func TestKeepLatest_OlderTasksAreLeftOut_NoneStartsAfterTheNewer(t *testing.T) {
 
 func TestKeepLatest_OnlyAnotherKeyIsLeftOut_WaitsForOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := adoptBehindBallast(t, requestFor("other", "old"))
+		d := adoptBehindBallast(t, latestOnly, requestFor("other", "old"))
 		mustEnqueue(t, d, requestFor("k", "new"))
 		if ids := startsWithin(t, attach(t, d, "w", 5, "f"), roundPause); !slices.Equal(ids, []string{"new"}) {
 			t.Errorf("these tasks have started: %v", ids)
 		}
 	})
+}
+
+func TestDebounce_OlderTasksAreLeftOut_AreReplacedWhenTheyReturn(t *testing.T) {
+	for _, room := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			delayed := requestFor("k", "delayed")
+			delayed.Durable.RunAt = time.Now().Add(10 * time.Minute)
+			d := adoptBehindBallast(t, task.FunctionLimits{KeyDebounce: time.Second}, delayed, requestFor("k", "waiting", "0-0"))
+			enqueueGraph(t, d, requestFor("k", "new"), requestFor("k", "newest"))
+			for i := 1; room && i < 2*testWarm; i++ {
+				if _, err := d.CancelTask(t.Context(), fmt.Sprint("0-", i)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if ids := startsWithin(t, attach(t, d, "w", 5, "f"), 30*time.Second); !slices.Equal(ids, []string{"newest"}) {
+				t.Errorf("with room: %t; these tasks have started: %v", room, ids)
+			}
+			checkInvariants(t, d)
+		})
+	}
 }
 
 // shortPages loads one task at a time. While it is broken, only the first page can be read.
@@ -134,7 +156,7 @@ func TestKeepLatest_OlderTaskIsOnALaterPageOfAnAdoption_DoesNotStartAfterTheNewe
 	synctest.Test(t, func(t *testing.T) {
 		d, s, journal := abandoned(t, 2, false, func(i int, tk *task.Task) { tk.ID = []string{"old", "new"}[i] })
 		pages := &shortPages{Store: unloaded{s}}
-		d = reopenToKeepLatest(t, d, pages)
+		d = reopenWith(t, d, pages, latestOnly)
 		ses := attach(t, d, "w", 5, "f")
 		var ids []string
 		for _, broken := range []bool{true, false} {

@@ -31,6 +31,7 @@ type Adoption struct {
 	moving    map[unit]bool
 	outOfTurn *selection
 	counts    leftOutCounts // what a round has left out
+	mayEnd    int           // how many more tasks endOutOfTurn may end
 	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
 	Cooling int
 }
@@ -101,8 +102,13 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 		case other != nil && a.choice == nil:
 			left++
 			continue
-		case other != nil || !a.fits(r) || s.rotation.holds(now, r.ID):
+		case other != nil || s.rotation.holds(now, r.ID):
 			a.leaveOut(now, r)
+			continue
+		case !a.fits(r):
+			if !a.endOutOfTurn(now, r) {
+				a.leaveOut(now, r)
+			}
 			continue
 		}
 		e := s.tasks.get(s.Restore(now, r, a.claimUntil))

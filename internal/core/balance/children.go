@@ -127,14 +127,14 @@ func (s *State) ParentEnded(now time.Time, children []Ref) {
 	s.assignDeferred(now)
 }
 
-// outlivesParent cancels a child whose parent has just ended, before that is on disk, and reports whether
-// it did. Otherwise the child would start in the parent's slot.
+// outlivesParent cancels a child before ParentEnded does, and reports whether it did. Otherwise the child
+// would start in the slot of a parent whose end is not on disk yet, or as soon as it is restored.
 func (s *State) outlivesParent(now time.Time, e *entry) bool {
 	if !e.task.EndsWithParent() {
 		return false
 	}
 	parent := s.tasks.byID[e.task.ParentID()]
-	if !parent.isUnsettled() || !parent.state.Terminal() || !parent.task.HasSaves {
+	if justEnded := parent.isUnsettled() && parent.state.Terminal() && parent.task.HasSaves; !justEnded && !e.d.abandoned {
 		return false
 	}
 	s.cancelChild(now, e)

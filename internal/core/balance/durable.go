@@ -38,6 +38,8 @@ type durable struct {
 	offered bool
 	// graced says that the deadline has moved since its running attempt was assigned.
 	graced bool
+	// abandoned is task.Record.Abandoned.
+	abandoned bool
 	// cold is its index entry in the last write. wasCold says that the store may have one.
 	wasCold bool
 	cold    *task.Cold

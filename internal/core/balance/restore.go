@@ -28,7 +28,7 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	e.rank = s.rankOf(&e.task, e.due)
 	e.failed, e.lost, e.totalLost = int32(r.FailedAttempts), int32(r.CountedLost%task.ReplacedMark), int32(r.LostAttempts)
 	e.replaced = r.CountedLost >= task.ReplacedMark
-	e.d = &durable{attempts: r.Attempts, stored: r.State, absent: r.Payload == nil, journal: r.Journal}
+	e.d = &durable{attempts: r.Attempts, stored: r.State, absent: r.Payload == nil, journal: r.Journal, abandoned: r.Abandoned}
 	s.counts.resident += e.residentBytes()
 	for i := range r.Attempts {
 		a := &r.Attempts[i]

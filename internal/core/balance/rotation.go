@@ -57,6 +57,7 @@ func (s *State) BeginRound(now time.Time) *Adoption {
 	a, size := s.Adopt(now), min(max(s.sixteenths(2), minReserve), maxReserve)
 	a.choice, a.recalled = &selection{size: size, depth: size}, map[string]struct{}{}
 	a.outOfTurn, a.moving, s.rotation.moving = &selection{size: size / 2, depth: size / 2}, s.rotation.moving, nil
+	a.mayEnd = maxEndings
 	a.beginGaps()
 	return a
 }
@@ -70,6 +71,25 @@ func (r *rotation) noteMove(e *entry) {
 		r.moving = map[unit]bool{}
 	}
 	r.moving[unit{e.fn.name, e.task.Owner, e.task.Key, 0}] = true
+}
+
+// maxEndings keeps a round short, since keys wait for its end.
+const maxEndings = 5000
+
+// endOutOfTurn ends a task that does not fit, if its deadline has passed or its parent has ended, and
+// reports whether it did. Such a task needs memory only until the next write.
+func (a *Adoption) endOutOfTurn(now time.Time, r *task.Record) bool {
+	s := a.s
+	if a.mayEnd == 0 || s.changes.storeDown || !r.Abandoned && r.Deadline.After(s.Wall(now)) {
+		return false
+	}
+	a.mayEnd--
+	a.Cooling++
+	s.countLeftOut(&s.rotation.counts, r, -1)
+	if e := s.tasks.get(s.Restore(now, r, now)); !s.outlivesParent(now, e) {
+		s.expire(now, e)
+	}
+	return true
 }
 
 // leaveOut leaves a task in the store.

@@ -20,6 +20,8 @@ type Record struct {
 	State    State
 	// Graced says that the expiry grace has moved the Deadline since the record was read. It is not stored.
 	Graced bool
+	// Abandoned says that the task is a child, and its parent had ended when it was read. It is not stored.
+	Abandoned bool
 	// Due is when a SCHEDULED task may run, or since when a QUEUED task has been waiting.
 	Due time.Time
 	// FailedAttempts count against MaxAttempts. LostAttempts are all attempts that were

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 	"reparto/internal/wire/loop"
 )
 
@@ -83,6 +84,7 @@ func (d *Dispatcher) addJournal(ctx context.Context, a *balance.Adoption, journa
 			return tasks, shared, err
 		}
 		page = slices.DeleteFunc(page, l.setAside)
+		waits.MarkAbandoned(ctx, holder{d}, page)
 		d.MakeRoom(len(page))
 		for part := range slices.Chunk(page, adoptStep) {
 			d.mu.Lock()
@@ -109,8 +111,8 @@ func (d *Dispatcher) addJournal(ctx context.Context, a *balance.Adoption, journa
 	return tasks, shared, nil
 }
 
-// awaitCooling waits until the adopted tasks that become cold have left memory: at the end of a page,
-// or if the next step might not fit.
+// awaitCooling waits until the adopted tasks that end or become cold have left memory: at the end of a
+// page, or if the next step might not fit.
 func (d *Dispatcher) awaitCooling(ctx context.Context, a *balance.Adoption, pageEnds bool) error {
 	d.mu.Lock()
 	if pageEnds {

@@ -7,6 +7,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 )
 
 // loadPage is how many tasks are read from the store at a time, and restored without
@@ -36,6 +37,7 @@ func (d *Dispatcher) load() error {
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
+		waits.MarkAbandoned(d.reader.ctx, holder{d}, page)
 		d.restore(slices.DeleteFunc(page, l.setAside), &l)
 		d.coolLoaded()
 		if p.After, p.Reuse = next, page; next == "" {

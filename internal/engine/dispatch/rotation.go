@@ -11,6 +11,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
+	"reparto/internal/engine/waits"
 )
 
 // rotation runs the rounds for the tasks that an adoption has left in the store; see
@@ -115,6 +116,9 @@ func (d *Dispatcher) recallLeftOut(ctx context.Context, id string, departures ui
 	if err != nil || r == nil || r.State.Terminal() || r.State == task.Running || r.Unnumbered() {
 		return true, err
 	}
+	page := []task.Record{*r}
+	waits.MarkAbandoned(ctx, holder{d}, page)
+	r = &page[0]
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {

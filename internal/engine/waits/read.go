@@ -218,12 +218,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		if d.live == 0 {
 			continue
 		}
-		f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole, origin: s.Run.Origin}
-		if s.Stored != nil && s.Stored.State.Terminal() {
-			f.outcome = s.Stored
-		} else if s.Stored != nil {
-			f.origin = s.Stored.Origin()
-		}
+		f := s.finding(read)
 		if resolved = r.end(resolved, d, f, &budget); d.live > 0 && !d.uncopied && f.outcome != nil && f.outcome.State == task.Succeeded {
 			succeeded = append(succeeded, d)
 		}

@@ -3,6 +3,7 @@ package waits
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"reparto/internal/core/task"
@@ -46,6 +47,30 @@ func (t *Tracker) AwaitParent(child Task, p *task.Parent) {
 	defer t.mu.Unlock()
 	child.Enqueued = p.Enqueued
 	t.subscribeAt(t.relative(child, Parent, withoutResults), 0, p.ID)
+}
+
+// MarkAbandoned sets task.Record.Abandoned in tasks that are about to be restored. It gives up if
+// their parents can't be read: one damaged parent must not stop a load, and a Tracker reports it.
+func MarkAbandoned(ctx context.Context, from Reader, page []task.Record) {
+	children := map[string][]*task.Record{}
+	for i := range page {
+		r := &page[i]
+		if r.Abandoned = false; r.EndsWithParent() {
+			children[r.ParentID()] = append(children[r.ParentID()], r)
+		}
+	}
+	for parents := range slices.Chunk(slices.Sorted(maps.Keys(children)), readStep) {
+		seen, err := from.Look(ctx, parents)
+		if err != nil {
+			return
+		}
+		for i, id := range parents {
+			f := seen[i].finding(0)
+			for _, r := range children[id] {
+				r.Abandoned = f.outcome != nil || f.lacks(Parent, r.Owner, r.Parent().Enqueued)
+			}
+		}
+	}
 }
 
 // AwaitChild begins to look for the outcome of a child that is on disk.

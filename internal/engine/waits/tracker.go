@@ -305,8 +305,22 @@ type finding struct {
 	whole   bool         // outcome has its result
 }
 
-// end appends the resolutions that follow from a finding, and ends their subscriptions. For a
-// task of another owner, the dependency counts as missing: its ID was used again. The caller
+func (s *Sighting) finding(read uint64) finding {
+	f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole, origin: s.Run.Origin}
+	if s.Stored != nil && s.Stored.State.Terminal() {
+		f.outcome = s.Stored
+	} else if s.Stored != nil {
+		f.origin = s.Stored.Origin()
+	}
+	return f
+}
+
+// lacks reports whether the awaited task is missing, or its ID was used again. Only a Parent has an origin.
+func (f *finding) lacks(role Role, owner string, origin time.Time) bool {
+	return f.missing || f.owner != owner || role == Parent && !f.origin.IsZero() && !f.origin.Equal(origin)
+}
+
+// end appends the resolutions that follow from a finding, and ends their subscriptions. The caller
 // holds t.mu.
 func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *copyBudget) []Resolution {
 	var missing, with, without *task.Ending
@@ -315,7 +329,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *c
 		switch w := s.waiter; {
 		case !s.live() || s.since >= f.read || !w.held.IsZero() && time.Now().Before(w.held):
 			continue
-		case f.missing || f.owner != w.Owner || w.role == Parent && !f.origin.IsZero() && !f.origin.Equal(w.Enqueued):
+		case f.lacks(w.role, w.Owner, w.Enqueued):
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })
 		case f.outcome == nil:
 			continue

@@ -26,7 +26,7 @@ var notStored = []string{
 	"Outcome.Failure.Stack", // its attempt has it
 	"ListedAttempt",         // only in listings
 	"Journal",               // a shared store sets it
-	"Graced",                // only on the way from a store to the state
+	"Graced", "Abandoned",   // only on the way from a store to the state
 	"Durable.FixedDeadline", // only until the task is accepted
 }
 

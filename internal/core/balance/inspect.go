@@ -24,6 +24,12 @@ func (s *State) Owner(id string) (owner string, found bool) {
 	return "", false
 }
 
+// MayHide reports whether Find finds a new task that the store may yet refuse, because it has that ID.
+func (s *State) MayHide(id string) bool {
+	e := s.tasks.byID[id]
+	return e.isUnsettled() && e.task.OwnID && e.d.stored == task.None
+}
+
 // Accepted returns how many tasks were ever accepted, without those that joined an
 // existing one.
 func (s *State) Accepted() uint64 { return s.tasks.lastSeq }

@@ -245,6 +245,9 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 			_, seen[i].Waiting = h.d.state.Waiting(ref)
 			info, _ := h.d.state.RunInfo(ref)
 			seen[i].Enqueued, seen[i].Run = h.d.state.Enqueued(ref), info.Run
+			if h.d.state.MayHide(id) {
+				places[id], unknown = i, append(unknown, id)
+			}
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
 		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it
@@ -265,7 +268,9 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 	}
 	for i := range stored {
 		r := &stored[i]
-		seen[places[r.ID]] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
+		if s := &seen[places[r.ID]]; !s.Exists || !r.State.Terminal() || !h.d.lapsed(r) { // a new task replaces a lapsed one
+			*s = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
+		}
 	}
 	return seen, nil
 }

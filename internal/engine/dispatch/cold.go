@@ -27,7 +27,9 @@ type ColdStore interface {
 // within the time hold.
 func (d *Dispatcher) lockTask(ctx context.Context, id string, hold time.Duration) (ref balance.Ref, held bool, err error) {
 	for absent := false; ; {
-		d.mu.Lock()
+		if err := d.lockUnhidden(ctx, id); err != nil {
+			return ref, false, err
+		}
 		cold, leftOut, departures := d.state.Cold() > 0, d.state.LeftOut() > 0, d.state.Departures(id)
 		if ref, held = d.state.Find(id); held || absent || !cold && !leftOut {
 			return ref, held, nil

@@ -35,7 +35,7 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 		if r.Err = nil; len(r.Output) > d.opt.MaxPayload {
 			continue // it would be a failure, which a late answer can't report
 		}
-		if d.shared() && r.Failure == nil && !d.state.Knows(r.TaskID) {
+		if d.shared() && r.Failure == nil && (!d.state.Knows(r.TaskID) || d.state.MayHide(r.TaskID)) {
 			foreign = append(foreign, r)
 			continue
 		}

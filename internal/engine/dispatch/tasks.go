@@ -11,14 +11,18 @@ import (
 
 // Task returns all data of a durable task, or ErrTaskNotFound or a *StoreError.
 func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) {
-	d.mu.Lock()
+	if err := d.lockUnhidden(ctx, id); err != nil {
+		return nil, err
+	}
 	for d.state.Reviving(id) || d.endsWithNextWrite(id) { // a crash would undo that, so it must not be reported yet
 		g := d.committer.join()
 		d.mu.Unlock()
 		if err := g.await(ctx); err != nil {
 			return nil, err
 		}
-		d.mu.Lock()
+		if err := d.lockUnhidden(ctx, id); err != nil {
+			return nil, err
+		}
 	}
 	var live *task.Record
 	abridged := false
@@ -33,7 +37,7 @@ func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) 
 	case live.State.Terminal():
 		return nil, &StoreError{storeErr}
 	case live.Payload == nil && live.Metadata == nil:
-		if r, err := d.get(ctx, id); err == nil && r != nil {
+		if r, err := d.get(ctx, id); err == nil && r != nil && r.Owner == live.Owner {
 			live.Payload, live.Metadata = r.Payload, r.Metadata
 		}
 	}

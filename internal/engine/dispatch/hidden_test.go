@@ -1,0 +1,84 @@
+package dispatch
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+	"reparto/internal/store/storetest"
+)
+
+// whileHidden begins a call while the write of a task with a stored ID is pending.
+func whileHidden(t *testing.T, d *Dispatcher, s *storetest.Faulty, repeat task.Task, call func()) {
+	time.Sleep(time.Second) // so that the two tasks differ in their age
+	gate := s.Gate()
+	var calls sync.WaitGroup
+	calls.Go(func() { tryGraph(t, d, repeat) })
+	synctest.Wait()
+	calls.Go(call)
+	synctest.Wait()
+	close(gate)
+	calls.Wait()
+	synctest.Wait()
+	checkInvariants(t, d)
+}
+
+// besideHolder returns a balancer that shares its store with another, which holds the task.
+func besideHolder(t *testing.T, held task.Task) (*Dispatcher, *storetest.Faulty) {
+	m := memory.New()
+	s := storetest.NewFaulty(m.Share())
+	d := open(t, Options{Store: s})
+	enqueueGraph(t, open(t, Options{Store: m}), held)
+	return d, s
+}
+
+func TestHiddenTask_OthersWaitForIt_TheyAreNotCancelled(t *testing.T) {
+	for _, owner := range []string{"other", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			d, s := besideHolder(t, dependent("p"))
+			enqueueGraph(t, d, childOf(storedAs(t, s, "p", task.Queued), "child"), dependent("next", "p"))
+			whileHidden(t, d, s, ownedBy(owner, dependent("p")), func() { d.waits.Recheck([]string{"p"}) })
+			storedAs(t, s, "next", task.Scheduled)
+			storedAs(t, s, "child", task.Queued)
+		})
+	}
+}
+
+func TestHiddenTask_IsRead_HasItsOwnOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		private := ownedBy("ann", dependent("p"))
+		private.Payload = []byte("private")
+		d, s := besideHolder(t, private)
+		whileHidden(t, d, s, ownedBy("bob", dependent("p")), func() {
+			if r, err := d.Task(t.Context(), "p"); err != nil {
+				t.Error(err)
+			} else if r.Owner != "ann" {
+				t.Errorf("got a task of %s with the payload %q", r.Owner, r.Payload)
+			}
+		})
+	})
+}
+
+func TestHiddenTask_IsColdAndCancelled_Ends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const tasks = 10 * testWindow
+		m := memory.New()
+		s := storetest.NewFaulty(m)
+		o := Options{Store: s, Cold: m}
+		o.Balance.Window = testWindow
+		d, id := open(t, o), backlogID(tasks-1)
+		enqueueBacklog(t, d, tasks, nil)
+		whileHidden(t, d, s, dependent(id), func() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if _, err := d.CancelTask(ctx, id); err != nil {
+				t.Error(err)
+			}
+		})
+		storedAs(t, s, id, task.Cancelled)
+	})
+}

@@ -68,7 +68,7 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing) {
 	g, pending := d.accept(batch, graph)
 	defer d.compareByHash(ctx, batch)
 	for _, b := range repeated {
-		if overLimit(b.Err) { // another balancer holds it, or it has just finished
+		if overLimit(b.Err) || errors.Is(b.Err, ErrIDConflict) { // it is not in memory, or has just finished
 			d.findConflicting(ctx, b)
 		}
 	}

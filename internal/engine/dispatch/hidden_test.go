@@ -82,3 +82,14 @@ func TestHiddenTask_IsColdAndCancelled_Ends(t *testing.T) {
 		storedAs(t, s, id, task.Cancelled)
 	})
 }
+
+func TestHiddenTask_IsRepeated_IsJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, s := besideHolder(t, dependent("p"))
+		whileHidden(t, d, s, ownedBy("bob", dependent("p")), func() {
+			if err := tryGraph(t, d, dependent("p"))[0]; err != nil {
+				t.Error(err)
+			}
+		})
+	})
+}

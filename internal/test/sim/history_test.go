@@ -68,6 +68,7 @@ type story struct {
 
 	calls    []namedCall
 	answers  []*answer
+	repeats  []*repeat
 	attempts []*attempt
 	sights   []sight
 	readings []reading

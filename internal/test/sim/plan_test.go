@@ -61,6 +61,7 @@ const (
 	probes       feature = "probes"    // plain calls whose duration counts
 	runs         feature = "runs"      // steps, sleeps and children
 	questions    feature = "questions" // manual tasks
+	repeats      feature = "repeats"   // of acknowledged tasks, and other tasks with their IDs
 	ballast      feature = "ballast"   // reminders that stay in memory; those of two balancers don't fit into one
 )
 
@@ -142,6 +143,9 @@ func planOf(seed uint64) *plan {
 		if diceOf(seed, string(f)).chance(35) {
 			p.Features = append(p.Features, f)
 		}
+	}
+	if p.keepsTasks() && diceOf(seed, string(repeats)).chance(70) {
+		p.Features = append(p.Features, repeats)
 	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"reparto/client"
 	"reparto/gen/reason"
@@ -77,7 +76,6 @@ func (f *findings) checkOneChild(s *story) {
 // checkEndsWithParent: the end of a parent cancels its children, except detached ones. After faults,
 // an abandoned child that is not cancelled keeps the world from settling.
 func (f *findings) checkEndsWithParent(s *story) {
-	const within = 5 * time.Second
 	if s.parent == nil {
 		return
 	}
@@ -92,7 +90,7 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if reasonOf(v.Err) == string(reason.ParentFinished) && (s.detached || known && alive < ended-f.plan.tolerance()) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}
-		if known && !s.detached && !v.missing && alive > ended+within && h.quiet(span{alive - within, alive}) {
+		if known && !s.detached && !v.missing && alive > ended+endsWithin && h.quiet(span{alive - endsWithin, alive}) {
 			f.report(endsWithParent, about, "the child is unfinished %v after its parent", alive-ended)
 		}
 	}

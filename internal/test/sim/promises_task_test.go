@@ -44,6 +44,7 @@ func (f *findings) checkOneOutcome(s *story) {
 		}
 	}
 	f.checkCallback(s)
+	f.checkRepeats(s)
 }
 
 // mayBeGone reports whether a task may have been deleted by a moment, by hand or after its retention.
@@ -82,6 +83,9 @@ func (f *findings) checkCallback(s *story) {
 	}
 }
 
+// endsWithin is how long a task may outlast its deadline or its parent without a fault.
+const endsWithin = 5 * time.Second
+
 // checkInItsTime: a task starts neither before its time nor after its deadline, and only the grace
 // after a time without any balancer moves that.
 func (f *findings) checkInItsTime(s *story) {
@@ -112,6 +116,9 @@ func (f *findings) checkInItsTime(s *story) {
 	for _, v := range s.sights {
 		if !v.missing && !s.submitted && deadline != never && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
 			f.report(inItsTime, about, "the deadline has moved to %s", short(h.at(v.ExpireAt)))
+		}
+		if since := v.from - endsWithin; !v.missing && !v.ended() && since > max(deadline, s.sent.to) && h.quiet(span{since, v.to}) {
+			f.report(inItsTime, about, "the task is unfinished %v after its deadline", v.from-deadline)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 var (
 	exploreFor = flag.Duration("sim.for", 0, "try new seeds for this long, in place of the fixed ones")
 	firstSeed  = flag.Uint64("sim.from", 0, "the first of the new seeds (default: a random one)")
-	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme or feature")
+	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme and these features, separated by commas")
 	repeatSeed = flag.Uint64("sim.repeat", 0, "run this seed until it fails, but no longer than -sim.for")
 	failKnown  = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
 	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
@@ -73,10 +73,7 @@ func run(t *testing.T, seed uint64) *findings {
 
 // explore runs new seeds until its time is over or Ctrl-C, and prints how often each rare path was reached.
 func explore(t *testing.T) {
-	if *onlyTheme != "" && !slices.Contains(slices.Concat(allFeatures, rarerFeatures), feature(*onlyTheme)) &&
-		!slices.ContainsFunc(append(themes, tightAdoptions), func(o theme) bool { return o.name == *onlyTheme }) {
-		t.Fatalf("-sim.theme %q: name a theme of themes_test.go, or a feature of plan_test.go", *onlyTheme)
-	}
+	wanted := strings.FieldsFunc(*onlyTheme, func(r rune) bool { return r == ',' })
 	first := *firstSeed
 	if first == 0 {
 		first = 1 + rand.Uint64N(1e12)
@@ -85,7 +82,10 @@ func explore(t *testing.T) {
 	defer stop()
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
 	for seed := first; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seed++ {
-		if p := planOf(seed); *onlyTheme != "" && p.Theme != *onlyTheme && !p.has(feature(*onlyTheme)) {
+		if p := planOf(seed); slices.ContainsFunc(wanted, func(name string) bool { return p.Theme != name && !p.has(feature(name)) }) {
+			if seeds == 0 && seed-first > 100_000 {
+				t.Fatalf("-sim.theme %q: no seed has that: name one theme of themes_test.go, or features of plan_test.go", *onlyTheme)
+			}
 			continue
 		}
 		watchdog := time.AfterFunc(2*time.Minute, func() {

@@ -128,6 +128,9 @@ func (w *world) load() {
 	if w.plan.has(questions) {
 		w.processes.Go(w.answerQuestions)
 	}
+	if w.plan.has(repeats) {
+		actors.Go(func() { w.repeatTasks(ctx) })
+	}
 	actors.Go(func() { w.operate(ctx) })
 	actors.Go(func() { w.injectFaults(ctx) })
 	actors.Go(func() {

@@ -69,7 +69,7 @@ func (a *Adoption) EndPage() {
 func (a *Adoption) isGone(id string) bool {
 	_, now := a.gone[0][id]
 	_, before := a.gone[1][id]
-	return now || before
+	return now || before || a.s.changes.leftovers.Has(id)
 }
 
 // End ends the Adoption.

@@ -338,7 +338,7 @@ func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
 // be read again: a new task with its ID is being written, perhaps one that a client has repeated.
 func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) {
 	rd := s.cold.read
-	if _, gone := rd.gone[r.ID]; gone {
+	if _, gone := rd.gone[r.ID]; gone || s.changes.leftovers.Has(r.ID) {
 		return nil, true
 	}
 	s.ForgetKept(r.ID)

@@ -110,6 +110,7 @@ func (s *State) record(e *entry, r *task.Record) {
 // tasks leave the tables.
 func (s *State) Written(now time.Time) {
 	s.marks.unwritten = 0
+	s.changes.leftovers.written(s.leftMemory)
 	for i, e := range s.changes.writing {
 		r := &s.changes.records[i]
 		if !e.matches(r) {

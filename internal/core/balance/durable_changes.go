@@ -13,6 +13,7 @@ type durableChanges struct {
 	writing   []*entry      // the entries of records, in the same order
 	storeDown bool          // no durable task is assigned
 	missing   bool          // see TakeMissing
+	leftovers Leftovers
 }
 
 // touch marks e as changed if it is durable.
@@ -40,6 +41,7 @@ func (c *durableChanges) truncate(n int) {
 
 // beginWrite moves the changed entries to writing, and gives each an empty record.
 func (c *durableChanges) beginWrite() {
+	c.leftovers.beginWrite()
 	clear(c.writing)
 	c.writing = c.writing[:0]
 	clear(c.records)

@@ -86,7 +86,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 // Unknown reports whether the session claimed the assignment under this token, and its
 // task is not in the tables. Then another balancer may hold the task.
 func (s *State) Unknown(ses *Session, r *Result) bool {
-	return ses.adopted[r.Token] != nil && s.tasks.named(r.TaskID, r.Token) == nil
+	return ses.adopted[r.Token] != nil && (s.tasks.named(r.TaskID, r.Token) == nil || s.tasks.foreign[r.Token] == nil && s.MayHide(r.TaskID))
 }
 
 // isUnsettled reports whether e is a durable task without an outcome on disk.

@@ -120,9 +120,8 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 		}
 		if !refuseDependent(batch, graph, i) {
 			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After(), Enqueued: d.state.Enqueued(ref)})
-		} else if d.state.Withdraw(d.now(), ref) {
-			d.committer.add(task.Change{Forget: b.Task.ID, Unfinished: true})
-			deletion = d.committer.join()
+		} else if r := d.state.Record(ref); d.state.Withdraw(d.now(), ref) {
+			deletion = d.takeBack(r)
 		}
 	}
 	d.settle()

@@ -322,7 +322,7 @@ func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[s
 	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
 	defer cancel()
 	began := d.now()
-	stored, err := d.opt.Store.GetMany(ctx, ids)
+	stored, err := d.getLasting(ctx, ids)
 	if err != nil {
 		return nil, &StoreError{err}
 	}

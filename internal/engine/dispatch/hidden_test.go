@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,5 +92,35 @@ func TestHiddenTask_IsRepeated_IsJoined(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	})
+}
+
+type countingPeers struct {
+	idlePeers
+	results atomic.Int64
+}
+
+func (p *countingPeers) Forward(_ context.Context, results []LateResult) error {
+	p.results.Add(int64(len(results)))
+	return nil
+}
+
+func TestHiddenTask_ItsResultArrives_IsForwarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := besideHolder(t, dependent("p"))
+		peers := &countingPeers{}
+		d := open(t, Options{Store: s, Peers: peers})
+		ses, err := d.attach(Registration{WorkerID: "w", Slots: 1, Functions: []string{"p"}, Running: []Claim{{TaskID: "p", Attempt: 1, Token: 7}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		whileHidden(t, d, s, dependent("p"), func() {
+			r := Result{TaskID: "p", Attempt: 1, Token: 7}
+			ses.Results([]Result{r})
+			d.LateResults(t.Context(), []LateResult{{Result: r}})
+		})
+		if n := peers.results.Load(); n != 2 {
+			t.Errorf("%d results of 2 were forwarded", n)
+		}
 	})
 }

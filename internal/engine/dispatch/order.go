@@ -130,8 +130,7 @@ func (d *Dispatcher) revokeSuccessors(changes []task.Change, verdicts []task.Ver
 		}
 		if seq, broken := refused[lineOf(0, &c.Record.Task)]; broken && c.Record.Seq > seq {
 			verdicts[i] = task.Verdict{Code: task.NoRoom, Reason: "the store has refused an earlier task of the same key"}
-			d.committer.add(task.Change{Forget: c.Record.ID, Unfinished: true})
-			d.committer.join()
+			d.takeBack(c.Record)
 		}
 	}
 }

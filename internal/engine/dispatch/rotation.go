@@ -124,7 +124,7 @@ func (d *Dispatcher) recallLeftOut(ctx context.Context, id string, departures ui
 	switch {
 	case d.phase.closed:
 		return true, &StoreError{ErrClosed}
-	case !d.homes.loaded[r.Journal.ID]:
+	case !d.homes.loaded[r.Journal.ID] || d.state.Leftovers().Has(id):
 		return true, nil
 	case d.health.err != nil:
 		return true, &StoreError{d.health.err}

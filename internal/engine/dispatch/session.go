@@ -238,7 +238,7 @@ func (s *session) Results(results []Result) {
 		}
 		foreign := s.d.shared() && s.d.state.Unknown(s.core, r)
 		s.endOutput(r)
-		if s.d.state.Result(now, s.core, r) {
+		if s.d.state.Result(now, s.core, r) && !foreign {
 			s.d.skipOvertakenOutput(r)
 			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})

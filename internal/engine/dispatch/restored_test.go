@@ -159,4 +159,3 @@ func TestRounds_DeadlinesOfLeftOutTasksPass_NextRoundExpiresAll(t *testing.T) {
 		checkInvariants(t, d)
 	})
 }
-

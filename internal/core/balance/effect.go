@@ -126,3 +126,8 @@ func (s *State) Take() []Effect {
 	}
 	return effects
 }
+
+// Revoked reports whether a Finish is for a durable task that is removed without a stored outcome.
+func (e *Effect) Revoked() bool {
+	return e.Outcome.State == task.Cancelled && e.Outcome.Failure != nil && e.Outcome.Failure.Reason == task.CancelStore
+}

@@ -81,3 +81,6 @@ func (c *Cluster) takeResult(ctx context.Context, _ uint32, m *message) error {
 	}
 	return results[0].Err
 }
+
+// Dropped implements dispatch.Peers. The report makes those who wait for the task look for it again.
+func (c *Cluster) Dropped(id string) { c.reports.finish(id) }

@@ -41,3 +41,27 @@ func TestWaitTask_ColdAtAnother_StaysColdAndIsReported(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestReports_AnotherRetriesTheTaskDuringAnUnsureWrite_RequestEnds(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *balancer) {
+		a.enqueue(t, "t")
+		brief, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if _, err := b.WaitTask(brief, "t"); err != nil {
+			t.Fatal(err)
+		}
+		during := a.Account().Usage()[account.Calls]
+		a.store.unsure.Store(true)
+		brief, cancel = context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, _ = a.CancelTask(brief, "t")
+		if _, err := b.RetryTask(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		a.store.unsure.Store(false)
+		time.Sleep(5 * time.Second)
+		if after := a.Account().Usage()[account.Calls]; during == 0 || after != 0 {
+			t.Errorf("the request takes %d bytes, and %d after the task has left", during, after)
+		}
+	})
+}

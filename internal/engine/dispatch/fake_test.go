@@ -222,6 +222,7 @@ type idlePeers struct {
 }
 
 func (idlePeers) Forward(context.Context, []LateResult) error { return nil }
+func (idlePeers) Dropped(string)                              {}
 func (p idlePeers) Reload()                                   { loop.Wake(p.reload) }
 func (p idlePeers) RunningSince() time.Time                   { return p.since }
 func (idlePeers) Watcher() *watch.Watcher                     { return nil }

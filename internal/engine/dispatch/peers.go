@@ -19,6 +19,9 @@ type Peers interface {
 	// have acknowledged them since; or Adopt has skipped one that a client was repeating. It must
 	// neither block nor call the Dispatcher.
 	Reload()
+	// Dropped reports that a task has left the Dispatcher without a change that a Follower sees: its
+	// write has failed, or another balancer has retried it. It must neither block nor call the Dispatcher.
+	Dropped(id string)
 	// RunningSince returns since when other balancers had been running at the start of this one; zero
 	// if none was. It must neither block nor call the Dispatcher.
 	RunningSince() time.Time

@@ -204,6 +204,9 @@ func (d *Dispatcher) finish(e *balance.Effect) {
 	if d.trails != nil && !e.Foreign {
 		d.trails.taskFinished(e)
 	}
+	if e.Revoked() && d.shared() {
+		d.opt.Peers.Dropped(e.TaskID)
+	}
 	w := e.Waiter
 	if w.Receiver == nil { // the state still has the task
 		at := d.state.Waiter(e.Ref)

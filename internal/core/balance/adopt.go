@@ -25,13 +25,10 @@ type Adoption struct {
 	Left    int
 	inLines map[*function]int
 	// A round has a choice for the reserve, and the IDs that RecallLeftOut has added meanwhile.
-	choice   *selection
+	choice   *choice
 	recalled map[string]struct{}
-	// The lines in moving have a choice of their own.
-	moving    map[unit]bool
-	outOfTurn *selection
-	counts    leftOutCounts // what a round has left out
-	mayEnd    int           // how many more tasks endOutOfTurn may end
+	counts   leftOutCounts // what a round has left out
+	mayEnd   int           // how many more tasks endOutOfTurn may end
 	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
 	Cooling int
 }

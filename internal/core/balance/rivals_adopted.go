@@ -101,7 +101,7 @@ func (a *Adoption) endGaps() {
 			continue
 		}
 		if of.gap, of.measured = of.measured, (gap{}); of.gap.seq != noGap.seq {
-			a.add(candidate{unit: u, number: noGap.seq})
+			a.choice.add(candidate{unit: u, number: noGap.seq})
 		}
 	}
 }

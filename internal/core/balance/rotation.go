@@ -20,8 +20,7 @@ import (
 //	}
 //
 // A round adds what fits, and replaces the tasks in the reserve by the next ones in a cyclic order.
-// So each task has its turn, whatever the others wait for. Lines in which a task has just ended go on
-// out of turn, in up to half of the reserve, so that those that can't move don't set their pace.
+// So each task has its turn, whatever the others wait for; see choice.
 //
 // The lines of a function with left-out tasks are incomplete. A member then starts only once a round
 // has verified that all earlier tasks of its key are in memory. rivals_adopted.go does that for rivals.
@@ -32,7 +31,7 @@ type rotation struct {
 	counts   leftOutCounts
 	reserved map[string]struct{} // the IDs of the tasks in the reserve
 	moving   map[unit]bool       // the keys of which a task has ended in its turn since the last round began
-	last     unit                // the last one that has had its turn
+	turns    turns
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
 	departures [256]uint32
 
@@ -54,9 +53,12 @@ func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) }
 
 // BeginRound begins an Adoption that ends with Rotate. It must get the pages of all journals.
 func (s *State) BeginRound(now time.Time) *Adoption {
-	a, size := s.Adopt(now), min(max(s.sixteenths(2), minReserve), maxReserve)
-	a.choice, a.recalled = &selection{size: size, depth: size}, map[string]struct{}{}
-	a.outOfTurn, a.moving, s.rotation.moving = &selection{size: size / 2, depth: size / 2}, s.rotation.moving, nil
+	a, served := s.Adopt(now), map[string]bool{}
+	for name, f := range s.functions {
+		served[name] = !f.paused && f.ring.active+f.ring.activeRemotes > 0
+	}
+	a.choice = newChoice(min(max(s.sixteenths(2), minReserve), maxReserve), s.rotation.turns, s.rotation.moving, served)
+	a.recalled, s.rotation.moving = map[string]struct{}{}, nil
 	a.mayEnd = maxEndings
 	a.beginGaps()
 	return a
@@ -123,20 +125,12 @@ func (a *Adoption) review(e *entry, r *task.Record) {
 func (a *Adoption) propose(f *function, r *task.Record, leftOut bool) {
 	c := candidate{unit: unit{r.Function, r.Owner, r.Key, 0}, id: r.ID, number: r.Seq}
 	if f == nil || !f.lined() && a.gapOf(f, r).seq == noGap.seq {
-		c.seq = r.Seq + 1
+		c.seq, c.blocked = r.Seq+1, r.State == task.Scheduled && r.Due.After(a.s.Wall(a.claimUntil))
 	}
 	if leftOut {
 		c.record = r
 	}
-	a.add(c)
-}
-
-func (a *Adoption) add(c candidate) {
-	if c.wrapped = c.compare(a.s.rotation.last) <= 0; a.moving[c.unit] {
-		a.outOfTurn.add(c)
-	} else {
-		a.choice.add(c)
-	}
+	a.choice.add(c)
 }
 
 // Rotate ends a round that has had all pages. It gives the reserve to the tasks whose turn it is.
@@ -146,13 +140,8 @@ func (a *Adoption) Rotate(now time.Time) {
 	a.endGaps()
 	s.replaceLeftOut(a.counts)
 	a.proposeRead()
-	a.choice.trim()
-	a.outOfTurn.trim()
-	inTurn := a.choice.kept[:min(len(a.choice.kept), a.choice.size-len(a.outOfTurn.kept))]
-	if len(inTurn) > 0 {
-		s.rotation.last = inTurn[len(inTurn)-1].unit
-	}
-	chosen := slices.Concat(a.outOfTurn.kept, inTurn)
+	chosen := a.choice.end()
+	s.rotation.turns = a.choice.turns
 	a.emptyReserve(now, chosen)
 	var blocked *unit // a line in which a task could not be added
 	for i, c := range chosen {

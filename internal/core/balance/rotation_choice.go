@@ -22,6 +22,7 @@ func (u unit) compare(o unit) int {
 type candidate struct {
 	unit
 	wrapped bool // its unit comes after the end of the cycle
+	blocked bool // it is a single task that waits for its time or for other tasks
 	id      string
 	number  uint64       // Record.Seq
 	record  *task.Record // nil if the task was in memory
@@ -29,6 +30,61 @@ type candidate struct {
 
 func compareCandidates(a, b candidate) int {
 	return cmp.Or(btoi(a.wrapped)-btoi(b.wrapped), a.compare(b.unit), cmp.Compare(a.number, b.number), strings.Compare(a.id, b.id))
+}
+
+// choice divides the reserve among the candidates of a round. All units take turns in one cycle. So that
+// those that can't run don't set the pace, up to half goes to the units in which a task has just ended,
+// and then to a shorter cycle of those that may be ready for a worker.
+type choice struct {
+	turns
+	moved              map[unit]bool
+	served             map[string]bool // the functions that had workers when the round began
+	all, moving, ready selection
+}
+
+// turns holds the unit that has had the last turn of each cycle.
+type turns struct{ last, lastReady unit }
+
+func newChoice(size int, from turns, moved map[unit]bool, served map[string]bool) *choice {
+	half := selection{size: size / 2, depth: size / 2}
+	return &choice{turns: from, moved: moved, served: served, all: selection{size: size, depth: size}, moving: half, ready: half}
+}
+
+func (x *choice) add(c candidate) {
+	if c.wrapped = c.compare(x.last) <= 0; x.moved[c.unit] {
+		x.moving.add(c)
+		return
+	}
+	x.all.add(c)
+	if c.wrapped = c.compare(x.lastReady) <= 0; x.served[c.function] && !c.blocked {
+		x.ready.add(c)
+	}
+}
+
+// end returns the chosen candidates, those of a unit together, and advances the turns.
+func (x *choice) end() []candidate {
+	x.all.trim()
+	x.moving.trim()
+	x.ready.trim()
+	room := x.all.size - len(x.moving.kept)
+	ready := min(len(x.ready.kept), x.ready.size-len(x.moving.kept))
+	var inTurn []candidate
+	hasTurn := map[unit]bool{}
+	for i, c := range x.all.kept {
+		if i == room || i >= room-ready && !hasTurn[c.unit] { // rivals may need their whole turn
+			break
+		}
+		inTurn, hasTurn[c.unit], x.last = append(inTurn, c), true, c.unit
+	}
+	for _, c := range x.ready.kept {
+		if len(inTurn) == room {
+			break
+		}
+		if x.lastReady = c.unit; !hasTurn[c.unit] {
+			inTurn = append(inTurn, c)
+		}
+	}
+	return append(x.moving.kept, inTurn...)
 }
 
 // selection keeps the first candidates of a round, which arrive in any order. What it keeps of a line

@@ -146,3 +146,27 @@ func TestAdopt_ManyKeysCannotRun_DoNotSlowALineThatDoes(t *testing.T) {
 		}
 	})
 }
+
+func TestAdopt_ReadyTasksBehindManyThatWait_RunWithTheNextRounds(t *testing.T) {
+	for name, wait := range map[string]func(*task.Task){
+		"for a worker":   func(tk *task.Task) { tk.Function = "a" },
+		"for their time": func(tk *task.Task) { tk.Durable.RunAt = time.Now().Add(10 * time.Minute) },
+		"for a task":     func(tk *task.Task) { tk.Durable.After = dependent("", "0-0").Durable.After },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const ready = 5
+				tasks := make([]task.Task, 2*testWarm+ready)
+				for i := range tasks {
+					if tasks[i] = backlogTask(backlogID(i), ""); i < len(tasks)-ready {
+						wait(&tasks[i])
+					}
+				}
+				d := adoptBehindBallast(t, task.FunctionLimits{}, tasks...)
+				if ids := startsWithin(t, attach(t, d, "w", 1, "f"), 3*roundPause); len(ids) != ready {
+					t.Errorf("of %d tasks, only %v have started", ready, ids)
+				}
+			})
+		})
+	}
+}

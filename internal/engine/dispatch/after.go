@@ -129,6 +129,7 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 	if deletion != nil {
 		_ = deletion.await(ctx) // after an error, the next write repeats it
 	}
+	d.unconfirmed.confirm(batch)
 }
 
 func waitKey(ref balance.Ref) uint64 { return ticket(ref, 0).Task }

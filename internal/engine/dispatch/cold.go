@@ -163,16 +163,3 @@ func (d *Dispatcher) writeFailures() int {
 	}
 	return d.health.failures
 }
-
-// joinCold sets the result of a task that a client repeats, if the state would take it for a new one
-// because it may be cold. r was read after writeFailures returned since: if a write has failed
-// meanwhile, it may be the rest of a refused task.
-func (d *Dispatcher) joinCold(b *Enqueuing, r *task.Record, since int) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.state.Cold() == 0 || d.state.Knows(r.ID) || since < 0 || since != d.writeFailures() {
-		return false
-	}
-	b.join(r)
-	return true
-}

@@ -55,6 +55,8 @@ type Dispatcher struct {
 	cold     *coldReader    // has its own lock
 	waits    *waits.Tracker // has its own lock
 
+	unconfirmed unconfirmed // has its own lock
+
 	stalls  stall.Board     // has its own lock
 	account account.Account // has its own lock
 	notices notices

@@ -126,8 +126,8 @@ func IsFresh(id string, now time.Time) bool {
 	return ok && now.Sub(created).Abs() <= maxFreshAge
 }
 
-// findStored finds the tasks of the batch that are already stored with an outcome, and
-// sets their results. It returns those that are stored and have no outcome yet.
+// findStored sets the results of the tasks whose IDs are stored already. It returns the repeats of
+// unfinished tasks that it leaves to the state or to their write.
 func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfinished []*Enqueuing) {
 	if len(batch) == 0 {
 		return nil
@@ -147,11 +147,34 @@ func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfini
 			continue
 		}
 		r := stored[b.Task.ID]
-		if d.compare(b, r); r != nil && !r.State.Terminal() && sameTask(r, &b.Task) && !d.joinCold(b, r, failures) {
+		if d.compare(b, r); r != nil && !r.State.Terminal() && !d.compareUnfinished(b, r, failures) && sameTask(r, &b.Task) {
 			unfinished = append(unfinished, b)
 		}
 	}
 	return unfinished
+}
+
+// compareUnfinished sets the result of a task that the state would take for a new one, though r has its
+// ID, and reports whether it did. The write would find that too, but would take back the tasks behind
+// it in a strict line. r was read after writeFailures returned since: if a write has failed meanwhile,
+// it may be the rest of a refused task.
+func (d *Dispatcher) compareUnfinished(b *Enqueuing, r *task.Record, since int) bool {
+	d.mu.Lock()
+	known := d.state.Knows(r.ID) && !d.state.MayHide(r.ID)
+	doubtful, mayBeOwn := since < 0 || since != d.writeFailures(), d.state.Cold()+d.state.LeftOut() > 0
+	d.mu.Unlock()
+	if known || doubtful {
+		return false
+	}
+	if !sameTask(r, &b.Task) && b.Task.Fingerprint.Quick() { // see compareByHash
+		b.Task.Fingerprint = b.Task.Content()
+	}
+	if !sameTask(r, &b.Task) {
+		b.Err = ErrIDConflict
+	} else if mayBeOwn {
+		b.join(r)
+	}
+	return !b.open()
 }
 
 // findConflicting sets the result of a task that was not accepted, if the store has
@@ -242,6 +265,9 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 			if b.State != task.Scheduled { // it may have been assigned already
 				b.State = task.Queued
 			}
+		}
+		if graph != nil {
+			d.unconfirmed.note(b, graph[i])
 		}
 		if d.trails != nil && !b.Existed {
 			d.trails.follow(&b.Task, time.Now())

@@ -2,8 +2,8 @@ package dispatch
 
 import "context"
 
-// Only its write shows that a new task has the ID of a stored one that is cold, left out, or held by
-// another balancer. Until then it hides that one in the state, even if their owners differ.
+// A new task may have the ID of a stored one that is cold, left out, or held by another balancer. Unless
+// findStored has found that, it hides that one in the state until its write, even if their owners differ.
 
 // lockUnhidden locks d.mu once the state hides no stored task of this ID. After an error, d.mu is not held.
 func (d *Dispatcher) lockUnhidden(ctx context.Context, id string) error {

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -72,6 +73,54 @@ func TestStrictOrder_ColdTaskIsTakenBack_RunsOnlyIfRepeated(t *testing.T) {
 					t.Errorf("these tasks have run: %v", ids)
 				}
 			})
+		})
+	}
+}
+
+func TestStrictOrder_ConflictWithAColdTask_RefusesNoOtherRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 5 * testWindow
+		m := memory.New()
+		o := Options{Store: m, Cold: m}
+		o.Balance.Window = testWindow
+		d, id := openOrdered(t, o), backlogID(backlog-1)
+		enqueueBacklog(t, d, backlog, nil)
+		batch := []Enqueuing{
+			{Request: 1, Task: backlogTask(id, "other")},
+			{Request: 2, Task: backlogTask(id, id)},
+			{Request: 2, Task: backlogTask("next", "next")},
+			{Request: 3, Task: backlogTask("last", "last")},
+		}
+		d.Enqueue(t.Context(), batch)
+		for i, want := range []error{ErrIDConflict, nil, nil, nil} {
+			if !errors.Is(batch[i].Err, want) {
+				t.Errorf("task %d: got %v, want %v", i, batch[i].Err, want)
+			}
+		}
+	})
+}
+
+func TestEnqueue_RepeatJoinsANewDependent_IsAcknowledgedOnlyIfThatStays(t *testing.T) {
+	for _, refused := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := storetest.NewFaulty(memory.New())
+			d := open(t, Options{Store: s})
+			refuseTasks(s, func(r *task.Record) bool { return refused && r.ID == "first" })
+			var calls sync.WaitGroup
+			writes := s.Gate()
+			for i := range 2 {
+				calls.Go(func() {
+					if err := tryGraph(t, d, dependent("first"), dependent("next", "first"))[1]; (err != nil) != refused {
+						t.Errorf("call %d: got %v; the dependency is refused: %t", i, err, refused)
+					}
+				})
+				synctest.Wait()
+			}
+			close(writes)
+			calls.Wait()
+			if r, _ := s.Get(t.Context(), "next"); (r == nil) != refused || len(d.unconfirmed.of) > 0 {
+				t.Errorf("the store has %+v, and %d tasks are unconfirmed", r, len(d.unconfirmed.of))
+			}
 		})
 	}
 }

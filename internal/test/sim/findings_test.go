@@ -134,6 +134,11 @@ func (h *history) quiet(s span) bool { return h.calm(span{s.from - recovery, s.t
 // givenUp returns the first moment at which a balancer may have given an attempt up as lost, or never.
 func (f *findings) givenUp(a *attempt) moment {
 	first := never
+	for _, e := range f.history.exits {
+		if e.worker == a.worker && a.cancelled <= e.at && e.at < a.to {
+			first = min(first, e.at)
+		}
+	}
 	for _, fault := range f.history.faults {
 		switch {
 		case !fault.overlaps(span{a.from - f.plan.silence(), a.to}) || fault.hitsWorker() && fault.target != a.worker:

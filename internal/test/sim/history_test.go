@@ -38,12 +38,20 @@ type history struct {
 	byID    map[string]*story
 	actions []*action
 	faults  []*fault
+	exits   []exit
 	limits  []*limitChange
 	reports []storeReport
 	revoked moment   // when the guest lost its right
 	guest   []moment // when the guest received something
 	log     []string
 	counts  map[string]int // of rare paths
+}
+
+// An exit is the end of a worker's Run, which gives up the handlers that have outlasted its drain timeout.
+// If the worker serves several balancers, its process ends only with the last Run.
+type exit struct {
+	worker string
+	at     moment
 }
 
 // A story is the history of one task.
@@ -219,6 +227,9 @@ func (l logHandler) Handle(_ context.Context, r slog.Record) error {
 	l.history.locked(func() {
 		if l.history.log = append(l.history.log, line); r.Level >= slog.LevelWarn {
 			l.history.counts["log: "+r.Message]++
+		}
+		if r.Message == "disconnected" {
+			l.history.exits = append(l.history.exits, exit{l.name, l.history.now()})
 		}
 	})
 	return nil

@@ -53,10 +53,13 @@ func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) }
 
 // BeginRound begins an Adoption that ends with Rotate. It must get the pages of all journals.
 func (s *State) BeginRound(now time.Time) *Adoption {
-	a, served := s.Adopt(now), map[string]bool{}
-	for name, f := range s.functions {
-		served[name] = !f.paused && f.ring.active+f.ring.activeRemotes > 0
+	var served []string
+	for name := range s.rotation.counts.byFunction {
+		if f := s.functions[name]; f != nil && !f.paused && f.ring.active+f.ring.activeRemotes > 0 {
+			served = append(served, name)
+		}
 	}
+	a := s.Adopt(now)
 	a.choice = newChoice(min(max(s.sixteenths(2), minReserve), maxReserve), s.rotation.turns, s.rotation.moving, served)
 	a.recalled, s.rotation.moving = map[string]struct{}{}, nil
 	a.mayEnd = maxEndings

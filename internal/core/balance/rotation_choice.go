@@ -2,6 +2,7 @@ package balance
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,20 +35,31 @@ func compareCandidates(a, b candidate) int {
 
 // choice divides the reserve among the candidates of a round. All units take turns in one cycle. So that
 // those that can't run don't set the pace, up to half goes to the units in which a task has just ended,
-// and then to a shorter cycle of those that may be ready for a worker.
+// and then to the functions that have workers, each with a cycle of its own.
 type choice struct {
 	turns
-	moved              map[unit]bool
-	served             map[string]bool // the functions that had workers when the round began
-	all, moving, ready selection
+	moved       map[unit]bool
+	all, moving selection
+	served      map[string]*selection // by function; fixed for the round, so that each gets whole lines
 }
 
-// turns holds the unit that has had the last turn of each cycle.
-type turns struct{ last, lastReady unit }
+// turns holds what has had the last turn of each cycle.
+type turns struct {
+	last       unit
+	lastServed string
+	lastOf     map[string]unit // by function
+}
 
-func newChoice(size int, from turns, moved map[unit]bool, served map[string]bool) *choice {
-	half := selection{size: size / 2, depth: size / 2}
-	return &choice{turns: from, moved: moved, served: served, all: selection{size: size, depth: size}, moving: half, ready: half}
+func newChoice(size int, from turns, moved map[unit]bool, served []string) *choice {
+	x := &choice{
+		turns: turns{from.last, from.lastServed, map[string]unit{}}, moved: moved, served: map[string]*selection{},
+		all: selection{size: size, depth: size}, moving: selection{size: size / 2, depth: size / 2},
+	}
+	for _, name := range served {
+		share := max(size/2/len(served), minDepth)
+		x.served[name], x.lastOf[name] = &selection{size: share, depth: share}, from.lastOf[name]
+	}
+	return x
 }
 
 func (x *choice) add(c candidate) {
@@ -56,8 +68,9 @@ func (x *choice) add(c candidate) {
 		return
 	}
 	x.all.add(c)
-	if c.wrapped = c.compare(x.lastReady) <= 0; x.served[c.function] && !c.blocked {
-		x.ready.add(c)
+	if own := x.served[c.function]; own != nil && !c.blocked {
+		c.wrapped = c.compare(x.lastOf[c.function]) <= 0
+		own.add(c)
 	}
 }
 
@@ -65,26 +78,35 @@ func (x *choice) add(c candidate) {
 func (x *choice) end() []candidate {
 	x.all.trim()
 	x.moving.trim()
-	x.ready.trim()
-	room := x.all.size - len(x.moving.kept)
-	ready := min(len(x.ready.kept), x.ready.size-len(x.moving.kept))
-	var inTurn []candidate
-	hasTurn := map[unit]bool{}
-	for i, c := range x.all.kept {
-		if i == room || i >= room-ready && !hasTurn[c.unit] { // rivals may need their whole turn
+	chosen, served, hasTurn := x.moving.kept, x.servedInTurn(), map[unit]bool{}
+	spared := min(len(served), x.moving.size-len(chosen))
+	for _, c := range x.all.kept {
+		if room := x.all.size - len(chosen); room == 0 || room <= spared && !hasTurn[c.unit] { // rivals may need their whole turn
 			break
 		}
-		inTurn, hasTurn[c.unit], x.last = append(inTurn, c), true, c.unit
+		chosen, hasTurn[c.unit], x.last = append(chosen, c), true, c.unit
 	}
-	for _, c := range x.ready.kept {
-		if len(inTurn) == room {
+	for _, c := range served {
+		if len(chosen) == x.all.size {
 			break
 		}
-		if x.lastReady = c.unit; !hasTurn[c.unit] {
-			inTurn = append(inTurn, c)
+		if x.lastServed, x.lastOf[c.function] = c.function, c.unit; !hasTurn[c.unit] {
+			chosen = append(chosen, c)
 		}
 	}
-	return append(x.moving.kept, inTurn...)
+	return chosen
+}
+
+// servedInTurn returns the candidates of the served functions, beginning with the one whose turn it is.
+func (x *choice) servedInTurn() (all []candidate) {
+	names := slices.Sorted(maps.Keys(x.served))
+	i, found := slices.BinarySearch(names, x.lastServed)
+	i += btoi(found)
+	for _, name := range slices.Concat(names[i:], names[:i]) {
+		x.served[name].trim()
+		all = append(all, x.served[name].kept...)
+	}
+	return all
 }
 
 // selection keeps the first candidates of a round, which arrive in any order. What it keeps of a line

@@ -170,3 +170,18 @@ func TestAdopt_ReadyTasksBehindManyThatWait_RunWithTheNextRounds(t *testing.T) {
 		})
 	}
 }
+
+func TestAdopt_LinesOfAnotherServedFunctionWait_DelayNoLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delayed, line = 4 * testWarm, 3
+		d := adoptTooMany(t, delayed+line, false, func(i int, tk *task.Task) {
+			if tk.Function = "idle"; i < delayed {
+				tk.Function, tk.Key, tk.Durable.RunAt = "f", fmt.Sprint(i), time.Now().Add(10*time.Minute)
+			}
+		})
+		synctest.Wait()
+		if ids := startsWithin(t, attach(t, d, "w", 1, "f", "idle"), 3*roundPause); len(ids) != line || !slices.IsSorted(ids) {
+			t.Errorf("of %d tasks, %v have started", line, ids)
+		}
+	})
+}

@@ -19,6 +19,7 @@ func (s *State) maxDurable() int {
 
 // checkDurableLimits returns an error if there is no room for a new durable task. f may be nil.
 func (s *State) checkDurableLimits(t *task.Task, f *function) error {
+	s.surplus = min(s.surplus, s.beyondWarm())
 	most := s.maxDurable()
 	if s.counts.durables+s.LeftOut() >= most && !s.fitsHeadroom(t, f) {
 		return s.queueFull("durable tasks without an outcome", "", most)
@@ -30,11 +31,14 @@ func (s *State) checkDurableLimits(t *task.Task, f *function) error {
 	if !s.cold.enabled || s.occupied()+s.LeftOut() < most {
 		return nil
 	}
-	if s.occupied() < s.sixteenths(17) && (!staysWarm(t, f) || s.hasFew(t, f, s.sixteenths(1))) {
+	if s.occupied()-s.surplus < s.sixteenths(17) && (!staysWarm(t, f) || s.hasFew(t, f, s.sixteenths(1))) {
 		return nil
 	}
 	return s.queueFull("durable tasks in memory", "", most)
 }
+
+// beyondWarm returns by how many tasks MaxWarmTasks is exceeded.
+func (s *State) beyondWarm() int { return max(s.occupied()-s.opt.MaxWarmTasks, 0) }
 
 // staysWarm reports whether a task of f is likely to stay in memory while it waits. f may be nil.
 func staysWarm(t *task.Task, f *function) bool {
@@ -44,7 +48,7 @@ func staysWarm(t *task.Task, f *function) bool {
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
 // number, so memory is the only other bound.
 func (s *State) fitsHeadroom(t *task.Task, f *function) bool {
-	return s.opt.BoundedByDisk && s.occupied() < s.sixteenths(17) && s.hasFew(t, f, s.opt.MaxDurableTasks/16)
+	return s.opt.BoundedByDisk && s.occupied()-s.surplus < s.sixteenths(17) && s.hasFew(t, f, s.opt.MaxDurableTasks/16)
 }
 
 // maxKeyShare is how many tasks of a key count as few. It is low, since a caller can invent keys.

@@ -7,5 +7,8 @@ package balance
 func (s *State) SetLimits(o Options) {
 	o = o.withDefaults()
 	o.Aging, o.TokenKey, o.ReconnectWindow = s.opt.Aging, s.opt.TokenKey, s.opt.ReconnectWindow
-	s.opt = o
+	lowered := o.MaxWarmTasks < s.opt.MaxWarmTasks
+	if s.opt = o; lowered {
+		s.surplus = s.beyondWarm()
+	}
 }

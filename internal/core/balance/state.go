@@ -66,6 +66,7 @@ type State struct {
 	waits       waitTable
 	adoption    *Adoption // the present one, or nil
 	rotation    rotation
+	surplus     int // warm tasks that were accepted under a higher limit; they take none of the headroom
 	outside     Outside
 	orphans     orphanTable
 	marks       marks

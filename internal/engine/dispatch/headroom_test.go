@@ -1,0 +1,34 @@
+package dispatch
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+func TestMaxWarmTasks_IsLoweredBelowOneFunction_OthersKeepTheHeadroom(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newBacklogStore(memory.New()).open(t)
+			enqueueGraph(t, d, dependent("never"))
+			enqueueBacklog(t, d, testWarm-1, func(_ int, tk *task.Task) { tk.Durable.After = dependent("", "never").Durable.After })
+			o := d.Options()
+			if o.Balance.MaxWarmTasks /= 2; restarts {
+				d.Close()
+				d = open(t, o)
+			} else if err := d.SetLimits(o); err != nil {
+				t.Fatal(err)
+			}
+			accepted := 0
+			for accepted < testWarm && tryGraph(t, d, dependent(fmt.Sprint("other", accepted), "never"))[0] == nil {
+				accepted++
+			}
+			if want := o.Balance.MaxWarmTasks / 16; accepted != want {
+				t.Errorf("%d tasks were accepted, want %d; after a restart: %t", accepted, want, restarts)
+			}
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -131,6 +132,10 @@ func TestHTTP2_NoAnswer_IsReported(t *testing.T) {
 	b.before(t, listenTCP(t), func(client net.Conn) {
 		<-t.Context().Done()
 	})
+	connect := b.way
+	b.way = func(_ context.Context, network, address string) (net.Conn, error) {
+		return connect(t.Context(), network, address) // on a busy machine, this may outlast the Timeout
+	}
 	r := b.examine(t, Options{Timeout: 50e6})
 	r.want(t, "http2", Fail, "no HTTP/2")
 	r.want(t, "grpc", Fail, "no answer")

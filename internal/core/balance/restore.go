@@ -96,7 +96,9 @@ func (s *State) storedBytes(r *task.Record) int {
 // Restored reports that all records have been restored. It sorts the queues by how long
 // the tasks have waited.
 func (s *State) Restored() {
-	s.surplus = s.beyondWarm()
+	if s.occupied() > s.sixteenths(17) { // else each restart would renew the headroom
+		s.surplus = s.beyondWarm()
+	}
 	for _, f := range s.functions {
 		f.queue.sort(func(a, b *entry) int {
 			return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.seq, b.seq))

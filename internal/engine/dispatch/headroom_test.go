@@ -32,3 +32,16 @@ func TestMaxWarmTasks_IsLoweredBelowOneFunction_OthersKeepTheHeadroom(t *testing
 		})
 	}
 }
+
+func TestMaxWarmTasks_HeadroomIsUsedUp_RestartGivesNoMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newBacklogStore(memory.New()).open(t)
+		enqueueGraph(t, d, dependent("never"))
+		enqueueBacklog(t, d, testWarm+testWarm/16-1, func(_ int, tk *task.Task) { *tk = dependent(tk.ID, "never") })
+		o := d.Options()
+		d.Close()
+		if err := tryGraph(t, open(t, o), dependent("more", "never"))[0]; !overLimit(err) {
+			t.Errorf("got %v, want a full queue", err)
+		}
+	})
+}

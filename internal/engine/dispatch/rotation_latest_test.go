@@ -115,7 +115,8 @@ func TestKeepLatest_OnlyAnotherKeyIsLeftOut_WaitsForOneRound(t *testing.T) {
 		old.Durable.RunAt = time.Now().Add(10 * time.Minute) // so that it stays left out
 		d := adoptBehindBallast(t, latestOnly, old, requestFor("third", "due"))
 		mustEnqueue(t, d, requestFor("k", "new"))
-		if ids := startsWithin(t, attach(t, d, "w", 5, "f"), roundPause); !slices.Contains(ids, "new") {
+		ids := startsWithin(t, attach(t, d, "w", 5, "f"), roundPause)
+		if slices.Sort(ids); !slices.Equal(ids, []string{"due", "new"}) {
 			t.Errorf("these tasks have started: %v", ids)
 		}
 	})

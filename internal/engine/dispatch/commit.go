@@ -19,8 +19,9 @@ type group struct {
 	acks        []ack            // to send after the write
 	done        chan struct{}    // closed after the fields below are set
 	err         error
-	refused     map[string]error    // refused changes by Change.Key, with the reason
-	undeletable map[string]struct{} // IDs of tasks that the store refused to delete
+	refused     map[string]error      // refused changes by Change.Key, with the reason
+	refusedRefs map[balance.Ref]error // the same for tasks; a repeat of a refused one has its ID, and may be stored
+	undeletable map[string]struct{}   // IDs of tasks that the store refused to delete
 	swaps       swaps
 }
 

@@ -76,8 +76,8 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing) {
 		return
 	}
 	err := g.await(ctx)
-	for _, i := range pending {
-		b := &batch[i]
+	for _, p := range pending {
+		b := &batch[p.index]
 		if first := b.First(); first != nil && err == nil {
 			if g.refusal(first.TaskID) != nil {
 				b.Err = &StoreError{errFirstRefused}
@@ -85,7 +85,7 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing) {
 			continue
 		}
 		if b.Err = err; err == nil {
-			b.Err = g.refusal(b.Task.ID)
+			b.Err = g.refusedRefs[p.ref]
 		}
 		if b.Err == ErrIDConflict && b.Task.OwnID { // the stored task may be this one
 			d.findConflicting(ctx, b)
@@ -126,10 +126,16 @@ func IsFresh(id string, now time.Time) bool {
 	return ok && now.Sub(created).Abs() <= maxFreshAge
 }
 
+// pendingTask is a task of a batch whose result depends on a write.
+type pendingTask struct {
+	index int
+	ref   balance.Ref // not set if another task stands for it
+}
+
 // accept submits the batch to the state. It returns the group of their write, and the
-// indices of the tasks that wait for it.
-func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, pending []int) {
-	pending = make([]int, 0, len(batch))
+// tasks that wait for it.
+func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, pending []pendingTask) {
+	pending = make([]pendingTask, 0, len(batch))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock
@@ -153,7 +159,7 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 		ref, err := d.submitDurable(now, &b.Task)
 		if err != nil {
 			if b.Err = err; b.First() != nil {
-				pending = append(pending, i)
+				pending = append(pending, pendingTask{index: i})
 			}
 			continue
 		}
@@ -173,7 +179,7 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 		if b.Swap != nil && !b.Existed {
 			d.committer.join().swaps.add(b.Task.ID, b.Swap)
 		}
-		pending = append(pending, i)
+		pending = append(pending, pendingTask{i, ref})
 	}
 	d.settle()
 	if len(pending) > 0 {

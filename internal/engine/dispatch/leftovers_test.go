@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
@@ -123,4 +124,34 @@ func TestEnqueue_RepeatJoinsANewDependent_IsAcknowledgedOnlyIfThatStays(t *testi
 			}
 		})
 	}
+}
+
+// betweenWrites is a Follower that keeps the next write from beginning until it is closed.
+type betweenWrites chan struct{}
+
+func (c betweenWrites) Changed(*task.Record, time.Time) { <-c }
+
+func TestStrictOrder_DependentIsRepeatedRightAfterItsRefusal_IsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := storetest.NewFaulty(memory.New())
+		d, pause := openOrdered(t, Options{Store: s}), make(betweenWrites)
+		refuseTasks(s, func(r *task.Record) bool { return r.ID == "refused" })
+		defer d.Follow(pause, Followed{IDs: []string{"first"}})()
+		next := dependent("next", "first")
+		next.Function = "f"
+
+		var calls sync.WaitGroup
+		calls.Go(func() { tryGraph(t, d, dependent("first"), backlogTask("refused", ""), next) })
+		synctest.Wait()
+		calls.Go(func() {
+			if err := tryGraph(t, d, next)[0]; err != nil {
+				t.Error(err)
+			}
+		})
+		synctest.Wait()
+		close(pause)
+		calls.Wait()
+		startsWithin(t, attach(t, d, "w", 1, "first"), time.Second)
+		storedAs(t, s, "next", task.Queued)
+	})
 }

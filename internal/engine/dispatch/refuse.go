@@ -50,6 +50,7 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 	}
 	now := d.now()
 	id := c.Record.ID // copied, since the state reuses the record
+	ref, _ := d.state.Find(id)
 	var kind balance.Refusal
 	if v.Code == task.Conflict && !c.New {
 		kind = d.state.Superseded(now, i)
@@ -66,6 +67,7 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 	unsent := map[uint64]bool{}
 	for _, o := range groups {
 		o.refuse(id, cause)
+		o.refusedRefs[ref] = cause
 		d.dropEffects(now, o, id, unsent)
 	}
 	if kind == balance.WillFail {
@@ -82,7 +84,7 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 
 func (g *group) refuse(key string, cause error) {
 	if g.refused == nil {
-		g.refused = map[string]error{}
+		g.refused, g.refusedRefs = map[string]error{}, map[balance.Ref]error{}
 	}
 	g.refused[key] = cause
 }

@@ -21,6 +21,26 @@ func (s *State) checkCold() error {
 		return fmt.Errorf("%d cold tasks on %d shelves, %d of keys and %d overflows are counted; there are %d, %d, %d and %d",
 			c.tasks, c.shelves, c.keyShelves, len(c.overflows), tasks, shelves, keyShelves, overflows)
 	}
+	return s.checkExtra()
+}
+
+// checkExtra verifies the counts of the extra room, and the list of the lagging functions.
+func (s *State) checkExtra() error {
+	all, byFunction := 0, map[*function]int{}
+	for _, e := range s.tasks.entries {
+		if e.isUnsettled() && e.d.extra {
+			all++
+			byFunction[e.fn]++
+		}
+	}
+	for _, f := range s.functions {
+		if f.extra != byFunction[f] || (f.lag != nil) != slices.Contains(s.cold.byWake.lagging, f) {
+			return fmt.Errorf("function %s counts %d of its %d tasks in the extra room, and lags at %v", f.name, f.extra, byFunction[f], f.lag)
+		}
+	}
+	if all != s.cold.extra {
+		return fmt.Errorf("%d tasks are counted in the extra room; there are %d", s.cold.extra, all)
+	}
 	return nil
 }
 

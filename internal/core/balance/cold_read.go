@@ -10,8 +10,6 @@ const (
 	minPage, maxPage = 2, 4096 // tasks of one range
 	// One read has at most so many shelves, and ends with the shelf that exceeds so many tasks.
 	maxReadShelves, maxReadTasks = 512, 4096
-	// noRoomPause is how long tasks that are due stay in the store if memory is full.
-	noRoomPause = 100 * time.Millisecond
 )
 
 // coldRead is a read that is under way. Writes go on meanwhile.
@@ -27,48 +25,6 @@ type coldRead struct {
 	last    *entry // the task that was queued last: the next one probably belongs beside it
 	emptied []*shelf
 	pause   bool // see Loaded
-}
-
-// wakeIndex is the cursor in the index of all cold tasks by time.
-type wakeIndex struct {
-	cursor
-	due       bool // it is wanted, or being read
-	page      int
-	notBefore time.Time
-}
-
-// add notes an evicted task; first says that there is no other.
-func (w *wakeIndex) add(p task.Place, first bool) {
-	if w.added, w.from = minPlace(w.added, p), minPlace(w.from, p); first {
-		w.from = p
-	}
-}
-
-// early returns how long before their time tasks are read now.
-func (s *State) early() time.Duration {
-	if s.pressure() < s.sixteenths(8) {
-		return lookahead
-	}
-	return 0
-}
-
-// coldDeadline returns when Tick must ask for the cold tasks whose time has come; zero: never.
-func (s *State) coldDeadline() time.Time {
-	if w := &s.cold.byWake; s.cold.tasks > 0 && !w.due {
-		return later(time.Unix(0, w.from.At).Add(-s.wall.ahead()-s.early()/2), w.notBefore)
-	}
-	return time.Time{}
-}
-
-func (s *State) tickCold(now time.Time) {
-	s.cold.now = now
-	switch at := s.coldDeadline(); {
-	case at.IsZero() || at.After(now):
-	case !s.hasRoomForDue():
-		s.cold.byWake.notBefore = now.Add(noRoomPause)
-	default:
-		s.cold.byWake.due = true
-	}
 }
 
 func (c *coldTasks) want(sh *shelf) {
@@ -137,7 +93,7 @@ func (s *State) nextBesideCold(holder *entry, of queueSet, limit capacity) *entr
 // WantsCold reports whether ColdQuery has something to ask for.
 func (s *State) WantsCold() bool {
 	c := &s.cold
-	return (len(c.wanted) > 0 || c.byWake.due) && c.read == nil && !c.unsure
+	return (len(c.wanted) > 0 || c.byWake.next != nil) && c.read == nil && !c.unsure
 }
 
 // ColdQuery returns what must be read from the store, with the cold tasks among ids. It returns nil
@@ -168,9 +124,7 @@ func (s *State) ColdQuery(ids []string) *task.ColdQuery {
 		// The last task of a full range only shows where the next one begins.
 		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: task.ColdRange{From: sh.from, Limit: page + 1}})
 	}
-	if w := &c.byWake; w.due {
-		w.added, rd.query.ByWake = afterAll, task.ColdRange{From: w.from, Limit: max(w.page, minPage) + 1}
-	}
+	rd.query.ByWake = c.byWake.beginRead()
 	if len(rd.shelves)+rd.query.ByWake.Limit+len(ids) == 0 {
 		return nil
 	}
@@ -300,37 +254,6 @@ func (s *State) followBig(sh *shelf) {
 		h.big, h.size = big, int32(btoi(big)*(sh.fn.ring.limit+1))
 		k.insert(h, k.at(h.queueIndex()).tail)
 		sh.fn.queue.refresh(k)
-	}
-}
-
-// loadByWake adds those tasks of a page whose time has come, or nearly.
-func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
-	rd, w := s.cold.read, &s.cold.byWake
-	until, from, used := nanos(now.Add(s.wall.ahead()+s.early())), afterAll, 0
-	for ; used < len(page); used++ {
-		r := &page[used]
-		if used == rd.query.ByWake.Limit-1 || r.Cut || r.Cold.Wake > until {
-			break
-		}
-		e, passed := s.load(now, r)
-		if !passed {
-			break
-		}
-		if e == nil {
-			continue
-		}
-		if s.noteDue(e); e.wake().Sub(now) > lookahead { // the caller has extended its deadline
-			s.offer(e)
-		}
-	}
-	if used < len(page) {
-		from = page[used].ByWake()
-	}
-	w.due, w.from, w.page = false, minPlace(from, w.added), min(4*used, s.window()/4, maxPage)
-	if rd.pause = rd.pause || used > 0; w.from == afterAll && s.cold.tasks > 0 { // the store has lost writes
-		for sh := range s.eachShelf {
-			s.closeShelf(now, sh)
-		}
 	}
 }
 

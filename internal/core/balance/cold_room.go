@@ -1,35 +1,76 @@
 package balance
 
-import "slices"
+import "reparto/internal/core/task"
 
 // Some cold tasks are read although no worker asks for them: those whose time has come, and those of a
-// line that has ended. They have more room than new tasks, so that these can't starve them. If other
-// tasks have taken that too, they still have a sixteenth of their own, since those may wait for them.
+// line that has ended. If memory is full, they get an extra sixteenth of MaxWarmTasks, since the tasks in
+// memory may wait for them. They take none of the headroom there.
 
-func (s *State) overfull() bool { return s.occupied() >= s.sixteenths(18) }
+// extraRoom returns the size of that room.
+func (s *State) extraRoom() int { return max(s.sixteenths(1), minPage) }
 
-// hasRoomForDue reports whether another page of such tasks may be read.
-func (s *State) hasRoomForDue() bool {
-	c := &s.cold
-	if !s.overfull() {
-		c.extra = nil
+// hasRoomForDue reports whether another such task of f may be read. A function gets half of what the
+// others have left, and with a worker at least a small page.
+func (s *State) hasRoomForDue(f *function) bool {
+	switch {
+	case s.occupied() < s.opt.MaxWarmTasks:
 		return true
+	case f.yielded && s.fillsMemory():
+		return false
 	}
-	most := min(max(s.sixteenths(1), minPage), maxPage)
-	if len(c.extra) >= most {
-		c.extra = slices.DeleteFunc(c.extra, func(ref Ref) bool { return !s.tasks.get(ref).isUnsettled() })
-	}
-	return len(c.extra) < most
+	return f.extra < s.extraRoom()-s.cold.extra || f.extra < minPage && f.served()
 }
+
+// served reports whether a worker could take a task of f, given a free slot.
+func (f *function) served() bool { return !f.paused && f.ring.active+f.ring.activeRemotes > 0 }
 
 // noteDue is for such a task when it has been read.
 func (s *State) noteDue(e *entry) {
-	if s.overfull() {
-		s.cold.extra = append(s.cold.extra, e.ref)
+	if s.beyondWarm() > 0 && !e.d.extra {
+		e.d.extra = true
+		e.fn.extra++
+		s.cold.extra++
+	}
+}
+
+// leaveExtra frees the place that e has in the extra room, if any.
+func (s *State) leaveExtra(e *entry) {
+	if e.d.extra {
+		e.d.extra = false
+		e.fn.extra--
+		s.cold.extra--
+		s.cold.byWake.reviewAt = s.cold.now
+	}
+}
+
+// yieldExtra is for a task that waits for cold ones of its function, which may need its place. Only
+// MaxMemory bounds such tasks.
+func (s *State) yieldExtra(e *entry) {
+	if e.d != nil && e.d.extra {
+		s.leaveExtra(e)
+		e.fn.yielded = true
+		s.surplus++
+	}
+}
+
+// refillExtra returns restored tasks to the extra room that may have been there before the restart.
+func (s *State) refillExtra() {
+	for _, e := range s.tasks.entries {
+		if s.beyondWarm() == 0 || s.cold.extra >= s.extraRoom() {
+			return
+		}
+		if e.isUnsettled() && !e.task.Durable.RunAt.IsZero() && (e.state == task.Queued || e.awaitsAnswer()) && e.member() == nil {
+			s.noteDue(e)
+		}
 	}
 }
 
 // DueLackRoom reports whether cold tasks whose time has come stay in the store, because memory is full.
 func (s *State) DueLackRoom() bool {
-	return s.cold.tasks > 0 && s.cold.byWake.notBefore.After(s.cold.now)
+	for _, f := range s.cold.byWake.lagging {
+		if len(f.shelves) > 0 && !s.hasRoomForDue(f) {
+			return true
+		}
+	}
+	return false
 }

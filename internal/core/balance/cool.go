@@ -251,8 +251,7 @@ func (s *State) removeWaiting(e *entry) {
 	s.tasks.timers.remove(e)
 	s.owners.remove(e)
 	e.fn.tasks--
-	s.counts.durables--
-	s.counts.resident -= e.residentBytes()
+	s.uncountDurable(e)
 	s.leftMemory(e.task.ID)
 	s.tasks.free(e)
 }

@@ -40,6 +40,8 @@ type durable struct {
 	graced bool
 	// abandoned is task.Record.Abandoned.
 	abandoned bool
+	// extra says that the task is in the extra room; see cold_room.go.
+	extra bool
 	// cold is its index entry in the last write. wasCold says that the store may have one.
 	wasCold bool
 	cold    *task.Cold
@@ -203,8 +205,7 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 	}
 	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: o})
 	s.counts.unsettled--
-	s.counts.durables--
-	s.counts.resident -= e.residentBytes()
+	s.uncountDurable(e)
 	s.leaveLine(now, e)
 	s.waits.drop(e)
 	s.tasks.free(e)
@@ -262,14 +263,21 @@ func (e *entry) matches(r *task.Record) bool {
 	return e.d != nil && e.seq == r.Seq && e.task.ID == r.ID
 }
 
+// uncountDurable is for a task that leaves memory, or stays only as a kept outcome.
+func (s *State) uncountDurable(e *entry) {
+	s.counts.durables--
+	s.counts.resident -= e.residentBytes()
+	s.leaveExtra(e)
+}
+
 // completeStored removes a durable task once its outcome is on disk, or keeps it for a
 // client that repeats it, but for no longer than the store keeps its record.
 func (s *State) completeStored(now time.Time, e *entry) {
 	s.leaveLine(now, e)
 	s.leftMemory(e.task.ID)
 	s.counts.unsettled--
-	s.counts.durables--
-	if s.counts.resident -= e.residentBytes(); e.task.OwnID && !e.task.FreshID {
+	s.uncountDurable(e)
+	if e.task.OwnID && !e.task.FreshID {
 		e.task.Payload = nil
 		forgetAt := e.completion.finished.Add(s.retention(e))
 		s.keep(now, e, e.completion.outcome, forgetAt)
@@ -355,8 +363,7 @@ func (s *State) revoke(now time.Time, e *entry) {
 		l.detach()
 	}
 	s.tasks.timers.remove(e)
-	s.counts.durables--
-	s.counts.resident -= e.residentBytes()
+	s.uncountDurable(e)
 	e.state = task.None
 	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: task.Outcome{
 		State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelStore, Message: "it could not be written to disk"},

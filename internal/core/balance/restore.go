@@ -96,6 +96,7 @@ func (s *State) storedBytes(r *task.Record) int {
 // Restored reports that all records have been restored. It sorts the queues by how long
 // the tasks have waited.
 func (s *State) Restored() {
+	s.refillExtra()
 	if s.occupied() > s.sixteenths(17) { // else each restart would renew the headroom
 		s.surplus = s.beyondWarm()
 	}

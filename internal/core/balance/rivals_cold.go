@@ -45,11 +45,14 @@ func (s *State) awaitsCold(e *entry) bool {
 // coldDueBefore reports whether a delayed task of an owner may be due before a place, and still cold.
 func (s *State) coldDueBefore(f *function, owner string, p task.Place) bool {
 	p.At = plus(p.At, int64(s.wall.ahead()))
-	return f.shelves[task.Shelf{Function: f.name, Owner: owner}] != nil && s.cold.byWake.from.Compare(p) < 0
+	return f.shelves[task.Shelf{Function: f.name, Owner: owner}] != nil && s.cold.byWake.firstOf(f).Compare(p) < 0
 }
 
 // readRivals asks for the cold tasks that a held one waits for. Tick asks for the delayed ones.
 func (s *State) readRivals(e *entry) {
+	if e.fn.lag != nil && s.coldDueBefore(e.fn, e.task.Owner, s.placeOf(e)) || e.fn.lineShelf(e.task.Owner, e.task.Key) != nil {
+		s.yieldExtra(e)
+	}
 	for sh := range e.fn.shelvesOf(e.task.Owner, e.task.Key) {
 		s.cold.want(sh)
 	}

@@ -49,13 +49,13 @@ func (r *rotation) reserves(id string) bool {
 func (s *State) LeftOut() int { return s.rotation.tasks }
 
 // occupied returns how many tasks count against MaxWarmTasks.
-func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) }
+func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) - s.cold.extra }
 
 // BeginRound begins an Adoption that ends with Rotate. It must get the pages of all journals.
 func (s *State) BeginRound(now time.Time) *Adoption {
 	var served []string
 	for name := range s.rotation.counts.byFunction {
-		if f := s.functions[name]; f != nil && !f.paused && f.ring.active+f.ring.activeRemotes > 0 {
+		if f := s.functions[name]; f != nil && f.served() {
 			served = append(served, name)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // task. So keys and owners take their turns as if all tasks were in memory. If the turn comes to
 // a placeholder, the durable tasks of that function wait for the read.
 //
-// cool.go decides which tasks leave memory, cold_read.go brings them back, and overflow.go
-// handles more keys than fit.
+// cool.go decides which tasks leave memory, cold_read.go and cold_wake.go bring them back, and
+// overflow.go handles more keys than fit.
 
 // coldTasks is what the State knows of the tasks that are only in the store.
 type coldTasks struct {
@@ -41,9 +41,8 @@ type coldTasks struct {
 	loadingLine  bool     // that task is from the shelf of a line
 	paused       []*shelf // see resumeLines
 	// held has the tasks that wait until their stored rivals are read. They may have left that state.
-	held []Ref
-	// extra has the tasks that noteDue has counted. They may have left memory.
-	extra []Ref
+	held  []Ref
+	extra int // tasks in the extra room; see cold_room.go
 
 	now     time.Time               // of the latest Tick or Written
 	planned map[task.Shelf]struct{} // the new shelves of the present write
@@ -66,6 +65,13 @@ var afterAll = task.Place{At: math.MaxInt64, Seq: math.MaxUint64}
 
 func minPlace(a, b task.Place) task.Place {
 	if b.Compare(a) < 0 {
+		return b
+	}
+	return a
+}
+
+func maxPlace(a, b task.Place) task.Place {
+	if b.Compare(a) > 0 {
 		return b
 	}
 	return a
@@ -126,7 +132,7 @@ func (s *State) Warm() int { return s.counts.durables - s.cold.tasks }
 func (s *State) SetShelves(now time.Time, stored []task.ShelfCount) {
 	s.deferAssigning()
 	s.cold.voidRead()
-	s.cold.now, s.cold.byWake.from = now, task.Place{}
+	s.cold.now, s.cold.byWake.main.from = now, task.Place{}
 	inMemory := s.markedInMemory()
 	current := make(map[*shelf]bool, len(stored))
 	for _, c := range stored {
@@ -215,6 +221,7 @@ func (s *State) closeShelf(now time.Time, sh *shelf) {
 	f := sh.fn
 	s.countCold(sh, -sh.tasks, -sh.bytes)
 	delete(f.shelves, sh.name)
+	f.yielded = f.yielded && len(f.shelves) > 0
 	s.cold.shelves--
 	s.cold.keyShelves -= btoi(ofKey(sh.name))
 	if sh.name.Key == overflowKey {

@@ -66,7 +66,7 @@ type State struct {
 	waits       waitTable
 	adoption    *Adoption // the present one, or nil
 	rotation    rotation
-	surplus     int // warm tasks that were accepted under a higher limit; they take none of the headroom
+	surplus     int // warm tasks from a higher limit, or from yieldExtra; they take none of the headroom
 	outside     Outside
 	orphans     orphanTable
 	marks       marks
@@ -121,6 +121,9 @@ type function struct {
 	lines   *lineTable            // nil without a key order or a debounce
 	rivals  *rivalTable           // nil without task.KeepLatest
 	shelves map[task.Shelf]*shelf // its cold tasks, which the counts above include
+	lag     *wakeScan             // nil unless due ones were skipped; see cold_wake.go
+	extra   int                   // its tasks in the extra room
+	yielded bool                  // see yieldExtra
 
 	submitted, finished rate
 	totals              Totals

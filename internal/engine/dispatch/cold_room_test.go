@@ -54,3 +54,13 @@ func TestCold_DueTasksHaveNoRoom_IsAStallUntilTheyHave(t *testing.T) {
 		}
 	})
 }
+
+func TestCold_FunctionsWithoutWorkersFillTheExtraRoom_OneWithAWorkerRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, last := restartOverfull(t, testWarm/4), fmt.Sprint("f", testWarm/4-1)
+		time.Sleep(2 * time.Minute)
+		if ids := startsWithin(t, attach(t, d, "w", 1, last), time.Second); !slices.Equal(ids, []string{last}) {
+			t.Errorf("these tasks have started: %v", ids)
+		}
+	})
+}

@@ -159,6 +159,9 @@ func (b *batch) addTaskOptions(s *story) {
 	if p.has(delays) && d.chance(25) {
 		t.Delay = d.between(time.Second, 30*time.Second)
 	}
+	if p.has(surges) && d.chance(90) {
+		t.Delay = time.Until(time.Now().Truncate(25*time.Second)) + d.between(28*time.Second, 30*time.Second)
+	}
 	if p.has(deadlines) && d.chance(30) {
 		t.ExpireAt = time.Now().Add(t.Delay + d.between(2*time.Second, pick(d, 5*time.Second, 40*time.Second)))
 	}

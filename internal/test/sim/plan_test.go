@@ -63,6 +63,7 @@ const (
 	questions    feature = "questions" // manual tasks
 	repeats      feature = "repeats"   // of acknowledged tasks, and other tasks with their IDs
 	ballast      feature = "ballast"   // reminders that stay in memory; those of two balancers don't fit into one
+	surges       feature = "surges"    // nearly all tasks are delayed, and many are due at once
 )
 
 var allFeatures = []feature{
@@ -133,6 +134,8 @@ func planOf(seed uint64) *plan {
 	p.chooseLimits(diceOf(seed, "limits"))
 	if diceOf(seed, tightAdoptions.name).chance(12) {
 		p.press(d, tightAdoptions)
+	} else if diceOf(seed, dueBacklogs.name).chance(8) {
+		p.press(d, dueBacklogs)
 	} else if d.chance(75) {
 		p.press(d, pick(d, themes...))
 	}

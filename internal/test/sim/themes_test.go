@@ -57,6 +57,13 @@ var tightAdoptions = theme{
 	},
 }
 
+// dueBacklogs has more cold tasks become due than fit into memory. It has dice of its own too.
+var dueBacklogs = theme{
+	"due backlogs", []feature{surges, backlogs, priorities, deadlines}, []string{latest, plain},
+	[]actionKind{pause}, []faultKind{restartBalancer},
+	func(p *plan, d dice) { p.MaxWarm, p.MaxDurable, p.Keys = pick(d, 12, 24), 0, 30 },
+}
+
 // press adds a theme to the plan. In half of the plans, it also replaces the other functions, actions
 // and faults.
 func (p *plan) press(d dice, t theme) {

@@ -72,7 +72,7 @@ func (s *State) hasFew(t *task.Task, f *function, headroom int) bool {
 
 // keyHasFew reports whether the key of a new task has fewer tasks than share, and its owner fewer keys.
 func (s *State) keyHasFew(t *task.Task, f *function, share int) bool {
-	if !f.lined() && (t.Open() > 0 || t.Durable.Delayed || t.Manual()) { // its key would not count it
+	if !f.lined() && (t.Open() > 0 || t.Durable.RunAt.After(s.Wall(s.cold.now)) || t.Manual()) { // its key would not count it
 		return false
 	}
 	h, k := f.queue.find(t.Owner), f.queue.findKey(t.Owner, t.Key)

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
 )
@@ -44,4 +46,18 @@ func TestMaxWarmTasks_HeadroomIsUsedUp_RestartGivesNoMore(t *testing.T) {
 			t.Errorf("got %v, want a full queue", err)
 		}
 	})
+}
+
+func TestMaxDurableTasks_OneFunctionHasTasksWithATime_TheyTakeNoHeadroom(t *testing.T) {
+	for _, relative := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: memory.New(), Balance: balance.Options{MaxDurableTasks: testWarm, BoundedByDisk: true}})
+			enqueueBacklog(t, d, testWarm, nil)
+			later := delayedBy(time.Minute, ofFunction("f", dependent("later")))
+			later.Key, later.Durable.Delayed = "k", relative
+			if err := tryGraph(t, d, later)[0]; !overLimit(err) {
+				t.Errorf("got %v, want a full queue; as a delay: %t", err, relative)
+			}
+		})
+	}
 }

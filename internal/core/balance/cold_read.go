@@ -109,14 +109,18 @@ func (s *State) ColdQuery(ids []string) *task.ColdQuery {
 		sh := c.wanted[0]
 		c.wanted[0], c.wanted = nil, c.wanted[1:]
 		overflow := sh.name.Key == overflowKey
-		if sh.closed() || overflow && !s.hasRoomForOverflow(sh, s.pressure()+tasks) {
+		full := overflow && !sh.closed() && !s.hasRoomForOverflow(sh, s.pressure()+tasks)
+		if sh.closed() || full && sh.from != (task.Place{}) {
 			sh.wanted = false
 			continue
 		}
 		page := s.pageOf(sh)
-		if overflow {
+		switch {
+		case full: // this only finds where it begins, so that earlier tasks need not wait for it
+			page = 0
+		case overflow:
 			page = s.overflowPage()
-		} else if sh.name.OfLine() && sh.fn.lined() {
+		case sh.name.OfLine() && sh.fn.lined():
 			page = min(page, maxLinePage)
 		}
 		sh.added, tasks = afterAll, tasks+page

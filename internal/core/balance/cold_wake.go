@@ -13,12 +13,8 @@ import (
 // function then lags, with a scan of its own, which continues when there is room. One more scan ends the
 // skipped tasks whose deadline has passed. A page advances every scan that stands within it.
 
-const (
-	// noRoomPause is how often a lagging function looks for room.
-	noRoomPause = 100 * time.Millisecond
-	// expiryPause is the least time between two scans for deadlines.
-	expiryPause = time.Second
-)
+// expiryPause is the least time between two scans for deadlines.
+const expiryPause = time.Second
 
 // wakeScan is a position in the index.
 type wakeScan struct {
@@ -34,10 +30,9 @@ type wakeIndex struct {
 	// began is main.from at the start of that read, and added is as in cursor.
 	began, added task.Place
 
-	lagging  []*function // those with function.lag
-	expiry   expiryScan
-	reviewAt time.Time // when to look whether one of these scans can continue
-	turn     int
+	lagging []*function // those with function.lag
+	expiry  expiryScan
+	turn    int
 }
 
 // expiryScan looks for skipped tasks whose deadline has passed.
@@ -128,8 +123,8 @@ func (s *State) coldDeadline() (at time.Time) {
 	if s.cold.tasks == 0 || w.next != nil {
 		return at
 	}
-	if at = s.timeOf(&w.main); len(w.lagging) > 0 && w.reviewAt.Before(at) {
-		return w.reviewAt
+	if at = s.timeOf(&w.main); s.cold.awaitsRoom() && s.cold.reviewAt.Before(at) {
+		return s.cold.reviewAt
 	}
 	return at
 }
@@ -141,7 +136,9 @@ func (s *State) tickCold(now time.Time) {
 	if at := s.coldDeadline(); at.IsZero() || at.After(now) {
 		return
 	}
-	w.endLags()
+	if w.endLags(); s.cold.shelfWaits {
+		s.resumeShelves()
+	}
 	scans := []*wakeScan{&w.main}
 	if len(w.lagging) > 0 && w.expiry.begin(now, nanos(s.Wall(now)), w.lagging) {
 		scans = append(scans, &w.expiry.wakeScan)
@@ -152,7 +149,7 @@ func (s *State) tickCold(now time.Time) {
 		}
 	}
 	scans = slices.DeleteFunc(scans, func(scan *wakeScan) bool { return s.timeOf(scan).After(now) })
-	if w.reviewAt = now.Add(noRoomPause); len(scans) > 0 {
+	if s.cold.reviewAt = now.Add(noRoomPause); len(scans) > 0 {
 		w.next, w.turn = scans[w.turn%len(scans)], w.turn+1
 	}
 }
@@ -180,7 +177,7 @@ func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
 		}
 	}
 	w.next.page = min(4*used, s.window()/4, maxPage)
-	w.next, w.reviewAt = nil, now
+	w.next, s.cold.reviewAt = nil, now
 	if w.endLags(); w.main.from == afterAll && len(w.lagging) == 0 && s.cold.tasks > 0 { // the store has lost writes
 		for sh := range s.eachShelf {
 			s.closeShelf(now, sh)

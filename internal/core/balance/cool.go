@@ -76,7 +76,9 @@ func (s *State) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 	if !s.cold.enabled || pressure <= s.window() && len(e.fn.shelves) == 0 || !e.mayGoCold() {
 		return name, false
 	}
-	if !e.d.offered && e.wake().Sub(s.cold.now) <= lookahead {
+	// A backlog that fails quickly would fill the memory with short backoffs.
+	anyTime := e.d.offered || e.state == task.Scheduled && e.attempt > 0 && pressure >= s.sixteenths(12)
+	if !anyTime && e.wake().Sub(s.cold.now) <= lookahead {
 		return name, false
 	}
 	if m := e.member(); m != nil {
@@ -190,10 +192,7 @@ func (s *State) sweepCold(now time.Time) {
 		}
 	}
 	s.assignDeferred(now)
-	s.resumeLines()
-	for _, sh := range c.overflows {
-		s.refillOverflow(sh)
-	}
+	s.resumeShelves()
 }
 
 // farOff reports whether a task with an index entry would not have been read yet.
@@ -214,6 +213,7 @@ func (s *State) evictIfIdle(now time.Time, e *entry) {
 	case e.d.cold == nil || e.d.changed || !e.mayGoCold() || (e.d.cold.Shelf.Key == overflowKey) != e.parked():
 	case e.d.cold.Shelf.OfLine() != (e.member() != nil): // lines have begun or ended meanwhile
 	case e.waiter.Receiver != nil:
+		s.yieldExtra(e)
 		s.cold.lingering = append(s.cold.lingering, e.ref)
 	default:
 		s.evict(now, e)

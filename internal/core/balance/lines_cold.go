@@ -92,7 +92,7 @@ func (s *State) lineShelfFor(m *member, pressure int) (name task.Shelf, cold boo
 func (s *State) refillLine(sh *shelf) {
 	switch {
 	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(s.pageOf(sh), lineLead)):
-	case s.isHeld(sh) || !sh.fn.lined() && !s.hasRoomForDue(sh.fn):
+	case s.isHeld(sh) || !sh.fn.lined() && s.shelfMustWait(sh.fn):
 		sh.paused, s.cold.paused = true, append(s.cold.paused, sh)
 	default:
 		s.cold.want(sh)

@@ -81,7 +81,9 @@ func (s *State) unpark(now time.Time, sh *shelf, before task.Place) {
 		}
 		sh.fn.queue.remove(e)
 		sh.fn.queue.pushBack(e)
-		e.resort(nil)
+		if e.resort(nil); sh.fn.keepsLatest() {
+			s.noteDue(e)
+		}
 		if name, cold := s.shelfFor(e, s.pressure()); cold && name.Key != overflowKey {
 			s.changes.touch(e)
 		}
@@ -112,7 +114,14 @@ func (s *State) overflowPage() int {
 // memory gets some of the reserve, so that another one's backlog does not stop it.
 func (s *State) hasRoomForOverflow(sh *shelf, pressure int) bool {
 	k, page := sh.holder.key, s.overflowPage()
-	return pressure+page <= s.sixteenths(11) || len(k.owner.byKey) <= page && pressure < s.sixteenths(14) || k.owner.len == k.len
+	return pressure+page <= s.sixteenths(11) || len(k.owner.byKey) <= page && pressure < s.sixteenths(14) ||
+		k.owner.len == k.len && !s.awaitsRetries(sh.fn)
+}
+
+// awaitsRetries reports whether tasks of f must end before more of its overflows are read. Under
+// task.KeepLatest they stay in memory after an attempt, so a backlog that fails would not fit.
+func (s *State) awaitsRetries(f *function) bool {
+	return f.keepsLatest() && f.extra > 0 && s.shelfMustWait(f)
 }
 
 func (s *State) refillOverflow(sh *shelf) {

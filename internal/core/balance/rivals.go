@@ -42,6 +42,7 @@ type rival struct {
 	held         bool // it is SCHEDULED until release
 	reading      bool // it is held, and in coldTasks.held
 	adopted      bool
+	started      bool // since it became a rival
 	retried      bool // by hand: its number is new, and its time of acceptance is not
 }
 
@@ -295,6 +296,7 @@ func (s *State) outdateRivals(now time.Time, e *entry) {
 	if r == nil {
 		return
 	}
+	r.started = true
 	s.markStart(now, r)
 	was, before := s.pending.deferring, len(s.pending.deferred)
 	s.deferAssigning()
@@ -335,7 +337,9 @@ func (s *State) awaitsStore(r *rival) bool { return s.awaitsCold(r.entry) || s.a
 // asks for them.
 func (s *State) releaseIfFree(r *rival) {
 	switch {
-	case !r.held || r.blocker() != nil:
+	case !r.held:
+	case r.blocker() != nil:
+		s.yieldExtra(r.entry)
 	case !s.awaitsStore(r):
 		s.requeueHeld(r)
 	case !r.reading:

@@ -29,6 +29,9 @@ func (s *State) awaitsCold(e *entry) bool {
 		return false
 	}
 	place := s.placeOf(e)
+	if e.failed > 0 || e.rival().started { // else each retry would wait in memory for the whole backlog
+		place.At = min(place.At, nanos(s.mayRunSince(s.cold.now, e)))
+	}
 	for sh := range f.shelvesOf(e.task.Owner, e.task.Key) {
 		if e.standing() != reporting || sh.from.Compare(place) < 0 { // a backlog of callbacks stays cold
 			return true
@@ -50,7 +53,7 @@ func (s *State) coldDueBefore(f *function, owner string, p task.Place) bool {
 
 // readRivals asks for the cold tasks that a held one waits for. Tick asks for the delayed ones.
 func (s *State) readRivals(e *entry) {
-	if e.fn.lag != nil && s.coldDueBefore(e.fn, e.task.Owner, s.placeOf(e)) || e.fn.lineShelf(e.task.Owner, e.task.Key) != nil {
+	if s.awaitsCold(e) {
 		s.yieldExtra(e)
 	}
 	for sh := range e.fn.shelvesOf(e.task.Owner, e.task.Key) {

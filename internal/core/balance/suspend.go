@@ -175,6 +175,7 @@ func (s *State) suspend(now time.Time, e *entry, r *Result, failed task.Outcome)
 	if l, run := e.ledger(), e.task.Run(); len(waits) > 0 {
 		l.notes, run.Awaited = append(l.notes, task.WaitsNote(waits)), len(l.awaited)
 		s.setRun(e, run)
+		s.yieldExtra(e)
 	}
 	s.schedule(e, until)
 }

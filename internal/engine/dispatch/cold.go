@@ -140,7 +140,7 @@ func (h coldState) loaded(pages *task.ColdPages) (absent map[string]bool, room *
 func (h coldState) reportRoom() {
 	if h.d.state.DueLackRoom() && h.d.state.LeftOut() == 0 {
 		h.d.stalls.Fail(stall.Stall{
-			Kind: stall.Memory, Problem: "memory has no room for the stored tasks that are due or expire", Remedy: moreRoom, Patience: time.Second,
+			Kind: stall.Memory, Problem: "memory has no room for the stored tasks that are due", Remedy: moreRoom, Patience: time.Second,
 		}, "", time.Second)
 	}
 }

@@ -64,3 +64,29 @@ func TestCold_FunctionsWithoutWorkersFillTheExtraRoom_OneWithAWorkerRuns(t *test
 		}
 	})
 }
+
+func TestCold_DueParentsWaitForColdChildrenOfTheirFunction_AllEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const parents = testWarm / 16
+		w := &stepper{t: t, d: restartOverfull(t, 0)}
+		for i := range parents {
+			mustEnqueue(t, w.d, delayedBy(time.Minute+time.Duration(i)*time.Second, ofFunction("f", dependent(fmt.Sprint("p", i)))))
+		}
+		w.connect()
+		for range 3 * parents {
+			if w.take(); w.Attempt > 1 || string(w.Payload) == "child" {
+				answer(w.ses, w.Assignment, "")
+				continue
+			}
+			s := childSave("f", "c")
+			child := &s.Children[0]
+			child.Task, child.Detach = delayedBy(time.Minute, child.Task), true
+			child.Task.Payload = []byte("child")
+			w.save(s)
+			w.suspend(allOf("c"))
+		}
+		if synctest.Wait(); w.d.Info().Queued != 1 || len(w.d.Info().Stalls) > 0 {
+			t.Errorf("left: %+v", w.d.Info())
+		}
+	})
+}

@@ -119,7 +119,6 @@ func TestCold_SkippedTasksGetAWorker_RunInOrderWithFewReads(t *testing.T) {
 	}
 }
 
-// A retry is held until the cold tasks have been read that were due before it.
 func TestKeepLatest_RetriesFillTheRoomForDueTasks_AllTasksEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := openWithDueBacklog(t, 2*smallWarm, latestOnly, func(_ int, tk *task.Task) {

@@ -39,7 +39,7 @@ func (b *balancer) serve(l *life) {
 	w := b.w
 	o := w.plan.options()
 	o.Listener, o.Cluster.Node, o.Auth = l.host.Listen(b.address), b.name, w.authFile
-	o.Log = slog.New(logHandler{w.history, b.name, l})
+	o.Log = slog.New(logHandler{history: w.history, name: b.name, life: l})
 	o.Dispatch.WallClock = func() time.Time { return time.Now().Add(b.skew) }
 	if !l.atDeath(b.connectStore(l, &o)) {
 		return

@@ -135,7 +135,7 @@ func (h *history) quiet(s span) bool { return h.calm(span{s.from - recovery, s.t
 func (f *findings) givenUp(a *attempt) moment {
 	first := never
 	for _, e := range f.history.exits {
-		if e.worker == a.worker && a.cancelled <= e.at && e.at < a.to {
+		if e.worker == a.worker && e.run == a.run && a.cancelled <= e.at && e.at < a.to {
 			first = min(first, e.at)
 		}
 	}

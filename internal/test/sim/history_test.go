@@ -50,8 +50,8 @@ type history struct {
 // An exit is the end of a worker's Run, which gives up the handlers that have outlasted its drain timeout.
 // If the worker serves several balancers, its process ends only with the last Run.
 type exit struct {
-	worker string
-	at     moment
+	worker, run string
+	at          moment
 }
 
 // A story is the history of one task.
@@ -88,6 +88,7 @@ type attempt struct {
 	number    int
 	submitted bool // its task was
 	worker    string
+	run       string // see runOf
 	payload   string
 	inputs    []worker.Input
 	cancelled moment // when its context ended
@@ -215,9 +216,22 @@ type logHandler struct {
 	history *history
 	name    string
 	life    *life
+	run     string
 }
 
-func (l logHandler) Enabled(_ context.Context, level slog.Level) bool {
+type runKey struct{}
+
+// runOf returns the balancer of the Run that has called a handler, if its worker has several. Only the
+// handler's logger has that.
+func runOf(ctx context.Context) (run string) {
+	worker.Logger(ctx).Enabled(context.WithValue(ctx, runKey{}, &run), slog.LevelDebug)
+	return run
+}
+
+func (l logHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	if run, asked := ctx.Value(runKey{}).(*string); asked {
+		*run = l.run
+	}
 	return (level >= slog.LevelInfo || *showLog) && !l.life.isDead()
 }
 
@@ -229,14 +243,22 @@ func (l logHandler) Handle(_ context.Context, r slog.Record) error {
 			l.history.counts["log: "+r.Message]++
 		}
 		if r.Message == "disconnected" {
-			l.history.exits = append(l.history.exits, exit{l.name, l.history.now()})
+			l.history.exits = append(l.history.exits, exit{l.name, l.run, l.history.now()})
 		}
 	})
 	return nil
 }
 
-func (l logHandler) WithAttrs([]slog.Attr) slog.Handler { return l }
-func (l logHandler) WithGroup(string) slog.Handler      { return l }
+func (l logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	for _, a := range attrs {
+		if a.Key == "balancer" {
+			l.run = a.Value.String()
+		}
+	}
+	return l
+}
+
+func (l logHandler) WithGroup(string) slog.Handler { return l }
 
 func short(m moment) string {
 	if m >= never {

@@ -42,7 +42,7 @@ func (w *world) newWorker(number int) *process {
 		}
 		o := worker.Options{
 			ID: fmt.Sprintf("%s.%d", p.name, lives.Add(1)), Slots: plan.Slots, Prefetch: plan.Prefetch, DrainTimeout: 5 * time.Second,
-			Log: slog.New(logHandler{w.history, p.name, l}), Reconnecting: true,
+			Log: slog.New(logHandler{history: w.history, name: p.name, life: l}), Reconnecting: true,
 		}
 		token, _ := dial.Token(w.token("workers"), proxyAddress)
 		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(l.freezeStream))
@@ -99,7 +99,8 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		return nil, errKilled
 	}
 	a, st, broken := w.history.started(t, name)
-	s := st.script
+	s, run := st.script, runOf(ctx)
+	w.history.locked(func() { a.run = run })
 	noted := context.AfterFunc(ctx, func() { w.history.locked(func() { a.cancelled = w.history.now() }) })
 	defer func() {
 		noted()

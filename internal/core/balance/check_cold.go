@@ -26,11 +26,11 @@ func (s *State) checkCold() error {
 
 // checkExtra verifies the counts of the extra room, and the list of the lagging functions.
 func (s *State) checkExtra() error {
-	all, byFunction := 0, map[*function]int{}
+	all, exempt, byFunction := 0, 0, map[*function]int{}
 	for _, e := range s.tasks.entries {
-		if e.isUnsettled() && e.d.extra {
-			all++
-			byFunction[e.fn]++
+		if e.isUnsettled() && e.d.exempt {
+			all, exempt = all+btoi(e.d.extra), exempt+1
+			byFunction[e.fn] += btoi(e.d.extra)
 		}
 	}
 	for _, f := range s.functions {
@@ -38,8 +38,8 @@ func (s *State) checkExtra() error {
 			return fmt.Errorf("function %s counts %d of its %d tasks in the extra room, and lags at %v", f.name, f.extra, byFunction[f], f.lag)
 		}
 	}
-	if all != s.cold.extra {
-		return fmt.Errorf("%d tasks are counted in the extra room; there are %d", s.cold.extra, all)
+	if all != s.cold.extra || exempt != s.cold.exempt {
+		return fmt.Errorf("%d tasks are counted as exempt and %d in the extra room; there are %d and %d", s.cold.exempt, s.cold.extra, exempt, all)
 	}
 	return nil
 }

@@ -287,6 +287,7 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 	e = s.tasks.get(s.Restore(now, &r.Record, now))
 	s.cold.loadingBytes = 0
 	e.d.cold, e.d.wasCold = new(r.Cold), true
+	s.exemptIfFull(e)
 	sh := e.fn.shelves[r.Cold.Shelf]
 	if sh != nil && sh.tasks > 0 {
 		s.uncountCold(sh, r.Cold.Bytes)

@@ -6,9 +6,10 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Some cold tasks may stay in memory once they are read: those whose time has come, those of a line that
-// has ended, and an overflow under task.KeepLatest. If memory is full, they get an extra sixteenth of
-// MaxWarmTasks, since the tasks in memory may wait for them. They take none of the headroom there.
+// Cold tasks are read even if memory is full, since the tasks in memory may wait for them. They are then
+// exempt from MaxWarmTasks, so that they take none of the headroom. The size of a page bounds those of a
+// queue. Others may stay in memory in any number: those whose time has come, those of a line that has
+// ended, and an overflow under task.KeepLatest. They need a place in an extra room.
 
 // noRoomPause is how often a read that waits looks for room.
 const noRoomPause = 100 * time.Millisecond
@@ -17,7 +18,7 @@ const noRoomPause = 100 * time.Millisecond
 func (s *State) extraRoom() int { return max(s.sixteenths(1), minPage) }
 
 // hasRoomForDue reports whether another such task of f may be read. A function gets half of what the
-// others have left, and with a worker at least a small page.
+// others have left, and with a worker at least a small page. Its running tasks add to that.
 func (s *State) hasRoomForDue(f *function) bool {
 	switch {
 	case s.occupied() < s.opt.MaxWarmTasks:
@@ -25,24 +26,31 @@ func (s *State) hasRoomForDue(f *function) bool {
 	case f.yielded && s.fillsMemory():
 		return false
 	}
-	return f.extra < s.extraRoom()-s.cold.extra || f.extra < minPage && f.served()
+	waiting := max(f.extra-f.running, 0)
+	return waiting < s.extraRoom()-s.cold.extra || waiting < minPage && f.served()
 }
 
 // shelfMustWait reports whether f has no such room. Tick then calls resumeShelves until it has.
 func (s *State) shelfMustWait(f *function) bool {
-	c, full := &s.cold, !s.hasRoomForDue(f)
-	if full && !c.awaitsRoom() {
+	if s.hasRoomForDue(f) {
+		return false
+	}
+	c := &s.cold
+	if !c.awaitsRoom() {
 		c.reviewAt = c.now.Add(noRoomPause)
 	}
-	c.shelfWaits = c.shelfWaits || full
-	return full
+	if c.shelvesWait == nil {
+		c.shelvesWait = map[*function]struct{}{}
+	}
+	c.shelvesWait[f] = struct{}{}
+	return true
 }
 
-func (c *coldTasks) awaitsRoom() bool { return c.shelfWaits || len(c.byWake.lagging) > 0 }
+func (c *coldTasks) awaitsRoom() bool { return len(c.shelvesWait)+len(c.byWake.lagging) > 0 }
 
 // resumeShelves looks again at the lines and overflows whose reads wait.
 func (s *State) resumeShelves() {
-	s.cold.shelfWaits = false
+	s.cold.shelvesWait = nil
 	s.resumeLines()
 	for _, sh := range s.cold.overflows {
 		s.refillOverflow(sh)
@@ -52,9 +60,24 @@ func (s *State) resumeShelves() {
 // served reports whether a worker could take a task of f, given a free slot.
 func (f *function) served() bool { return !f.paused && f.ring.active+f.ring.activeRemotes > 0 }
 
-// noteDue is for such a task when it has been read.
+// exemptIfFull is for any cold task when it has been read.
+func (s *State) exemptIfFull(e *entry) {
+	if s.beyondWarm() > 0 {
+		e.d.exempt = true
+		s.cold.exempt++
+	}
+}
+
+// endExemption is for any task that leaves memory.
+func (s *State) endExemption(e *entry) {
+	s.leaveExtra(e)
+	s.cold.exempt -= btoi(e.d.exempt)
+	e.d.exempt = false
+}
+
+// noteDue gives an exempt task a place in the extra room.
 func (s *State) noteDue(e *entry) {
-	if s.beyondWarm() > 0 && !e.d.extra && !s.rotation.reserves(e.task.ID) {
+	if e.d.exempt && !e.d.extra {
 		e.d.extra = true
 		e.fn.extra++
 		s.cold.extra++
@@ -77,7 +100,6 @@ func (s *State) yieldExtra(e *entry) {
 	if e.d != nil && e.d.extra {
 		s.leaveExtra(e)
 		e.fn.yielded = true
-		s.surplus++
 	}
 }
 
@@ -88,6 +110,7 @@ func (s *State) refillExtra() {
 			return
 		}
 		if e.isUnsettled() && e.mayHaveBeenExtra() && s.hasRoomForDue(e.fn) {
+			s.exemptIfFull(e)
 			s.noteDue(e)
 		}
 	}
@@ -98,12 +121,17 @@ func (e *entry) mayHaveBeenExtra() bool {
 	return (wasDue || e.attempt > 0 && e.rival() != nil) && e.member() == nil && !e.waitsForTasks() && !e.held()
 }
 
-// DueLackRoom reports whether cold tasks whose time or turn has come stay in the store, because memory is full.
-func (s *State) DueLackRoom() bool {
+// LackingRoom returns the functions whose tasks stay in the store although their time or turn has come.
+func (s *State) LackingRoom() (names []string) {
 	for _, f := range s.cold.byWake.lagging {
-		if len(f.shelves) > 0 && !s.hasRoomForDue(f) {
-			return true
+		if _, below := s.cold.shelvesWait[f]; !below && len(f.shelves) > 0 && !s.hasRoomForDue(f) {
+			names = append(names, f.name)
 		}
 	}
-	return s.cold.shelfWaits && s.cold.tasks > 0
+	for f := range s.cold.shelvesWait {
+		if len(f.shelves) > 0 {
+			names = append(names, f.name)
+		}
+	}
+	return names
 }

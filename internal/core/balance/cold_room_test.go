@@ -2,6 +2,7 @@ package balance
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,7 +13,8 @@ var latestOfKey = task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1
 
 // fillWarm fills the memory with tasks of g that stay there.
 func (r *coldRig) fillWarm() {
-	r.s.LimitFunction(r.now, "g", task.FunctionLimits{KeyOrder: task.StrictOrder})
+	r.limits = map[string]task.FunctionLimits{"g": {KeyOrder: task.StrictOrder}}
+	r.s.LimitFunction(r.now, "g", r.limits["g"])
 	for n := 50_000; r.s.occupied() < r.s.opt.MaxWarmTasks; n++ {
 		tk := r.task(n, fmt.Sprint(n))
 		tk.Function = "g"
@@ -26,10 +28,12 @@ func (r *coldRig) lowerMaxWarm(n int) {
 	r.s.SetLimits(o)
 }
 
+func (r *coldRig) lacksRoom() bool { return slices.Equal(r.s.LackingRoom(), []string{"f"}) }
+
 func (r *coldRig) unfinishedOfF() int { return r.s.functions["f"].tasks }
 
 func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T) {
-	const warm = 64
+	const warm, slots = 64, 4
 	for name, c := range map[string]struct {
 		limits   task.FunctionLimits
 		failure  task.Failure
@@ -47,7 +51,7 @@ func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T)
 			for n := range 5 * warm {
 				r.enqueue(r.task(n, fmt.Sprint(n)))
 			}
-			r.join("f", 4, 0)
+			r.join("f", slots, 0)
 			stalled := false
 			for second := range 60 {
 				for r.settle(); len(r.running) > 0; r.settle() {
@@ -56,18 +60,18 @@ func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T)
 					} else {
 						r.answer(0, nil)
 					}
-					if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() > warm+warm/16 {
+					if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() > warm+warm/16+slots {
 						t.Fatalf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
 					}
 				}
-				if stalled = stalled || r.s.DueLackRoom(); c.restarts && second < 4 {
+				if stalled = stalled || r.lacksRoom(); c.restarts && second < 4 {
 					r.restart()
-					r.join("f", 4, 0)
+					r.join("f", slots, 0)
 				}
 				r.advance(time.Second)
 			}
-			if r.unfinishedOfF() > 0 || r.s.DueLackRoom() || stalled != r.s.functions["f"].keepsLatest() {
-				t.Errorf("%d tasks are left; a stall was reported: %t, and still is: %t", r.unfinishedOfF(), stalled, r.s.DueLackRoom())
+			if r.unfinishedOfF() > 0 || r.lacksRoom() || stalled != r.s.functions["f"].keepsLatest() {
+				t.Errorf("%d tasks are left; a stall was reported: %t, and still is: %t", r.unfinishedOfF(), stalled, r.lacksRoom())
 			}
 		})
 	}
@@ -108,8 +112,8 @@ func TestKeepLatest_DueTasksWaitForARival_OnlyMemoryBoundsThem(t *testing.T) {
 		r.enqueue(tk)
 	}
 	r.advance(20 * time.Second)
-	if used := r.s.Memory().total(); used < most || used > most+most/8 || !r.s.DueLackRoom() {
-		t.Errorf("%d bytes are used; a stall is reported: %t", used, r.s.DueLackRoom())
+	if used := r.s.Memory().total(); used < most || used > most+most/8 || !r.lacksRoom() {
+		t.Errorf("%d bytes are used; a stall is reported: %t", used, r.lacksRoom())
 	}
 	for range 60 {
 		r.advance(time.Second)
@@ -143,5 +147,70 @@ func TestKeepLatest_WatchedTasksBecomeDueBehindAnOverflow_AllEnd(t *testing.T) {
 	}
 	if r.drain(); r.unfinishedOfF() > 0 {
 		t.Errorf("%d tasks are left", r.unfinishedOfF())
+	}
+}
+
+func TestCold_MemoryIsFull_DueTasksUseAllSlots(t *testing.T) {
+	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 32})
+	for n := range 30 {
+		tk := r.task(n, "")
+		tk.Durable.RunAt = r.now.Add(time.Minute)
+		r.enqueue(tk)
+	}
+	r.fillWarm()
+	r.join("f", 30, 0)
+	if r.advance(time.Minute); len(r.running) != 30 {
+		t.Errorf("%d tasks run", len(r.running))
+	}
+}
+
+func TestCold_PagesAreReadIntoAFullMemory_TakeNoHeadroom(t *testing.T) {
+	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 64})
+	for n := range 80 {
+		r.enqueue(r.task(n, fmt.Sprint(n%8)))
+	}
+	r.fillWarm()
+	r.restart() // as after an adoption, each shelf is read
+	r.settle()
+	if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < r.s.sixteenths(17) {
+		t.Errorf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
+	}
+}
+
+func TestCold_OneFunctionHasMoreOwnersThanShelves_OthersKeepTheHeadroom(t *testing.T) {
+	for _, delay := range []time.Duration{0, time.Hour} {
+		r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 64})
+		for n := range 400 {
+			tk := r.task(n, "")
+			tk.Owner, tk.Durable.RunAt = fmt.Sprint(n%24), r.now.Add(delay)
+			_, _ = r.s.Submit(r.now, tk) // the last ones don't fit
+			r.advance(time.Millisecond)
+		}
+		if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < 64 {
+			t.Errorf("%d tasks with a delay of %v are in memory; another function gets %v", r.s.Warm(), delay, err)
+		}
+	}
+}
+
+func TestKeepLatest_RestartWhileTheOverflowWaitsForRoom_RetryStartsInTime(t *testing.T) {
+	r := newColdRig(t, Options{Window: 8, MaxWarmTasks: 64})
+	r.limits = map[string]task.FunctionLimits{"f": latestOfKey}
+	r.reset()
+	for n := range 100 {
+		r.enqueue(r.task(n, fmt.Sprint(n)))
+	}
+	r.join("f", 1, 0)
+	early := r.task(30, "").ID
+	for r.settle(); len(r.running) > 0; r.settle() {
+		wait := time.Hour
+		if r.running[0].TaskID == early {
+			wait = time.Second
+		}
+		r.answer(0, &task.Failure{Retry: true, RetryAfter: wait})
+	}
+	r.restart()
+	r.join("f", 1, 0)
+	if r.advance(2 * time.Second); len(r.running) != 1 || r.running[0].TaskID != early {
+		t.Errorf("%d tasks run, and not %s alone", len(r.running), early)
 	}
 }

@@ -136,7 +136,7 @@ func (s *State) tickCold(now time.Time) {
 	if at := s.coldDeadline(); at.IsZero() || at.After(now) {
 		return
 	}
-	if w.endLags(); s.cold.shelfWaits {
+	if w.endLags(); len(s.cold.shelvesWait) > 0 {
 		s.resumeShelves()
 	}
 	scans := []*wakeScan{&w.main}

@@ -16,7 +16,7 @@ func newLaggingRig(t *testing.T) *coldRig {
 		tk.Owner, tk.Durable.RunAt = fmt.Sprint(n%4), r.now.Add(time.Minute+time.Duration(n/100)*time.Second)
 		r.enqueue(tk)
 	}
-	if r.advance(time.Minute); !r.s.DueLackRoom() {
+	if r.advance(time.Minute); !r.lacksRoom() {
 		t.Fatal("no task was skipped")
 	}
 	return r

@@ -40,8 +40,8 @@ type durable struct {
 	graced bool
 	// abandoned is task.Record.Abandoned.
 	abandoned bool
-	// extra says that the task is in the extra room; see cold_room.go.
-	extra bool
+	// exempt says that it was read into a full memory, and extra that it has a place there; see cold_room.go.
+	exempt, extra bool
 	// cold is its index entry in the last write. wasCold says that the store may have one.
 	wasCold bool
 	cold    *task.Cold
@@ -267,7 +267,7 @@ func (e *entry) matches(r *task.Record) bool {
 func (s *State) uncountDurable(e *entry) {
 	s.counts.durables--
 	s.counts.resident -= e.residentBytes()
-	s.leaveExtra(e)
+	s.endExemption(e)
 }
 
 // completeStored removes a durable task once its outcome is on disk, or keeps it for a

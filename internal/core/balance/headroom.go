@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"math"
 
 	"reparto/internal/core/task"
@@ -31,7 +32,7 @@ func (s *State) checkDurableLimits(t *task.Task, f *function) error {
 	if !s.cold.enabled || s.occupied()+s.LeftOut() < most {
 		return nil
 	}
-	if s.occupied()-s.surplus < s.sixteenths(17) && (!staysWarm(t, f) || s.hasFew(t, f, s.sixteenths(1))) {
+	if s.occupied()-s.surplus < s.sixteenths(17) && (!staysWarm(t, f) && !s.lacksShelf(t, f) || s.hasFew(t, f, s.sixteenths(1))) {
 		return nil
 	}
 	return s.queueFull("durable tasks in memory", "", most)
@@ -43,6 +44,25 @@ func (s *State) beyondWarm() int { return max(s.occupied()-s.opt.MaxWarmTasks, 0
 // staysWarm reports whether a task of f is likely to stay in memory while it waits. f may be nil.
 func staysWarm(t *task.Task, f *function) bool {
 	return t.After() != nil || watchesRelatives(t) || f != nil && (f.lined() && f.lineShelf(t.Owner, t.Key) == nil || t.Manual() && f.keepsLatest())
+}
+
+// lacksShelf reports whether a new task could not become cold, because there are too many shelves.
+func (s *State) lacksShelf(t *task.Task, f *function) bool {
+	if f == nil || f.lined() {
+		return false
+	}
+	name := task.Shelf{Function: f.name, Owner: t.Owner}
+	if !s.waitsOutsideQueue(t) {
+		if name.Key, name.Priority = t.Key, cmp.Or(t.Priority, task.DefaultPriority); t.Key != "" && f.shelves[name] == nil {
+			name.Key = overflowKey
+		}
+	}
+	return !s.hasRoomForShelf(f, name)
+}
+
+// waitsOutsideQueue reports whether a new task waits for its time, or for an answer.
+func (s *State) waitsOutsideQueue(t *task.Task) bool {
+	return t.Durable.RunAt.After(s.Wall(s.cold.now)) || t.Manual()
 }
 
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
@@ -72,7 +92,7 @@ func (s *State) hasFew(t *task.Task, f *function, headroom int) bool {
 
 // keyHasFew reports whether the key of a new task has fewer tasks than share, and its owner fewer keys.
 func (s *State) keyHasFew(t *task.Task, f *function, share int) bool {
-	if !f.lined() && (t.Open() > 0 || t.Durable.RunAt.After(s.Wall(s.cold.now)) || t.Manual()) { // its key would not count it
+	if !f.lined() && (t.Open() > 0 || s.waitsOutsideQueue(t)) { // its key would not count it
 		return false
 	}
 	h, k := f.queue.find(t.Owner), f.queue.findKey(t.Owner, t.Key)

@@ -49,7 +49,7 @@ func (r *rotation) reserves(id string) bool {
 func (s *State) LeftOut() int { return s.rotation.tasks }
 
 // occupied returns how many tasks count against MaxWarmTasks.
-func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) - s.cold.extra }
+func (s *State) occupied() int { return s.Warm() - len(s.rotation.reserved) - s.cold.exempt }
 
 // BeginRound begins an Adoption that ends with Rotate. It must get the pages of all journals.
 func (s *State) BeginRound(now time.Time) *Adoption {

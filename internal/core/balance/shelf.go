@@ -41,10 +41,10 @@ type coldTasks struct {
 	loadingLine  bool     // that task is from the shelf of a line
 	paused       []*shelf // see resumeLines
 	// held has the tasks that wait until their stored rivals are read. They may have left that state.
-	held       []Ref
-	extra      int       // tasks in the extra room; see cold_room.go
-	shelfWaits bool      // for that room
-	reviewAt   time.Time // when to look whether a read that waits for it can continue
+	held          []Ref
+	exempt, extra int                    // tasks; see cold_room.go
+	shelvesWait   map[*function]struct{} // for the extra room
+	reviewAt      time.Time              // when to look whether a read that waits for it can continue
 
 	now     time.Time               // of the latest Tick or Written
 	planned map[task.Shelf]struct{} // the new shelves of the present write

@@ -66,7 +66,7 @@ type State struct {
 	waits       waitTable
 	adoption    *Adoption // the present one, or nil
 	rotation    rotation
-	surplus     int // warm tasks from a higher limit, or from yieldExtra; they take none of the headroom
+	surplus     int // warm tasks that were accepted under a higher limit; they take none of the headroom
 	outside     Outside
 	orphans     orphanTable
 	marks       marks

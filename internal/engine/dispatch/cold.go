@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -135,13 +136,28 @@ func (h coldState) loaded(pages *task.ColdPages) (absent map[string]bool, room *
 	return loaded.Absent, room
 }
 
+// maxNamedFunctions is how many functions without room get a stall each.
+const maxNamedFunctions = 5
+
 // reportRoom reports a stall while memory has no room for cold tasks that are due. Left-out tasks have
 // such a stall already. The caller holds d.mu.
 func (h coldState) reportRoom() {
-	if h.d.state.DueLackRoom() && h.d.state.LeftOut() == 0 {
+	if h.d.state.LeftOut() > 0 {
+		return
+	}
+	report := func(function, whose string) {
 		h.d.stalls.Fail(stall.Stall{
-			Kind: stall.Memory, Problem: "memory has no room for the stored tasks that are due", Remedy: moreRoom, Patience: time.Second,
+			Kind: stall.Memory, Function: function, Problem: "memory has no room for stored tasks of " + whose + " that are due",
+			Remedy: moreRoom, Patience: time.Second,
 		}, "", time.Second)
+	}
+	names := h.d.state.LackingRoom()
+	if len(names) > maxNamedFunctions {
+		report("", fmt.Sprint(len(names), " functions"))
+		return
+	}
+	for _, name := range names {
+		report(name, "function "+name)
 	}
 }
 

@@ -37,7 +37,7 @@ func openWithDueBacklog(t *testing.T, tasks int, limits task.FunctionLimits, cha
 	mustEnqueue(t, d, delayedBy(2*time.Minute, dependent("g")))
 	mustEnqueue(t, d, delayedBy(30*time.Minute, ofFunction("g", dependent("later"))))
 	time.Sleep(70 * time.Second)
-	if _, warm := d.find("g"); warm || len(d.Info().Stalls) == 0 {
+	if _, warm := d.find("g"); warm || len(d.stalls.Of("f")) != 1 || len(d.stalls.Of("g")) > 0 {
 		t.Fatalf("g is warm: %t; the stalls are %+v", warm, d.Info().Stalls)
 	}
 	return d, s
@@ -145,9 +145,13 @@ func TestKeepLatest_RetriesFillTheRoomForDueTasks_AllTasksEnd(t *testing.T) {
 func TestKeepLatest_OlderTaskWasSkipped_DoesNotStartAfterTheNewer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older := backlogID(4*smallWarm - 1)
-		d, _ := openWithDueBacklog(t, 4*smallWarm, latestOnly, nil)
+		d, _ := openWithDueBacklog(t, 4*smallWarm, latestOnly, func(i int, tk *task.Task) {
+			if tk.Owner = fmt.Sprint(i % (manyOwners - 1)); tk.ID == older {
+				tk.Owner = "ann" // has few tasks, and so may use the headroom
+			}
+		})
 		newer := ofFunction("f", dependent("newer"))
-		newer.Owner, newer.Key, newer.Priority = fmt.Sprint((4*smallWarm-1)%manyOwners), older, task.Urgent
+		newer.Owner, newer.Key, newer.Priority = "ann", older, task.Urgent
 		mustEnqueue(t, d, newer)
 		ids := startsWithin(t, attach(t, d, "w", 1, "f"), 5*time.Second)
 		if i, j := slices.Index(ids, older), slices.Index(ids, "newer"); j < 0 || i > j || len(ids) < 4*smallWarm {

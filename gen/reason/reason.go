@@ -355,6 +355,14 @@ const (
 	Suspended Reason = "SUSPENDED"
 	// The task was cancelled because its parent has ended.
 	ParentFinished Reason = "PARENT_FINISHED"
+	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
+	JournalFull Reason = "JOURNAL_FULL"
+	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
+	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
+	StepOutcomeChanged Reason = "STEP_OUTCOME_CHANGED"
+	// From an SDK: the items of a list of children have come in another order, and can't be matched with the
+	// children that exist. Compute the list inside a step, or sort it.
+	ChildrenReordered Reason = "CHILDREN_REORDERED"
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Header Reason = "HEADER"
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -567,6 +575,9 @@ func (r Reason) Known() bool {
 		StaleAssignment,
 		Suspended,
 		ParentFinished,
+		JournalFull,
+		StepOutcomeChanged,
+		ChildrenReordered,
 		Header,
 		Body,
 		BodyTimeout,

@@ -853,7 +853,7 @@ func (d *decoder) readStreamOutcome(m *pb.StreamOutcome, b []byte) {
 }
 
 func (w *writer) hintOfTaskResult(m *pb.TaskResult) int {
-	n := 20
+	n := 23
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.Failure != nil {
@@ -863,6 +863,7 @@ func (w *writer) hintOfTaskResult(m *pb.TaskResult) int {
 	for _, e := range m.Suspend {
 		n += taskHint + w.hintOfSuspend(e)
 	}
+	n += len(m.Journal)
 	n += hintOfMap(m.ResultMetadata)
 	return n
 }
@@ -895,6 +896,12 @@ func (w *writer) writeTaskResult(m *pb.TaskResult) {
 	if m.OutputItems != 0 {
 		w.varint(8, m.OutputItems)
 	}
+	if len(m.Journal) > 0 {
+		w.bytes(9, m.Journal)
+	}
+	if m.ReplacesJournal {
+		w.varint(10, protowire.EncodeBool(m.ReplacesJournal))
+	}
 	if len(m.ResultMetadata) > 0 {
 		w.entries(35, m.ResultMetadata)
 	}
@@ -926,6 +933,10 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 			m.Suspend = append(m.Suspend, e)
 		case 8<<3 | varint:
 			m.OutputItems = n
+		case 9<<3 | bytes:
+			m.Journal = d.payload(v)
+		case 10<<3 | varint:
+			m.ReplacesJournal = n != 0
 		case 35<<3 | bytes:
 			d.entry(&m.ResultMetadata, v)
 		default:
@@ -936,7 +947,7 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 }
 
 func (w *writer) hintOfSave(m *pb.Save) int {
-	n := 10
+	n := 12
 	n += 2 * baseHint * len(m.Steps)
 	for _, e := range m.Children {
 		n += taskHint + w.hintOfChild(e)
@@ -944,6 +955,7 @@ func (w *writer) hintOfSave(m *pb.Save) int {
 	if m.Wait != nil {
 		n += 4 + w.hintOfSuspend(m.Wait)
 	}
+	n += len(m.Journal)
 	return n
 }
 
@@ -968,6 +980,9 @@ func (w *writer) writeSave(m *pb.Save) {
 		at := w.open(5, hint)
 		w.writeSuspend(m.Wait)
 		w.close(at, hint)
+	}
+	if len(m.Journal) > 0 {
+		w.bytes(6, m.Journal)
 	}
 }
 
@@ -996,6 +1011,8 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 			m.Children = append(m.Children, e)
 		case 5<<3 | bytes:
 			d.readSuspend(orNew(&m.Wait), v)
+		case 6<<3 | bytes:
+			m.Journal = d.payload(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1053,6 +1070,9 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	}
 	n += 2 * baseHint * len(m.Steps)
 	n += len(m.Key)
+	for _, e := range m.Journal {
+		n += 4 + len(e)
+	}
 	return n
 }
 
@@ -1114,6 +1134,9 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if m.TakesSaves {
 		w.varint(17, protowire.EncodeBool(m.TakesSaves))
 	}
+	for _, e := range m.Journal {
+		w.bytes(18, e)
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -1165,6 +1188,11 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.LastAttempt = n != 0
 		case 17<<3 | varint:
 			m.TakesSaves = n != 0
+		case 18<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Journal = append(m.Journal, d.payload(v))
 		default:
 			d.useLibrary = true
 			return
@@ -1183,6 +1211,7 @@ func (w *writer) hintOfSaved(m *pb.Saved) int {
 	for _, e := range m.Inputs {
 		n += taskHint + w.hintOfInput(e)
 	}
+	n += numberHint * len(m.Digests)
 	return n
 }
 
@@ -1210,6 +1239,9 @@ func (w *writer) writeSaved(m *pb.Saved) {
 		at := w.open(6, hint)
 		w.writeInput(e)
 		w.close(at, hint)
+	}
+	if len(m.Digests) > 0 {
+		putFixed64s(w, 7, m.Digests)
 	}
 }
 
@@ -1240,6 +1272,8 @@ func (d *decoder) readSaved(m *pb.Saved, b []byte) {
 			var e *pb.Input
 			d.readInput(orNew(&e), v)
 			m.Inputs = append(m.Inputs, e)
+		case 7<<3 | bytes:
+			m.Digests = appendFixed64s(d, m.Digests, v)
 		default:
 			d.useLibrary = true
 			return
@@ -1500,6 +1534,9 @@ func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
 		n += taskHint + w.hintOfLinkInput(e)
 	}
 	n += 2 * baseHint * len(m.Steps)
+	for _, e := range m.RunJournal {
+		n += 4 + len(e)
+	}
 	return n
 }
 
@@ -1567,6 +1604,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	for _, e := range m.Steps {
 		w.flat(43, e)
 	}
+	for _, e := range m.RunJournal {
+		w.bytes(44, e)
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1624,6 +1664,11 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			var e *linkpb.Step
 			d.flat(orNew(&e), v)
 			m.Steps = append(m.Steps, e)
+		case 44<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.RunJournal = append(m.RunJournal, d.payload(v))
 		default:
 			d.useLibrary = true
 			return
@@ -1679,7 +1724,7 @@ func (d *decoder) readLinkBids(m *linkpb.Bids, b []byte) {
 }
 
 func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
-	n := 21
+	n := 24
 	n += len(m.TaskId)
 	n += len(m.WorkerId)
 	n += len(m.Output)
@@ -1692,6 +1737,7 @@ func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
 	for _, e := range m.Suspend {
 		n += taskHint + w.hintOfLinkSuspend(e)
 	}
+	n += len(m.RunJournal)
 	n += hintOfMap(m.Metadata)
 	return n
 }
@@ -1730,6 +1776,12 @@ func (w *writer) writeLinkResult(m *linkpb.Result) {
 		w.writeLinkSuspend(e)
 		w.close(at, hint)
 	}
+	if len(m.RunJournal) > 0 {
+		w.bytes(11, m.RunJournal)
+	}
+	if m.ReplacesRunJournal {
+		w.varint(12, protowire.EncodeBool(m.ReplacesRunJournal))
+	}
 	if len(m.Metadata) > 0 {
 		w.entries(35, m.Metadata)
 	}
@@ -1765,6 +1817,10 @@ func (d *decoder) readLinkResult(m *linkpb.Result, b []byte) {
 			var e *linkpb.Suspend
 			d.readLinkSuspend(orNew(&e), v)
 			m.Suspend = append(m.Suspend, e)
+		case 11<<3 | bytes:
+			m.RunJournal = d.payload(v)
+		case 12<<3 | varint:
+			m.ReplacesRunJournal = n != 0
 		case 35<<3 | bytes:
 			d.entry(&m.Metadata, v)
 		default:
@@ -2036,7 +2092,7 @@ func (d *decoder) readDownload(m *pb.Download, b []byte) {
 }
 
 func (w *writer) hintOfInput(m *pb.Input) int {
-	n := 7
+	n := 16
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultDownload != nil {
@@ -2071,6 +2127,9 @@ func (w *writer) writeInput(m *pb.Input) {
 	if len(m.Name) > 0 {
 		w.string(6, m.Name)
 	}
+	if m.Digest != 0 {
+		w.fixed64(7, m.Digest)
+	}
 }
 
 func (d *decoder) readInput(m *pb.Input, b []byte) {
@@ -2090,6 +2149,8 @@ func (d *decoder) readInput(m *pb.Input, b []byte) {
 			d.flat(orNew(&m.Failure), v)
 		case 6<<3 | bytes:
 			m.Name = d.string(v)
+		case 7<<3 | fixed64:
+			m.Digest = n
 		default:
 			d.useLibrary = true
 			return
@@ -2176,7 +2237,7 @@ func (d *decoder) readAfter(m *pb.After, b []byte) {
 }
 
 func (w *writer) hintOfLinkInput(m *linkpb.Input) int {
-	n := 9
+	n := 18
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultBlob != nil {
@@ -2216,6 +2277,9 @@ func (w *writer) writeLinkInput(m *linkpb.Input) {
 	if len(m.Name) > 0 {
 		w.string(8, m.Name)
 	}
+	if m.Digest != 0 {
+		w.fixed64(9, m.Digest)
+	}
 }
 
 func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
@@ -2239,6 +2303,8 @@ func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
 			d.flat(orNew(&m.Failure), v)
 		case 8<<3 | bytes:
 			m.Name = d.string(v)
+		case 9<<3 | fixed64:
+			m.Digest = n
 		default:
 			d.useLibrary = true
 			return

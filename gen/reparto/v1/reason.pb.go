@@ -380,6 +380,14 @@ const (
 	Reason_SUSPENDED Reason = 718
 	// The task was cancelled because its parent has ended.
 	Reason_PARENT_FINISHED Reason = 719
+	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
+	Reason_JOURNAL_FULL Reason = 720
+	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
+	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
+	Reason_STEP_OUTCOME_CHANGED Reason = 721
+	// From an SDK: the items of a list of children have come in another order, and can't be matched with the
+	// children that exist. Compute the list inside a step, or sort it.
+	Reason_CHILDREN_REORDERED Reason = 722
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -593,6 +601,9 @@ var (
 		717: "STALE_ASSIGNMENT",
 		718: "SUSPENDED",
 		719: "PARENT_FINISHED",
+		720: "JOURNAL_FULL",
+		721: "STEP_OUTCOME_CHANGED",
+		722: "CHILDREN_REORDERED",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -796,6 +807,9 @@ var (
 		"STALE_ASSIGNMENT":             717,
 		"SUSPENDED":                    718,
 		"PARENT_FINISHED":              719,
+		"JOURNAL_FULL":                 720,
+		"STEP_OUTCOME_CHANGED":         721,
+		"CHILDREN_REORDERED":           722,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -837,7 +851,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xc2\x1d\n" +
+	"reparto.v1*\x89\x1e\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1059,7 +1073,10 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x15CHILD_BEHIND_ANCESTOR\x10\xcc\x05\x12\x15\n" +
 	"\x10STALE_ASSIGNMENT\x10\xcd\x05\x12\x0e\n" +
 	"\tSUSPENDED\x10\xce\x05\x12\x14\n" +
-	"\x0fPARENT_FINISHED\x10\xcf\x05\x12\v\n" +
+	"\x0fPARENT_FINISHED\x10\xcf\x05\x12\x11\n" +
+	"\fJOURNAL_FULL\x10\xd0\x05\x12\x19\n" +
+	"\x14STEP_OUTCOME_CHANGED\x10\xd1\x05\x12\x17\n" +
+	"\x12CHILDREN_REORDERED\x10\xd2\x05\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

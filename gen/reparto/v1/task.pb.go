@@ -1855,7 +1855,11 @@ type Input struct {
 	// Set unless the state is SUCCEEDED. Its message has at most 1024 bytes.
 	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The name under which the task has started this child. Empty: a dependency.
-	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
+	// Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
+	// a zero byte and its payload. A handler can thus notice that a name now stands for other content.
+	// 0: unknown, as in Saved.inputs, and for a child that an older balancer has started.
+	Digest        uint64 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1930,6 +1934,13 @@ func (x *Input) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Input) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
 }
 
 // Waiting describes the dependencies that a task still waits for.
@@ -5777,14 +5788,15 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x16\n" +
 	"\x06always\x18\x02 \x01(\bR\x06always\x12\x12\n" +
 	"\x04pipe\x18\x03 \x01(\bR\x04pipe\x12!\n" +
-	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xe7\x01\n" +
+	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xff\x01\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12=\n" +
 	"\x0fresult_download\x18\x04 \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x12\n" +
-	"\x04name\x18\x06 \x01(\tR\x04name\"8\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\x12\x16\n" +
+	"\x06digest\x18\a \x01(\x06R\x06digest\"8\n" +
 	"\aWaiting\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x05R\x04open\x12\x19\n" +
 	"\btask_ids\x18\x02 \x03(\tR\ataskIds\"|\n" +

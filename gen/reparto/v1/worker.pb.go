@@ -520,7 +520,9 @@ type Ack struct {
 	// time, and assigns the task again after 0.1 to 10 s.
 	Snoozes bool `protobuf:"varint,9,opt,name=snoozes,proto3" json:"snoozes,omitempty"`
 	// The balancer knows STEPS.
-	Saves         bool `protobuf:"varint,10,opt,name=saves,proto3" json:"saves,omitempty"`
+	Saves bool `protobuf:"varint,10,opt,name=saves,proto3" json:"saves,omitempty"`
+	// The balancer knows JOURNAL. Otherwise keep none.
+	Journals      bool `protobuf:"varint,11,opt,name=journals,proto3" json:"journals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +623,13 @@ func (x *Ack) GetSnoozes() bool {
 func (x *Ack) GetSaves() bool {
 	if x != nil {
 		return x.Saves
+	}
+	return false
+}
+
+func (x *Ack) GetJournals() bool {
+	if x != nil {
+		return x.Journals
 	}
 	return false
 }
@@ -744,7 +753,9 @@ type AssignTask struct {
 	// If this attempt fails, the task has used its max_attempts. Older balancers never set it.
 	LastAttempt bool `protobuf:"varint,16,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	// The task is durable, and the worker has Register.saves; see STEPS. Otherwise send no saves.
-	TakesSaves    bool `protobuf:"varint,17,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
+	TakesSaves bool `protobuf:"varint,17,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
+	// The records that earlier assignments have left, oldest first; see JOURNAL.
+	Journal       [][]byte `protobuf:"bytes,18,rep,name=journal,proto3" json:"journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -898,6 +909,13 @@ func (x *AssignTask) GetTakesSaves() bool {
 	return false
 }
 
+func (x *AssignTask) GetJournal() [][]byte {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
 // TaskResult is the answer to an assignment.
 type TaskResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -915,6 +933,10 @@ type TaskResult struct {
 	Suspend []*Suspend `protobuf:"bytes,7,rep,name=suspend,proto3" json:"suspend,omitempty"`
 	// The number of the assignment's last OutputItem; 0 if it has none.
 	OutputItems uint64 `protobuf:"varint,8,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
+	// A record to append, unless it is empty; see JOURNAL. Only beside a failure or `suspend`.
+	Journal []byte `protobuf:"bytes,9,opt,name=journal,proto3" json:"journal,omitempty"`
+	// The task's earlier records are deleted, and only `journal` remains.
+	ReplacesJournal bool `protobuf:"varint,10,opt,name=replaces_journal,json=replacesJournal,proto3" json:"replaces_journal,omitempty"`
 	// Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
 	// task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
 	ResultMetadata map[string]string `protobuf:"bytes,35,rep,name=result_metadata,json=resultMetadata,proto3" json:"result_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1006,6 +1028,20 @@ func (x *TaskResult) GetOutputItems() uint64 {
 		return x.OutputItems
 	}
 	return 0
+}
+
+func (x *TaskResult) GetJournal() []byte {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
+func (x *TaskResult) GetReplacesJournal() bool {
+	if x != nil {
+		return x.ReplacesJournal
+	}
+	return false
 }
 
 func (x *TaskResult) GetResultMetadata() map[string]string {
@@ -1196,7 +1232,9 @@ type Save struct {
 	Children []*Child               `protobuf:"bytes,4,rep,name=children,proto3" json:"children,omitempty"`
 	// It may name the children of this save. The balancer may delay its answer while that is cheaper
 	// than to run the handler again.
-	Wait          *Suspend `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait *Suspend `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	// A record to append, unless it is empty; see JOURNAL.
+	Journal       []byte `protobuf:"bytes,6,opt,name=journal,proto3" json:"journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1262,6 +1300,13 @@ func (x *Save) GetChildren() []*Child {
 func (x *Save) GetWait() *Suspend {
 	if x != nil {
 		return x.Wait
+	}
+	return nil
+}
+
+func (x *Save) GetJournal() []byte {
+	if x != nil {
+		return x.Journal
 	}
 	return nil
 }
@@ -1423,7 +1468,10 @@ type Saved struct {
 	// The wait is over.
 	Ready bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
 	// With `ready`: the awaited children that have their outcomes.
-	Inputs        []*Input `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	Inputs []*Input `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Input.digest of each of `children`, in their order. A child that existed has that of its first start.
+	// An older balancer sends none.
+	Digests       []uint64 `protobuf:"fixed64,7,rep,packed,name=digests,proto3" json:"digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1496,6 +1544,13 @@ func (x *Saved) GetReady() bool {
 func (x *Saved) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Saved) GetDigests() []uint64 {
+	if x != nil {
+		return x.Digests
 	}
 	return nil
 }
@@ -1787,7 +1842,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x1a\n" +
-	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xff\x02\n" +
+	"\bfinished\x18\x04 \x01(\bR\bfinished\"\x9b\x03\n" +
 	"\x03Ack\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -1800,12 +1855,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x0fclaim_window_ms\x18\b \x01(\x03R\rclaimWindowMs\x12\x18\n" +
 	"\asnoozes\x18\t \x01(\bR\asnoozes\x12\x14\n" +
 	"\x05saves\x18\n" +
-	" \x01(\bR\x05saves\"\xb4\x01\n" +
+	" \x01(\bR\x05saves\x12\x1a\n" +
+	"\bjournals\x18\v \x01(\bR\bjournals\"\xb4\x01\n" +
 	"\fWorkerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xb6\x05\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xd0\x05\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1826,10 +1882,11 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\bpriority\x18\x0f \x01(\x05R\bpriority\x12!\n" +
 	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x12\x1f\n" +
 	"\vtakes_saves\x18\x11 \x01(\bR\n" +
-	"takesSaves\x1a;\n" +
+	"takesSaves\x12\x18\n" +
+	"\ajournal\x18\x12 \x03(\fR\ajournal\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
 	"\n" +
 	"TaskResult\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1840,7 +1897,10 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"result_ref\x18\x06 \x01(\tR\tresultRef\x12-\n" +
 	"\asuspend\x18\a \x03(\v2\x13.reparto.v1.SuspendR\asuspend\x12!\n" +
-	"\foutput_items\x18\b \x01(\x04R\voutputItems\x12S\n" +
+	"\foutput_items\x18\b \x01(\x04R\voutputItems\x12\x18\n" +
+	"\ajournal\x18\t \x01(\fR\ajournal\x12)\n" +
+	"\x10replaces_journal\x18\n" +
+	" \x01(\bR\x0freplacesJournal\x12S\n" +
 	"\x0fresult_metadata\x18# \x03(\v2*.reparto.v1.TaskResult.ResultMetadataEntryR\x0eresultMetadata\x1aA\n" +
 	"\x13ResultMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1854,13 +1914,14 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb4\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xce\x01\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
 	"\x05steps\x18\x03 \x03(\v2\x10.reparto.v1.StepR\x05steps\x12-\n" +
 	"\bchildren\x18\x04 \x03(\v2\x11.reparto.v1.ChildR\bchildren\x12'\n" +
-	"\x04wait\x18\x05 \x01(\v2\x13.reparto.v1.SuspendR\x04wait\"\x81\x01\n" +
+	"\x04wait\x18\x05 \x01(\v2\x13.reparto.v1.SuspendR\x04wait\x12\x18\n" +
+	"\ajournal\x18\x06 \x01(\fR\ajournal\"\x81\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -1871,14 +1932,15 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05Child\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04task\x18\x02 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12\x16\n" +
-	"\x06detach\x18\x03 \x01(\bR\x06detach\"\xd1\x01\n" +
+	"\x06detach\x18\x03 \x01(\bR\x06detach\"\xeb\x01\n" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x120\n" +
 	"\bchildren\x18\x03 \x03(\v2\x14.reparto.v1.EnqueuedR\bchildren\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05ready\x18\x05 \x01(\bR\x05ready\x12)\n" +
-	"\x06inputs\x18\x06 \x03(\v2\x11.reparto.v1.InputR\x06inputs\"q\n" +
+	"\x06inputs\x18\x06 \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12\x18\n" +
+	"\adigests\x18\a \x03(\x06R\adigests\"q\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +

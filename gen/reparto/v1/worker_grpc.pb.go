@@ -80,6 +80,22 @@ type WorkerServiceClient interface {
 	//   - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
 	//     Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
 	//     send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
+	//   - Begin no step while you could start no task; see STARTING.
+	//
+	// JOURNAL. Steps keep values. To decide the same way in each assignment, a handler must also get the
+	// same errors, and its outcomes in the same order. With `ack.journals`, the worker can store that as
+	// records, which the balancer does not interpret. Each later assignment has them in `journal`.
+	//
+	//   - Append a record with Save.journal, before the handler begins something that follows from it.
+	//     Send the next record of an assignment only when that save is answered.
+	//   - The record is applied before the other parts of its save. If the answer has `error`, the record
+	//     may or may not be stored.
+	//   - A result may append a last record, or replace all records. That is written together with the end
+	//     of the attempt. It is ignored if the attempt is no longer current, or the task has succeeded.
+	//   - A record is no name, and renews no attempts. All records of a task have at most 768 KiB, where each
+	//     counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
+	//     gets JOURNAL_FULL, and the record of a result is dropped.
+	//   - Records may be missing: an older balancer or worker may have had the task in between.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still
@@ -262,6 +278,22 @@ type WorkerServiceServer interface {
 	//   - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
 	//     Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
 	//     send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
+	//   - Begin no step while you could start no task; see STARTING.
+	//
+	// JOURNAL. Steps keep values. To decide the same way in each assignment, a handler must also get the
+	// same errors, and its outcomes in the same order. With `ack.journals`, the worker can store that as
+	// records, which the balancer does not interpret. Each later assignment has them in `journal`.
+	//
+	//   - Append a record with Save.journal, before the handler begins something that follows from it.
+	//     Send the next record of an assignment only when that save is answered.
+	//   - The record is applied before the other parts of its save. If the answer has `error`, the record
+	//     may or may not be stored.
+	//   - A result may append a last record, or replace all records. That is written together with the end
+	//     of the attempt. It is ignored if the attempt is no longer current, or the task has succeeded.
+	//   - A record is no name, and renews no attempts. All records of a task have at most 768 KiB, where each
+	//     counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
+	//     gets JOURNAL_FULL, and the record of a result is dropped.
+	//   - Records may be missing: an older balancer or worker may have had the task in between.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

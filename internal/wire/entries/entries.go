@@ -47,6 +47,7 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.v1.TaskResult.suspend":                 {most: 1 << 17},
 	"reparto.v1.Suspend.children":                   {most: 1 << 19},
 	"reparto.v1.AssignTask.inputs":                  {most: 1 << 16},
+	"reparto.v1.AssignTask.journal":                 {most: 1 << 17},
 
 	"reparto.link.v1.Report.offers":    {most: 1 << 17},
 	"reparto.link.v1.Running.offers":   {most: 1 << 17},
@@ -54,6 +55,7 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.link.v1.Hello.journals":   {most: 1 << 17},
 	"reparto.link.v1.Task.inputs":      {most: 1 << 16},
 	"reparto.link.v1.Task.steps":       {most: 1 << 16},
+	"reparto.link.v1.Task.run_journal": {most: 1 << 17},
 	"reparto.link.v1.Result.suspend":   {most: 1 << 18},
 	"reparto.link.v1.Suspend.children": {most: 1 << 20},
 	"reparto.link.v1.Assign.acked":     {most: 1 << 20},

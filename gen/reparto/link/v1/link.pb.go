@@ -969,8 +969,10 @@ type Task struct {
 	// The task is durable, so its handler may save.
 	TakesSaves bool `protobuf:"varint,41,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
 	// It has done so, and only a worker that knows steps may get it.
-	HasSaves      bool    `protobuf:"varint,42,opt,name=has_saves,json=hasSaves,proto3" json:"has_saves,omitempty"`
-	Steps         []*Step `protobuf:"bytes,43,rep,name=steps,proto3" json:"steps,omitempty"`
+	HasSaves bool    `protobuf:"varint,42,opt,name=has_saves,json=hasSaves,proto3" json:"has_saves,omitempty"`
+	Steps    []*Step `protobuf:"bytes,43,rep,name=steps,proto3" json:"steps,omitempty"`
+	// As reparto.v1.AssignTask.journal.
+	RunJournal    [][]byte `protobuf:"bytes,44,rep,name=run_journal,json=runJournal,proto3" json:"run_journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1141,6 +1143,13 @@ func (x *Task) GetHasSaves() bool {
 func (x *Task) GetSteps() []*Step {
 	if x != nil {
 		return x.Steps
+	}
+	return nil
+}
+
+func (x *Task) GetRunJournal() [][]byte {
+	if x != nil {
+		return x.RunJournal
 	}
 	return nil
 }
@@ -1431,6 +1440,7 @@ type Input struct {
 	ResultHeaders map[string]string `protobuf:"bytes,7,rep,name=result_headers,json=resultHeaders,proto3" json:"result_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Failure       *Failure          `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	Name          string            `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	Digest        uint64            `protobuf:"fixed64,9,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1519,6 +1529,13 @@ func (x *Input) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Input) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
 }
 
 // Blob is an object in the blob store.
@@ -1954,6 +1971,9 @@ type Result struct {
 	OutputItems uint64 `protobuf:"varint,9,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
 	// As reparto.v1.TaskResult.suspend.
 	Suspend []*Suspend `protobuf:"bytes,10,rep,name=suspend,proto3" json:"suspend,omitempty"`
+	// As reparto.v1.TaskResult.journal and replaces_journal.
+	RunJournal         []byte `protobuf:"bytes,11,opt,name=run_journal,json=runJournal,proto3" json:"run_journal,omitempty"`
+	ReplacesRunJournal bool   `protobuf:"varint,12,opt,name=replaces_run_journal,json=replacesRunJournal,proto3" json:"replaces_run_journal,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -2058,6 +2078,20 @@ func (x *Result) GetSuspend() []*Suspend {
 		return x.Suspend
 	}
 	return nil
+}
+
+func (x *Result) GetRunJournal() []byte {
+	if x != nil {
+		return x.RunJournal
+	}
+	return nil
+}
+
+func (x *Result) GetReplacesRunJournal() bool {
+	if x != nil {
+		return x.ReplacesRunJournal
+	}
+	return false
 }
 
 func (x *Result) GetMetadata() map[string]string {
@@ -2703,7 +2737,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xf8\x05\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x99\x06\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2727,7 +2761,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\vtakes_saves\x18) \x01(\bR\n" +
 	"takesSaves\x12\x1b\n" +
 	"\thas_saves\x18* \x01(\bR\bhasSaves\x12+\n" +
-	"\x05steps\x18+ \x03(\v2\x15.reparto.link.v1.StepR\x05steps\x1a;\n" +
+	"\x05steps\x18+ \x03(\v2\x15.reparto.link.v1.StepR\x05steps\x12\x1f\n" +
+	"\vrun_journal\x18, \x03(\fR\n" +
+	"runJournal\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
@@ -2750,7 +2786,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
-	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\"\x81\x03\n" +
+	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\"\x99\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
@@ -2761,7 +2797,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"result_url\x18\x06 \x01(\tR\tresultUrl\x12P\n" +
 	"\x0eresult_headers\x18\a \x03(\v2).reparto.link.v1.Input.ResultHeadersEntryR\rresultHeaders\x122\n" +
 	"\afailure\x18\x05 \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x12\x12\n" +
-	"\x04name\x18\b \x01(\tR\x04name\x1a@\n" +
+	"\x04name\x18\b \x01(\tR\x04name\x12\x16\n" +
+	"\x06digest\x18\t \x01(\x06R\x06digest\x1a@\n" +
 	"\x12ResultHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
@@ -2796,7 +2833,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04body\x18\x03 \x01(\fR\x04body\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xdf\x03\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb2\x04\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2809,7 +2846,10 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"outputBlob\x12!\n" +
 	"\foutput_items\x18\t \x01(\x04R\voutputItems\x122\n" +
 	"\asuspend\x18\n" +
-	" \x03(\v2\x18.reparto.link.v1.SuspendR\asuspend\x12A\n" +
+	" \x03(\v2\x18.reparto.link.v1.SuspendR\asuspend\x12\x1f\n" +
+	"\vrun_journal\x18\v \x01(\fR\n" +
+	"runJournal\x120\n" +
+	"\x14replaces_run_journal\x18\f \x01(\bR\x12replacesRunJournal\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

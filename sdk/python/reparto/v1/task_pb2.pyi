@@ -435,20 +435,22 @@ class GetTaskResponse(_message.Message):
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
 class Input(_message.Message):
-    __slots__ = ["failure", "name", "result", "result_download", "state", "task_id"]
+    __slots__ = ["digest", "failure", "name", "result", "result_download", "state", "task_id"]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    digest: int
     failure: Failure
     name: str
     result: bytes
     result_download: _payload_pb2.Download
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., name: _Optional[str] = ..., digest: _Optional[int] = ...) -> None: ...
 
 class ListFailureReasonsRequest(_message.Message):
     __slots__ = ["filter", "page_token"]

@@ -8,10 +8,11 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Ack(_message.Message):
-    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
+    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "journals", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
     ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
     CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    JOURNALS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     RECONNECT_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     SAVES_FIELD_NUMBER: _ClassVar[int]
@@ -22,6 +23,7 @@ class Ack(_message.Message):
     acknowledges_results: bool
     claim_window_ms: int
     heartbeat_interval_ms: int
+    journals: bool
     limits: WorkerLimits
     reconnect_window_ms: int
     saves: bool
@@ -29,10 +31,10 @@ class Ack(_message.Message):
     session_id: str
     snoozes: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "journal", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +46,7 @@ class AssignTask(_message.Message):
     ATTEMPT_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
+    JOURNAL_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     LAST_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +64,7 @@ class AssignTask(_message.Message):
     attempt_remaining_ms: int
     function: str
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
+    journal: _containers.RepeatedScalarFieldContainer[bytes]
     key: str
     last_attempt: bool
     metadata: _containers.ScalarMap[str, str]
@@ -74,7 +78,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]
@@ -194,34 +198,38 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Save(_message.Message):
-    __slots__ = ["children", "number", "steps", "token", "wait"]
+    __slots__ = ["children", "journal", "number", "steps", "token", "wait"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    JOURNAL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[Child]
+    journal: bytes
     number: int
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     token: int
     wait: Suspend
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ...) -> None: ...
 
 class Saved(_message.Message):
-    __slots__ = ["children", "error", "inputs", "number", "ready", "token"]
+    __slots__ = ["children", "digests", "error", "inputs", "number", "ready", "token"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[_task_pb2.Enqueued]
+    digests: _containers.RepeatedScalarFieldContainer[int]
     error: _task_pb2.Error
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     number: int
     ready: bool
     token: int
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., digests: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Step(_message.Message):
     __slots__ = ["duration_ms", "name", "replace", "slept", "value"]
@@ -250,7 +258,7 @@ class Suspend(_message.Message):
     def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ...) -> None: ...
 
 class TaskResult(_message.Message):
-    __slots__ = ["attempt", "failure", "output_items", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
+    __slots__ = ["attempt", "failure", "journal", "output_items", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
     class ResultMetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -260,7 +268,9 @@ class TaskResult(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    JOURNAL_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_ITEMS_FIELD_NUMBER: _ClassVar[int]
+    REPLACES_JOURNAL_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_METADATA_FIELD_NUMBER: _ClassVar[int]
     RESULT_REF_FIELD_NUMBER: _ClassVar[int]
@@ -269,14 +279,16 @@ class TaskResult(_message.Message):
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     failure: _task_pb2.Failure
+    journal: bytes
     output_items: int
+    replaces_journal: bool
     result: bytes
     result_metadata: _containers.ScalarMap[str, str]
     result_ref: str
     suspend: _containers.RepeatedCompositeFieldContainer[Suspend]
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
     __slots__ = ["drain", "heartbeat", "output", "progress", "register", "saves", "task_results"]

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSKcAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIrQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgi/AEKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLtAwoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEivwIKClRhc2tSZXN1bHQSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEg4KBnJlc3VsdBgEIAEoDBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEhIKCnJlc3VsdF9yZWYYBiABKAkSJAoHc3VzcGVuZBgHIAMoCzITLnJlcGFydG8udjEuU3VzcGVuZBIUCgxvdXRwdXRfaXRlbXMYCCABKAQSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI+CgZPdXRwdXQSDQoFdG9rZW4YASABKAYSJQoFaXRlbXMYAiADKAsyFi5yZXBhcnRvLnYxLk91dHB1dEl0ZW0iKgoJT3V0cHV0QWNrEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoBCKOAQoEU2F2ZRINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKA0SHwoFc3RlcHMYAyADKAsyEC5yZXBhcnRvLnYxLlN0ZXASIwoIY2hpbGRyZW4YBCADKAsyES5yZXBhcnRvLnYxLkNoaWxkEiEKBHdhaXQYBSABKAsyEy5yZXBhcnRvLnYxLlN1c3BlbmQiWAoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgiTAoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgiogEKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQiTgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAyJPCgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJEhEKCWVsc2V3aGVyZRgEIAEoCCILCglIZWFydGJlYXQiMgoFRHJhaW4SGgoScmVjb25uZWN0X2FmdGVyX21zGAEgASgDEg0KBWxlYXZlGAIgASgIMlgKDVdvcmtlclNlcnZpY2USRwoEV29yaxIXLnJlcGFydG8udjEuV29ya1JlcXVlc3QaGC5yZXBhcnRvLnYxLldvcmtSZXNwb25zZSII6vEoBHdvcmsoATABQiJaIHJlcGFydG8vZ2VuL3JlcGFydG8vdjE7cmVwYXJ0b3YxYgZwcm90bzM", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSKcAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIrQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgijgIKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgSEAoIam91cm5hbHMYCyABKAgidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyL+AwoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBIPCgdqb3VybmFsGBIgAygMGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLqAgoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIkCgdzdXNwZW5kGAcgAygLMhMucmVwYXJ0by52MS5TdXNwZW5kEhQKDG91dHB1dF9pdGVtcxgIIAEoBBIPCgdqb3VybmFsGAkgASgMEhgKEHJlcGxhY2VzX2pvdXJuYWwYCiABKAgSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI+CgZPdXRwdXQSDQoFdG9rZW4YASABKAYSJQoFaXRlbXMYAiADKAsyFi5yZXBhcnRvLnYxLk91dHB1dEl0ZW0iKgoJT3V0cHV0QWNrEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoBCKfAQoEU2F2ZRINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKA0SHwoFc3RlcHMYAyADKAsyEC5yZXBhcnRvLnYxLlN0ZXASIwoIY2hpbGRyZW4YBCADKAsyES5yZXBhcnRvLnYxLkNoaWxkEiEKBHdhaXQYBSABKAsyEy5yZXBhcnRvLnYxLlN1c3BlbmQSDwoHam91cm5hbBgGIAEoDCJYCgRTdGVwEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwSDwoHcmVwbGFjZRgDIAEoCBITCgtkdXJhdGlvbl9tcxgEIAEoAxINCgVzbGVwdBgFIAEoCCJMCgVDaGlsZBIMCgRuYW1lGAEgASgJEiUKBHRhc2sYAiABKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrEg4KBmRldGFjaBgDIAEoCCKzAQoFU2F2ZWQSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgNEiYKCGNoaWxkcmVuGAMgAygLMhQucmVwYXJ0by52MS5FbnF1ZXVlZBIgCgVlcnJvchgEIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISDQoFcmVhZHkYBSABKAgSIQoGaW5wdXRzGAYgAygLMhEucmVwYXJ0by52MS5JbnB1dBIPCgdkaWdlc3RzGAcgAygGIk4KB1N1c3BlbmQSEAoIY2hpbGRyZW4YASADKAkSCwoDYW55GAIgASgIEhIKCnNsZWVwX25hbWUYAyABKAkSEAoIc2xlZXBfbXMYBCABKAMiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -387,6 +387,13 @@ export type Ack = Message<"reparto.v1.Ack"> & {
    * @generated from field: bool saves = 10;
    */
   saves: boolean;
+
+  /**
+   * The balancer knows JOURNAL. Otherwise keep none.
+   *
+   * @generated from field: bool journals = 11;
+   */
+  journals: boolean;
 };
 
 /**
@@ -569,6 +576,13 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
    * @generated from field: bool takes_saves = 17;
    */
   takesSaves: boolean;
+
+  /**
+   * The records that earlier assignments have left, oldest first; see JOURNAL.
+   *
+   * @generated from field: repeated bytes journal = 18;
+   */
+  journal: Uint8Array[];
 };
 
 /**
@@ -634,6 +648,20 @@ export type TaskResult = Message<"reparto.v1.TaskResult"> & {
    * @generated from field: uint64 output_items = 8;
    */
   outputItems: bigint;
+
+  /**
+   * A record to append, unless it is empty; see JOURNAL. Only beside a failure or `suspend`.
+   *
+   * @generated from field: bytes journal = 9;
+   */
+  journal: Uint8Array;
+
+  /**
+   * The task's earlier records are deleted, and only `journal` remains.
+   *
+   * @generated from field: bool replaces_journal = 10;
+   */
+  replacesJournal: boolean;
 
   /**
    * Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
@@ -768,6 +796,13 @@ export type Save = Message<"reparto.v1.Save"> & {
    * @generated from field: reparto.v1.Suspend wait = 5;
    */
   wait?: Suspend;
+
+  /**
+   * A record to append, unless it is empty; see JOURNAL.
+   *
+   * @generated from field: bytes journal = 6;
+   */
+  journal: Uint8Array;
 };
 
 /**
@@ -900,6 +935,14 @@ export type Saved = Message<"reparto.v1.Saved"> & {
    * @generated from field: repeated reparto.v1.Input inputs = 6;
    */
   inputs: Input[];
+
+  /**
+   * Input.digest of each of `children`, in their order. A child that existed has that of its first start.
+   * An older balancer sends none.
+   *
+   * @generated from field: repeated fixed64 digests = 7;
+   */
+  digests: bigint[];
 };
 
 /**
@@ -1090,6 +1133,22 @@ export const WorkerService: GenService<{
    * - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
    *   Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
    *   send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
+   * - Begin no step while you could start no task; see STARTING.
+   *
+   * JOURNAL. Steps keep values. To decide the same way in each assignment, a handler must also get the
+   * same errors, and its outcomes in the same order. With `ack.journals`, the worker can store that as
+   * records, which the balancer does not interpret. Each later assignment has them in `journal`.
+   *
+   * - Append a record with Save.journal, before the handler begins something that follows from it.
+   *   Send the next record of an assignment only when that save is answered.
+   * - The record is applied before the other parts of its save. If the answer has `error`, the record
+   *   may or may not be stored.
+   * - A result may append a last record, or replace all records. That is written together with the end
+   *   of the attempt. It is ignored if the attempt is no longer current, or the task has succeeded.
+   * - A record is no name, and renews no attempts. All records of a task have at most 768 KiB, where each
+   *   counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
+   *   gets JOURNAL_FULL, and the record of a result is dropped.
+   * - Records may be missing: an older balancer or worker may have had the task in between.
    *
    * CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
    * may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

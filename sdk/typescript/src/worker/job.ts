@@ -70,7 +70,8 @@ export class Job {
     guarded(this.owner, () => this.#controller?.abort(cause));
   }
 
-  finish({ result = EMPTY, resultRef = "", failure, suspend = [] }: Outcome): void {
+  finish(outcome: Outcome): void {
+    const { result = EMPTY, resultRef = "", failure, suspend = [] } = outcome;
     const { taskId, attempt, token } = this.assigned;
     this.assigned.payload = EMPTY;
     this.state = "finished";
@@ -86,6 +87,8 @@ export class Job {
       outputItems: 0n,
       failure,
       suspend,
+      journal: outcome.journal ?? EMPTY,
+      replacesJournal: !!outcome.replacesJournal,
     };
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
@@ -94,7 +97,9 @@ export class Job {
   }
 }
 
-export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend">>;
+export type Outcome = Partial<
+  Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend" | "journal" | "replacesJournal">
+>;
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {

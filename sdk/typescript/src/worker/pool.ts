@@ -342,9 +342,10 @@ function limitsOf(ack: Ack | undefined) {
 }
 
 /** Returns an upper bound of an answer's bytes in a frame, without those of its result. */
-function overhead({ taskId, resultRef, failure, suspend }: TaskResult): number {
+function overhead({ taskId, resultRef, failure, suspend, journal }: TaskResult): number {
   return (
-    60 +
+    68 +
+    journal.length +
     taskId.length +
     resultRef.length +
     suspend.reduce((sum, wait) => sum + sizeOfWait(wait), 0) +

@@ -2,6 +2,7 @@
 
 import { create, toBinary } from "@bufbuild/protobuf";
 import { roomFor } from "../../client/batcher.js";
+import { EMPTY } from "../../content.js";
 import {
   SavedSchema,
   SaveSchema,
@@ -39,12 +40,20 @@ export class Saves {
     return !!this.#unsent.peek();
   }
 
-  add(job: Job, { steps = [], children = [], wait }: SaveRequest): Promise<Saved> {
+  add(job: Job, { steps = [], children = [], wait, journal = EMPTY }: SaveRequest): Promise<Saved> {
     const { token } = job.assigned;
     const own = this.#jobs.get(token) ?? { last: 0, open: new Map<number, Open>() };
     this.#jobs.set(token, own);
     return new Promise((resolve) => {
-      const save: Save = { $typeName: "reparto.v1.Save", token, number: ++own.last, steps, children, wait };
+      const save: Save = {
+        $typeName: "reparto.v1.Save",
+        token,
+        number: ++own.last,
+        steps,
+        children,
+        wait,
+        journal,
+      };
       const open = { job, save, resolve };
       own.open.set(save.number, open);
       this.#unsent.push(open);
@@ -106,8 +115,8 @@ export function sizeOfWait({ children, sleepName }: Suspend): number {
   return children.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), OVERHEAD + 3 * sleepName.length);
 }
 
-function sizeOf({ steps, children, wait }: Save): number {
-  let size = OVERHEAD + (wait ? sizeOfWait(wait) : 0);
+function sizeOf({ steps, children, wait, journal }: Save): number {
+  let size = OVERHEAD + journal.length + (wait ? sizeOfWait(wait) : 0);
   for (const { name, value } of steps) size += OVERHEAD + 3 * name.length + value.length;
   for (const { name, task } of children) size += OVERHEAD + 3 * name.length + roomFor(task!);
   return size;

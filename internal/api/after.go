@@ -170,7 +170,8 @@ func InputsToWire(inputs []dispatch.Input) []*pb.Input {
 		in, to := &inputs[i], &all[i]
 		to.TaskId, to.State, to.Result = in.TaskID, pb.TaskState(in.State), in.Result
 		to.ResultDownload, to.Failure = DownloadToWire(in.Download), failureToWire(in.Failure)
-		to.Name, list[i] = in.Name, to
+		to.Name, to.Digest = in.Name, in.Digest
+		list[i] = to
 	}
 	return list
 }

@@ -34,7 +34,7 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 	saves, in := make([]dispatch.Save, len(all)), enqueuing{limits: &s.limits, now: time.Now()}
 	for i, f := range all {
 		to := &saves[i]
-		to.Token, to.Number = f.GetToken(), f.GetNumber()
+		to.Token, to.Number, to.Record = f.GetToken(), f.GetNumber(), f.GetJournal()
 		for _, step := range f.GetSteps() {
 			kind := task.PlainStep
 			if step.GetReplace() {
@@ -46,6 +46,7 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 		for j, child := range f.GetChildren() {
 			c := &to.Children[j]
 			c.Name, c.Detach = child.GetName(), child.GetDetach()
+			c.Digest = task.ChildDigest(child.GetTask().GetFunction(), child.GetTask().GetPayload())
 			if c.Task, c.Err = s.child(ctx, &in, child.GetTask()); c.Err != nil {
 				s.Refusals.Task(ctx, c.Err, 1)
 			}
@@ -105,7 +106,7 @@ func SavedToWire(all []dispatch.Saved) (list []*pb.Saved) {
 			list = append(list, decodeSaved(s))
 			continue
 		}
-		to := &pb.Saved{Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs)}
+		to := &pb.Saved{Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs), Digests: s.Digests}
 		if list = append(list, to); s.Err != nil {
 			to.Error = FrameError(Refuse(s.Err))
 		}

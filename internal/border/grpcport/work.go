@@ -16,6 +16,7 @@ import (
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
 	"reparto/internal/border/grpcport/descriptors"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/entries"
 )
@@ -175,6 +176,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
 				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(), OutputItems: r.GetOutputItems(),
 				Suspend: api.SuspendFromWire(r.GetSuspend()),
+				Journal: task.JournalChange{Replace: r.GetReplacesJournal(), Record: r.GetJournal()},
 			})
 			if r.GetResultRef() != "" {
 				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
@@ -192,7 +194,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 // clearResults removes large fields from a frame that will be reused.
 func clearResults(frame *pb.WorkRequest) {
 	for _, r := range frame.TaskResults {
-		r.Result, r.Failure, r.ResultMetadata, r.Suspend = nil, nil, nil, nil
+		r.Result, r.Failure, r.ResultMetadata, r.Suspend, r.Journal = nil, nil, nil, nil, nil
 	}
 	frame.Progress, frame.Saves = nil, nil
 }
@@ -218,7 +220,8 @@ func progressFromWire(p progress) dispatch.Progress {
 func (s *workService) write(stream pb.WorkerService_WorkServer, ses dispatch.Session) error {
 	ack := &pb.Ack{
 		WorkerId: ses.WorkerID(), SessionId: ses.ID(), HeartbeatIntervalMs: s.ack.HeartbeatIntervalMs,
-		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, Snoozes: true, Saves: true, ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
+		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, Snoozes: true, Saves: true, Journals: true,
+		ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
 	}
 	if err := stream.Send(&pb.WorkResponse{Ack: ack, AckedTokens: ses.Settled()}); err != nil {
 		return err
@@ -246,7 +249,7 @@ type workFrame struct {
 // clear removes payloads from the sent frame, so that an idle session holds none.
 func (w *workFrame) clear() {
 	for _, a := range w.frame.AssignTasks {
-		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs, a.Steps = nil, nil, nil, nil, nil
+		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs, a.Steps, a.Journal = nil, nil, nil, nil, nil, nil
 	}
 	w.frame.Saved = nil
 }
@@ -264,6 +267,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.Key, to.Priority, to.LastAttempt = a.Key, int32(a.Priority), a.Last
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs, to.Steps, to.TakesSaves = api.InputsToWire(a.Inputs), api.StepsToWire(a.Steps), a.TakesSaves
+		to.Journal = a.Journal
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
 		if a.AttemptMargin > 0 {

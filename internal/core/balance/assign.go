@@ -308,6 +308,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	}
 	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
 	w.After, w.HasSaves = e.task.After(), e.task.HasSaves && e.d != nil
+	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size
 	}

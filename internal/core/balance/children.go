@@ -32,12 +32,18 @@ func (v Saver) Child(name string) (state task.State, joins, restart bool) {
 	return n.state, true, false
 }
 
+// ChildDigest returns the task.Step.Digest of a name that Child reports as joined.
+func (v Saver) ChildDigest(name string) uint64 {
+	l := v.e.ledger()
+	return l.names[l.byName[name]].Digest
+}
+
 // AddChild names a child that is on disk, after Admit has accepted it. It returns false for a repeat.
-func (v Saver) AddChild(name, id string) (_ OpenChild, added bool) {
+func (v Saver) AddChild(name, id string, digest uint64) (_ OpenChild, added bool) {
 	if n, err := v.e.ledger().find(name, task.ChildStep); err != nil || n != nil && !n.Restart {
 		return OpenChild{}, false
 	}
-	index := v.put(task.Step{Name: name, Kind: task.ChildStep, Ended: v.s.Wall(v.now), Value: []byte(id)})
+	index := v.put(task.Step{Name: name, Kind: task.ChildStep, Ended: v.s.Wall(v.now), Value: []byte(id), Digest: digest})
 	return OpenChild{index, v.e.ledger().names[index].childID}, true
 }
 

@@ -79,7 +79,10 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
-		c.Callback, c.Notes = s.callbackOf(r), e.ledger().take(s.waits.take(e))
+		c.Callback, c.Notes = s.callbackOf(r), s.waits.take(e)
+		if q := e.queuedRunNotes(); q != nil {
+			c.Notes = q.take(c.Notes)
+		}
 		c.Abridged = int(e.d.abridged)
 		s.tasks.recharge(e)
 		changes = append(changes, c)
@@ -124,7 +127,8 @@ func (s *State) Written(now time.Time) {
 		isNew, revived := e.d.stored == task.None, e.reviving()
 		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
 		s.waits.saved(e)
-		if e.ledger().saved() {
+		if q := e.queuedRunNotes(); q != nil && q.saved() {
+			s.tasks.recharge(e)
 			s.runEffect(RunChanged, e)
 		}
 		if r.State.Terminal() {

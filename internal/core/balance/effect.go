@@ -76,7 +76,9 @@ type Work struct {
 	Absent bool
 	// HasSaves says that the worker needs the task.Saves, which are only in the store.
 	HasSaves bool
-	Size     int32
+	// HasJournal says likewise that the run's journal has records.
+	HasJournal bool
+	Size       int32
 	// After is as in task.Durable. The inputs are only in the store.
 	After *task.After
 	// Origin is set if the session is remote.

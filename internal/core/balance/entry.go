@@ -62,7 +62,8 @@ type attemptHistory struct {
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
 
-	ledger *ledger // what the attempts have saved; nil if nothing, or if that was not read yet
+	ledger   *ledger    // what the attempts have saved; nil if nothing, or if that was not read yet
+	runNotes *noteQueue // of the ledger and the journal; nil until there is one of them
 }
 
 // late returns the past attempts that still occupy a slot.

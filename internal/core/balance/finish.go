@@ -104,7 +104,7 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 	e.completion = &completion{outcome: o, finished: now, keptUntil: until}
 	s.tasks.discharge(e)
 	if e.history != nil {
-		e.history.ledger = nil
+		e.history.ledger, e.history.runNotes = nil, nil
 	}
 	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
 	if e.bytes = o.Bytes(); e.d != nil {

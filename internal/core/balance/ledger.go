@@ -19,9 +19,7 @@ type ledger struct {
 	// awaited has, for each open child of a suspension, how many more outcomes each of its waits needs.
 	awaited map[int][]*int
 
-	notes   []task.Note // changed, and not known to be on disk
-	saving  int         // how many of them the last call of Changes returned
-	written uint64      // counts those that were before them
+	*noteQueue // the entry's runNotes
 
 	trace     map[string]string // see RunInfo
 	lastChild Ref               // that followParent has moved
@@ -78,31 +76,12 @@ func (l *ledger) rewriteChild(index int) {
 	l.notes = append(l.notes, step.Note(index))
 }
 
-// memory returns what the ledger takes, in bytes. It, take and saved accept nil.
+// memory returns what the ledger takes, in bytes. It accepts nil.
 func (l *ledger) memory() int {
 	if l == nil {
 		return 0
 	}
 	return ledgerBytes + len(l.names)*nameBytes + l.texts + len(l.awaited)*2*edgeBytes + metadataBytes(l.trace)
-}
-
-// take appends the notes that must be written with the task's record. It does so again until saved is called.
-func (l *ledger) take(to []task.Note) []task.Note {
-	if l == nil {
-		return to
-	}
-	l.saving = len(l.notes)
-	return append(to, l.notes...)
-}
-
-// saved records that the notes of the last take are on disk, and reports whether there were any.
-func (l *ledger) saved() bool {
-	if l == nil || l.saving == 0 {
-		return false
-	}
-	l.written += uint64(l.saving)
-	l.notes, l.saving = append([]task.Note(nil), l.notes[l.saving:]...), 0
-	return true
 }
 
 // ledger returns that of e, or nil.
@@ -114,7 +93,7 @@ func (e *entry) ledger() *ledger {
 }
 
 func (e *entry) addLedger() *ledger {
-	e.ensureHistory().ledger = &ledger{byName: map[string]int{}}
+	e.ensureHistory().ledger = &ledger{byName: map[string]int{}, noteQueue: e.runNotes()}
 	return e.history.ledger
 }
 
@@ -183,7 +162,13 @@ func (s *State) Replay(now time.Time, ref Ref, saves *task.Saves) error {
 // checkLedgers verifies that each task.Run sums up its ledger, and that no wake-up is missed.
 func (s *State) checkLedgers() error {
 	for _, e := range s.tasks.entries {
-		if !e.isUnsettled() || e.ledger() == nil {
+		if !e.isUnsettled() {
+			continue
+		}
+		if q := e.queuedRunNotes(); q != nil && len(q.notes) > q.saving && !e.d.changed {
+			return fmt.Errorf("task %s has saves that nothing will write", e.task.ID)
+		}
+		if e.ledger() == nil {
 			continue
 		}
 		l, run := e.ledger(), e.task.Run()
@@ -193,8 +178,6 @@ func (s *State) checkLedgers() error {
 			return fmt.Errorf("task %s counts %+v; it has %d names, %d open and %d awaited children", e.task.ID, run, len(l.names), open, len(l.awaited))
 		case run.Awaited > open || run.Awaited > 0 && e.state != task.Scheduled:
 			return fmt.Errorf("task %s is %v, and awaits %d of %d open children", e.task.ID, e.state, run.Awaited, open)
-		case len(l.notes) > l.saving && !e.d.changed:
-			return fmt.Errorf("task %s has saves that nothing will write", e.task.ID)
 		}
 	}
 	return nil

@@ -18,10 +18,10 @@ const (
 	memberBytes   = 112 // a place in a line
 	waitBytes     = 560 // a task's After, with its subscription
 	edgeBytes     = 48  // one of its dependencies; see also Outside.Awaited
-	runBytes      = 288 // a task.Run, with its own task.Durable
+	runBytes      = 320 // a task.Run, with its own task.Durable
 	relativeBytes = 260 // the subscription of a child to its parent
 	ledgerBytes   = 900 // with the subscription to the children
-	nameBytes     = 220 // one of its names
+	nameBytes     = 230 // one of its names
 	keyBytes      = 560
 	functionBytes = 2048
 	ownerBytes    = 1024
@@ -109,7 +109,7 @@ func costOf(t *task.Task, f *function) (c charge) {
 
 func (e *entry) cost() charge {
 	c := costOf(&e.task, e.fn)
-	c.dependencies += int32(e.ledger().memory())
+	c.dependencies += int32(e.ledger().memory() + e.queuedRunNotes().memory())
 	c.attempts = int32(len(e.d.attempts)*attemptBytes + failuresBytes(e.d.attempts) + len(e.past())*pastBytes)
 	return c
 }

@@ -86,7 +86,7 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 
 // storedBytes is task.Bytes for a stored task, with its payload and the results that were copied for it.
 func (s *State) storedBytes(r *task.Record) int {
-	n := r.Bytes() + s.copiedBytes(r.After()) + r.Run().Bytes
+	n := r.Bytes() + s.copiedBytes(r.After()) + r.Run().StoredBytes()
 	if r.Payload == nil && r.Blob == nil {
 		n += r.PayloadBytes
 	}

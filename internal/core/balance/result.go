@@ -27,6 +27,8 @@ type Result struct {
 	OutputItems uint64
 	// Suspend accompanies a Failure: the task waits until the first of these is over.
 	Suspend []task.Suspend
+	// Journal counts only beside a Failure of the running attempt.
+	Journal task.JournalChange
 }
 
 // Result handles a worker's answer to an assignment and frees the slot. The output of
@@ -158,6 +160,9 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 		return
 	}
 	failed := task.Outcome{State: task.Failed, Failure: f, Metadata: r.Metadata, Attempt: attempt, WorkerID: worker}
+	if e.maySave() {
+		runJournal{s, e, int32(attempt)}.end(r.Journal)
+	}
 	switch {
 	case e.foreign():
 		s.fail(now, e, failed)

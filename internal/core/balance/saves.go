@@ -59,7 +59,7 @@ func (v Saver) Open() bool {
 }
 
 // Mark stands for all that was saved so far.
-func (v Saver) Mark() uint64 { return v.e.ledger().written + uint64(len(v.e.ledger().notes)) }
+func (v Saver) Mark() uint64 { return v.e.ledger().added() }
 
 // Written reports whether all before a Mark is on disk.
 func (v Saver) Written(mark uint64) bool { return v.e.ledger().written >= mark }
@@ -163,16 +163,17 @@ func (e *entry) messageBytes() int {
 
 // setRun replaces the Run of an unfinished task, and updates its size and its owner's bytes.
 func (s *State) setRun(e *entry, run task.Run) {
-	more := run.Bytes - e.task.Run().Bytes
+	old := e.task.Run()
+	more := run.StoredBytes() - old.StoredBytes()
 	e.task.SetRun(run)
 	s.changes.touch(e)
-	if more == 0 {
+	if more == 0 && run.Bytes == old.Bytes {
 		return
 	}
 	if e.ownerUsage != nil {
 		e.ownerUsage.bytes += more
 	}
-	e.size = int32(min(int(e.size)+more, maxSize))
+	e.size = int32(min(int(e.size)+run.Bytes-old.Bytes, maxSize))
 	if e.state != task.Queued {
 		e.bytes += more
 		return

@@ -2,6 +2,7 @@ package task
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -26,6 +27,14 @@ const (
 // ChildID returns the ID of a parent's child of this name; see Parent. Clients can't choose such an ID.
 func ChildID(parentID string, enqueued time.Time, name string) string {
 	return ChildPrefix(parentID) + hashDigits(fmt.Appendf(nil, "%s %d %s", parentID, enqueued.UnixNano(), name), nameDigits)
+}
+
+// ChildDigest identifies what a child is started with. Input.digest in task.proto defines it.
+func ChildDigest(function string, payload []byte) uint64 {
+	h := sha256.New()
+	h.Write(append([]byte(function), 0))
+	h.Write(payload)
+	return binary.BigEndian.Uint64(h.Sum(nil))
 }
 
 // ChildPrefix returns what the IDs of a task's children begin with. Those of their callbacks may too.

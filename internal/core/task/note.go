@@ -9,6 +9,7 @@ import "errors"
 //	c   the outcome of a child; see Saves
 //	d   a step, a sleep or the start of a child
 //	e   the children for which the task is suspended
+//	j   a record of the run's journal; see RunJournal
 //	o   items of the output; see package output
 //	p   the latest progress
 type Note struct {
@@ -43,7 +44,9 @@ func (q *NoteQuery) FromOf(i int) string {
 func (q *NoteQuery) Full(bytes int) bool { return q.Bytes > 0 && bytes >= q.Bytes }
 
 // HasNotes reports whether the task may have notes. Stores look for those of no other task.
-func (t *Task) HasNotes() bool { return t.HasOutput || t.HasSaves || t.After() != nil }
+func (t *Task) HasNotes() bool {
+	return t.HasOutput || t.HasSaves || t.After() != nil || t.Run().Journal.Used()
+}
 
 // NoteBytes returns the size of all names and bodies.
 func NoteBytes(notes []Note) (n int) {

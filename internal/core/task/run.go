@@ -17,7 +17,12 @@ type Run struct {
 	Open, Awaited int
 	// Retried says that the task was retried by hand, and Step.Restart is yet to be set.
 	Retried bool
+	// Journal is not part of the Saves: a task may have one without HasSaves.
+	Journal RunJournal
 }
+
+// StoredBytes returns what the task's Saves and its journal count against its owner's quota.
+func (r Run) StoredBytes() int { return r.Bytes + int(r.Journal.Bytes) }
 
 // Parent names the task whose handler has started a child. It is zero for all other tasks.
 type Parent struct {
@@ -30,6 +35,8 @@ type Parent struct {
 	Depth int
 	// Detached lets the child continue after the parent has ended.
 	Detached bool
+	// Digest is the ChildDigest of what the handler has started; 0 if an older balancer has stored the child.
+	Digest uint64
 }
 
 // Is reports whether r is the parent.
@@ -85,7 +92,7 @@ func (t *Task) ParentID() string {
 }
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
-const runOverhead = 288
+const runOverhead = 320
 
 // TraceOf returns the trace context among metadata. The result is not nil.
 func TraceOf(metadata map[string]string) map[string]string {

@@ -52,6 +52,8 @@ type Step struct {
 	// Ended is by the wall clock. That of a sleep may be in the future.
 	Ended time.Time
 	Took  time.Duration
+	// Digest is the Parent.Digest of a child, which has neither Number nor Took.
+	Digest uint64
 	// Value is the ID of a child.
 	Value []byte
 }

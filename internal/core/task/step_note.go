@@ -44,13 +44,18 @@ func OutcomeNote(index int) string { return fmt.Sprintf("c%04d", index) }
 const restartBit = 1 << 7
 
 // Note returns the note of the step: seven varints, the name and the value. A new format needs new kinds.
+// A child has the two halves of its Digest in place of Number and Took, where 0.4.0 keeps them.
 func (s *Step) Note(index int) Note {
 	kind := int64(s.Kind)
 	if s.Restart {
 		kind |= restartBit
 	}
+	number, took := int64(s.Number), s.Took.Milliseconds()
+	if s.Kind == ChildStep {
+		number, took = int64(uint32(s.Digest)), int64(s.Digest>>32)
+	}
 	b := make([]byte, 0, 32+len(s.Name)+len(s.Value))
-	for _, n := range [...]int64{kind, int64(s.Attempt), int64(s.Number), int64(s.Seen), s.Ended.UnixNano(), s.Took.Milliseconds(), int64(len(s.Name))} {
+	for _, n := range [...]int64{kind, int64(s.Attempt), number, int64(s.Seen), s.Ended.UnixNano(), took, int64(len(s.Name))} {
 		b = binary.AppendVarint(b, n)
 	}
 	return Note{fmt.Sprintf("d%04d", index), append(append(b, s.Name...), s.Value...)}
@@ -72,6 +77,10 @@ func (s *Step) decode(b []byte) bool {
 	*s = Step{
 		Name: string(b[:name]), Value: b[name:], Kind: StepKind(kind), Restart: n[0] != kind, Attempt: int32(n[1]), Number: uint32(n[2]),
 		Seen: int32(n[3]), Ended: time.Unix(0, n[4]), Took: time.Duration(n[5]) * time.Millisecond,
+	}
+	if s.Kind == ChildStep {
+		s.Digest = uint64(n[5])<<32 | uint64(s.Number)
+		s.Number, s.Took = 0, 0
 	}
 	return true
 }
@@ -128,6 +137,8 @@ func ParseSaves(notes []Note) (*Saves, error) {
 			ok = err == nil && index == len(s.Steps)-1 && s.Steps[index].decode(n.Body)
 		case 'e':
 			ok = s.decodeWaits(n.Body)
+		case 'j': // see RunJournal.RecordsIn
+			ok = true
 		}
 		if !ok {
 			return nil, fmt.Errorf("note %s: %w", n.Name, errDamagedNote)

@@ -23,6 +23,8 @@ type Assignment struct {
 	Inputs []Input
 	// Steps are the saved steps and checkpoints, and the sleeps that are over.
 	Steps []task.Step
+	// Journal has the records of the run's journal.
+	Journal [][]byte
 	// TakesSaves means that the worker may send saves, and HasSaves that an earlier one has.
 	TakesSaves, HasSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
@@ -73,10 +75,11 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
+		a.Journal = d.delivery.foreign.journal
 	}
-	switch after, run := neededNotes(e), d.runs.neededSaves(e); {
-	case after != nil || run != nil:
-		f := &fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run}
+	switch after, run, parent := neededNotes(e), d.runs.neededSaves(e), d.runs.neededParentCheck(e); {
+	case after != nil || run != nil || parent != nil:
+		f := &fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run, parent: parent}
 		d.page(f, e.Task.After)
 		d.fetch(f)
 	case e.Task.Absent:

@@ -54,7 +54,7 @@ func (r *runs) startChildren(v balance.Saver, h *handlerSaves, x *saving) {
 	h.starting = []*saving{x}
 	for room := min(MaxFrameChildren, task.MaxSteps-l.parent.Names); len(h.queued) > 0; {
 		next := h.queued[0]
-		if len(next.Steps) > 0 || len(next.Children) == 0 || len(l.children)+len(next.Children) > room || l.add(v, next) != nil {
+		if len(next.Record)+len(next.Steps) > 0 || len(next.Children) == 0 || len(l.children)+len(next.Children) > room || l.add(v, next) != nil {
 			break
 		}
 		h.starting = append(h.starting, h.takeQueued())
@@ -86,13 +86,15 @@ func (r *runs) nameChildren(h *handlerSaves, l *launch) {
 		if c.Err != nil {
 			continue
 		}
-		if child, added := v.AddChild(c.Name, c.Task.ID); added {
+		if child, added := v.AddChild(c.Name, c.Task.ID, c.Digest); added {
 			r.d.waits.AwaitChild(relative(h.ref, &l.parent), child.Index, child.TaskID)
 		}
 	}
 	for _, x := range saves {
 		x.answer.Children = make([]Enqueuing, len(x.Children))
+		x.answer.Digests = make([]uint64, len(x.Children))
 		for i := range x.Children {
+			x.answer.Digests[i] = x.Children[i].Digest
 			x.answer.Children[i] = x.Children[i].Enqueuing
 			x.answer.Children[i].Task = task.Task{ID: x.Children[i].Task.ID}
 		}
@@ -117,6 +119,7 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 		state, joins, restart := v.Child(c.Name)
 		if joins {
 			c.Err, c.Existed, c.State = nil, true, state
+			c.Digest = v.ChildDigest(c.Name)
 			continue
 		}
 		if l.children = append(l.children, c); restart {
@@ -131,6 +134,7 @@ func (l *launch) run(ctx context.Context, wanted func() bool) {
 	open, end := l.children, time.Now().Add(startPatience)
 	for pause := firstRetry; len(open) > 0; pause = min(2*pause, lastRetry) {
 		l.store(ctx, open)
+		l.readDigests(ctx, open)
 		open = slices.DeleteFunc(slices.Clone(open), func(c *Child) bool { return !passes(c.Err) })
 		if len(open) == 0 || time.Now().After(end) || !loop.Sleep(ctx, pause) || !wanted() {
 			return
@@ -172,6 +176,32 @@ func (l *launch) store(ctx context.Context, children []*Child) {
 	}
 }
 
+// readDigests sets the digests of the children that existed without a name in their parent, as after a crash
+// between the two writes. The handler may have started them with other content.
+func (l *launch) readDigests(ctx context.Context, children []*Child) {
+	existed := map[string]*Child{}
+	for _, c := range children {
+		if c.Existed && c.Err == nil {
+			existed[c.Task.ID] = c
+		}
+	}
+	if len(existed) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.d.opt.StoreLimit)
+	defer cancel()
+	stored, err := l.d.opt.Store.GetMany(ctx, slices.Sorted(maps.Keys(existed)))
+	if err != nil {
+		for _, c := range existed {
+			c.Err = &StoreError{err}
+		}
+		return
+	}
+	for i := range stored {
+		existed[stored[i].ID].Digest = stored[i].Run().Parent.Digest
+	}
+}
+
 func (l *launch) readTrace(ctx context.Context) error {
 	if l.parent.Trace != nil {
 		return nil
@@ -194,7 +224,7 @@ func (l *launch) inherit(c *Child) {
 			t.Metadata = both
 		}
 	}
-	parent := task.Parent{ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Detached: c.Detach}
+	parent := task.Parent{ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Detached: c.Detach, Digest: c.Digest}
 	if !c.Detach {
 		parent.Depth = p.Parent.Depth + 1
 	}

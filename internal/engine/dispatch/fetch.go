@@ -43,6 +43,7 @@ type fetch struct {
 	absent   bool                    // payload and metadata must be read
 	after    *task.After             // if set, the inputs must be read
 	run      *runFetch               // if set, the saves must be read
+	parent   *parentCheck            // if set, the task's parent must be read
 	page     *notePage               // may have these; nil: none
 	notes    []task.Note             // set by the read of the page
 	outdated []balance.OutdatedInput // set by the read
@@ -235,9 +236,13 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 	}
 	if f.run != nil && err == nil {
 		var notes []task.Note
-		if notes, err = d.readNotes(ctx, f, task.SaveNotes(f.a.TaskID)); err == nil {
+		if notes, err = d.readNotes(ctx, f, task.ReplayNotes(f.a.TaskID)); err == nil {
+			f.a.Journal = f.run.journal.RecordsIn(notes)
 			f.run.saves, err = task.ParseSaves(notes)
 		}
+	}
+	if f.parent != nil && err == nil { // last, so that little time passes until the assignment is sent
+		err = f.parent.read(ctx, holder{d})
 	}
 	return r, err
 }
@@ -246,7 +251,7 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 // back. The caller holds d.mu.
 func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 	ses := f.ses
-	if !ses.needs(f) {
+	if !ses.needs(f) || d.runs.withholdChild(f) {
 		return
 	}
 	if f.run != nil && err == nil && len(f.outdated) == 0 {

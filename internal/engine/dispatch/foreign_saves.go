@@ -11,8 +11,8 @@ type SaveWaiter interface {
 	// Save receives a save, which may be a repeat. The receiver must call one of its Answer, Refuse and
 	// Drop.
 	Save(number uint64, s *ForeignSave)
-	// Suspend receives the waits that accompany the task's failure.
-	Suspend(number uint64, waits []task.Suspend)
+	// EndAttempt receives what accompanies the task's failure: its waits, and the change of its journal.
+	EndAttempt(number uint64, waits []task.Suspend, journal task.JournalChange)
 }
 
 // ForeignSave is a Save that the owner of its task must answer. Its memory counts until then.

@@ -20,6 +20,8 @@ type Input struct {
 	task.Input
 	// Name is that of a child.
 	Name string
+	// Digest is the task.Parent.Digest of a child; 0: unknown.
+	Digest uint64
 	// Download says where the worker gets Blob.
 	Download *Download
 }
@@ -32,9 +34,9 @@ func InputBytes(inputs []Input) (n int) {
 	return n
 }
 
-// contentBytes returns the size of the payload, the inputs and the steps.
+// contentBytes returns the size of the payload, the inputs, the steps and the journal.
 func (a *Assignment) contentBytes() int {
-	return len(a.Payload) + InputBytes(a.Inputs) + StepBytes(a.Steps)
+	return len(a.Payload) + InputBytes(a.Inputs) + StepBytes(a.Steps) + task.JournalBytes(a.Journal...)
 }
 
 // neededNotes returns the dependencies of an assigned task if its worker gets their outcomes, or if these
@@ -64,7 +66,7 @@ func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 		a.Payload, a.Blob = inputs[0].Result, inputs[0].Blob
 		return nil
 	}
-	if f.run == nil || f.run.retried { // a handler that continues gets the inputs with which it began
+	if f.run == nil || !f.run.continues { // a handler that continues gets the inputs with which it began
 		f.outdated, err = d.outdatedInputs(ctx, a.TaskID, inputs)
 	}
 	if err != nil || !f.ses.core.Notes {
@@ -84,8 +86,8 @@ func (s *session) fitMessages(a *Assignment) {
 	if most := s.core.MaxPayload; most > 0 {
 		room = min(room, most)
 	}
-	room -= a.contentBytes()
-	var failed []task.Input // they share their Failure with the originals
+	room -= a.contentBytes() - task.JournalBytes(a.Journal...) // the journal has a limit of its own
+	var failed []task.Input                                    // they share their Failure with the originals
 	for i := range a.Inputs {
 		if in := &a.Inputs[i]; in.Failure != nil {
 			failed, room = append(failed, in.Input), room+in.Bytes()
@@ -155,15 +157,16 @@ func (d *Dispatcher) signInputs(ctx context.Context, a *Assignment) (err error) 
 
 // foreignInputs are the inputs of another balancer's task while it is being assigned.
 type foreignInputs struct {
-	task   balance.Ref
-	inputs []Input
-	steps  []task.Step
+	task    balance.Ref
+	inputs  []Input
+	steps   []task.Step
+	journal [][]byte
 }
 
 // settleWithInputs is settle after a foreign task was submitted. Such a task is assigned at once
 // and never again, so the state need not hold its inputs. The caller holds d.mu.
 func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
-	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps}
+	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps, b.Journal}
 	d.settle()
 	d.delivery.foreign = foreignInputs{}
 }

@@ -38,7 +38,7 @@ func (d *Dispatcher) page(f *fetch, after *task.After) {
 	if f.run != nil {
 		noteBytes += f.run.bytes
 	}
-	if noteBytes >= maxPagedNotes || !fits(noteBytes) {
+	if after == nil && f.run == nil || noteBytes >= maxPagedNotes || !fits(noteBytes) {
 		return
 	}
 	if p := d.reader.page; p == nil || p.fetches == nil || len(p.fetches) == maxNotePage {
@@ -84,7 +84,7 @@ func (p *notePage) await(ctx context.Context, d *Dispatcher) bool {
 }
 
 func readPage(ctx context.Context, store StoredTasks, fetches map[string]*fetch) {
-	q := task.NoteQuery{From: task.DependencyNotes().From, Before: task.SaveNotes().Before, Bytes: maxPagedNotes}
+	q := task.NoteQuery{From: task.DependencyNotes().From, Before: task.ReplayNotes().Before, Bytes: maxPagedNotes}
 	for id := range fetches {
 		q.TaskIDs = append(q.TaskIDs, id)
 	}

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -70,6 +71,20 @@ func (r *runs) saver(ses *session, token uint64) (balance.Saver, error) {
 		err = errNoSaves
 	}
 	return v, err
+}
+
+// prepareResult is for a result with waits or with a change of the journal. It passes these on to the owner
+// of a foreign task, and removes them if they can't be stored.
+func (r *runs) prepareResult(ses *session, result *Result) {
+	if task.JournalBytes(result.Journal.Record) > task.MaxJournalBytes { // it must not burden the link
+		result.Journal.Record = nil
+	}
+	if w, number := ses.saveWaiter(result.Token); w != nil {
+		w.EndAttempt(number, result.Suspend, result.Journal)
+	}
+	if _, err := r.saver(ses, result.Token); errors.Is(err, errNoSaves) {
+		result.Suspend, result.Journal = nil, task.JournalChange{}
+	}
 }
 
 // accept queues a save.
@@ -143,7 +158,9 @@ func (r *runs) advance(h *handlerSaves) {
 	}
 	for len(h.queued) > 0 && h.starting == nil {
 		x := h.takeQueued()
-		if err := v.Save(x.Number, x.Steps); err != nil {
+		if err := v.Record(x.Number, x.Record); err != nil {
+			h.refuse(x, err)
+		} else if err := v.Save(x.Number, x.Steps); err != nil {
 			h.refuse(x, err)
 		} else if len(x.Children) > 0 {
 			r.startChildren(v, h, x)

@@ -37,27 +37,29 @@ func (r *runs) replay(f *fetch) error {
 		}
 		in := saves.Outcomes[i]
 		in.TaskID = string(step.Value)
-		a.Inputs = append(a.Inputs, Input{Input: in, Name: step.Name})
+		a.Inputs = append(a.Inputs, Input{Input: in, Name: step.Name, Digest: step.Digest})
 	}
 	f.ses.fitMessages(a)
 	return nil
 }
 
-// runFetch is the part of a fetch for a task that has saves.
+// runFetch is the part of a fetch for a task that has saves or a journal.
 type runFetch struct {
 	ref     balance.Ref
-	bytes   int         // see task.Run
-	retried bool        // by hand
-	saves   *task.Saves // set by the read
+	bytes   int // see task.Run.StoredBytes
+	journal task.RunJournal
+	// continues says that the handler has saved a step since the task was last retried by hand.
+	continues bool
+	saves     *task.Saves // set by the read
 }
 
-// neededSaves returns nil unless an assigned task has saves in this store. The caller holds d.mu.
+// neededSaves returns nil unless an assigned task has saves or a journal in this store. The caller holds d.mu.
 func (r *runs) neededSaves(e *balance.Effect) *runFetch {
-	if !e.Task.HasSaves {
+	if !e.Task.HasSaves && !(e.Task.HasJournal && e.Session.Saves) {
 		return nil
 	}
 	t, _ := r.d.state.RunInfo(e.Ref)
-	return &runFetch{ref: e.Ref, bytes: t.Bytes, retried: t.Retried}
+	return &runFetch{ref: e.Ref, bytes: t.StoredBytes(), journal: t.Journal, continues: e.Task.HasSaves && !t.Retried}
 }
 
 // readOutcomes answers a wait that is over. If the outcomes can't be read, it answers that the wait is not

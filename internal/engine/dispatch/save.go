@@ -11,6 +11,8 @@ import (
 type Save struct {
 	Token  uint64
 	Number uint32
+	// Record is for the run's journal, unless it is empty.
+	Record []byte
 	// Steps have Name, Value, Took, and the Kind PlainStep or Checkpoint.
 	Steps    []task.Step
 	Children []Child
@@ -23,6 +25,8 @@ type Save struct {
 type Child struct {
 	Name   string
 	Detach bool
+	// Digest is the task.ChildDigest of what the handler has sent. If the child exists, it becomes that child's.
+	Digest uint64
 	// Enqueuing has a valid durable task, without ID, owner and what it inherits. If the border has
 	// refused it, Err is set; that counts unless the name has a child already.
 	Enqueuing
@@ -34,6 +38,8 @@ type Saved struct {
 	Number uint32
 	// Children has a result for each child of the save. Its Task has only the ID.
 	Children []Enqueuing
+	// Digests has Child.Digest for each of them.
+	Digests []uint64
 	// Err is a *task.StepError, a *QueueFullError or an *account.FullError.
 	Err error
 	// Ready says that the wait is over. Inputs are then the awaited children that have outcomes.
@@ -59,7 +65,7 @@ func (s *Saved) size() int {
 
 // memory returns what the save takes until it is answered: its values are also in their notes.
 func (s *Save) memory() int {
-	n := 512 + 2*StepBytes(s.Steps) + 128*len(s.Steps)
+	n := 512 + len(s.Record) + 2*StepBytes(s.Steps) + 128*len(s.Steps)
 	for i := range s.Children {
 		n += 512 + s.Children[i].Task.Bytes()
 	}

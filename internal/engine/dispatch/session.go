@@ -225,13 +225,8 @@ func (s *session) Results(results []Result) {
 		if s.d.logTasks {
 			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
 		}
-		if len(r.Suspend) > 0 {
-			if w, number := s.saveWaiter(r.Token); w != nil {
-				w.Suspend(number, r.Suspend)
-			}
-			if _, err := s.d.runs.saver(s, r.Token); errors.Is(err, errNoSaves) {
-				r.Suspend = nil
-			}
+		if len(r.Suspend) > 0 || !r.Journal.IsZero() {
+			s.d.runs.prepareResult(s, r)
 		}
 		if s.d.trails != nil {
 			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure, Suspended: len(r.Suspend) > 0})

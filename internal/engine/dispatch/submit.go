@@ -38,9 +38,10 @@ type Submission struct {
 	OnlyIfFree bool
 	// TakesSaves passes the saves of a Foreign task to its waiter, a SaveWaiter.
 	TakesSaves bool
-	// Inputs and Steps come with a Foreign task; see task.Task.ForeignInputs.
-	Inputs []Input
-	Steps  []task.Step
+	// Inputs, Steps and Journal come with a Foreign task; see task.Task.ForeignInputs.
+	Inputs  []Input
+	Steps   []task.Step
+	Journal [][]byte
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -123,7 +124,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		if b.TakesSaves {
 			d.state.ForwardSaves(ref)
 		}
-		if len(b.Inputs)+len(b.Steps) > 0 {
+		if len(b.Inputs)+len(b.Steps)+len(b.Journal) > 0 {
 			d.settleWithInputs(ref, b)
 		}
 		if d.logTasks && !d.state.Offered(b.Task.Function) {

@@ -66,6 +66,7 @@ type wireParent struct {
 	Enqueued time.Time
 	Depth    int
 	Detached bool
+	Digest   uint64
 }
 
 type wireCause struct {
@@ -135,7 +136,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	}
 	if d.Run != nil {
 		p := &d.Run.Parent
-		w.Parent = &wireParent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached}
+		w.Parent = &wireParent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached, Digest: p.Digest}
 	}
 	if a := d.After; a != nil {
 		w.After = &wireAfter{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
@@ -159,7 +160,7 @@ func (w *wireDurable) durable() *task.Durable {
 		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
 	}
 	if p := w.Parent; p != nil {
-		d.Run = &task.Run{Parent: task.Parent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached}}
+		d.Run = &task.Run{Parent: task.Parent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached, Digest: p.Digest}}
 	}
 	if a := w.After; a != nil {
 		d.After = &task.After{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}

@@ -97,13 +97,13 @@ func (o *owner) run(m *linkpb.Assign) {
 		if t.LastAttempt {
 			attempts = 1
 		}
-		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Steps: steps, TakesSaves: saves, Task: task.Task{
+		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Steps: steps, Journal: t.RunJournal, TakesSaves: saves, Task: task.Task{
 			ForeignInputs: int32(dispatch.InputBytes(inputs) + dispatch.StepBytes(steps)), HasSaves: t.HasSaves,
 			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
-		t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil // l.reader keeps the message
+		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}
 	l.backend.Submit(&l.outcomes, batch)
 	for i := range batch {
@@ -212,6 +212,9 @@ func (f *foreign) finish(o *task.Outcome) {
 	if o.Failure == nil || o.Failure.Reason == task.ReasonAttemptTimeout {
 		f.answer.Suspend = nil
 	}
+	if o.Failure == nil {
+		f.answer.RunJournal, f.answer.ReplacesRunJournal = nil, false
+	}
 	switch x := o.Failure; {
 	case o.State == task.Succeeded:
 		f.answer.Output, f.answer.OutputBlob = o.Result, blobToWire(o.Blob)
@@ -294,11 +297,12 @@ func (f *foreign) resultAfter(worker string) *linkpb.Result {
 func (o *owner) fill(m *linkpb.Results) (n int) {
 	size, worker := 0, ""
 	for _, f := range o.ended {
-		if n == dispatch.MaxLinkTasks || n > 0 && size+len(f.result.GetOutput()) > dispatch.MaxFrameBytes {
+		content := len(f.result.GetOutput()) + len(f.result.GetRunJournal())
+		if n == dispatch.MaxLinkTasks || n > 0 && size+content > dispatch.MaxFrameBytes {
 			break
 		}
 		n++
-		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
+		size += content + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
 		size += len(f.result.GetFailure().GetMessage()) + len(f.result.GetFailure().GetStack()) + waitBytes(f.result.GetSuspend())
 		switch {
 		case f.result != nil:

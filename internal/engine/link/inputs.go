@@ -11,7 +11,7 @@ import (
 func inputsToWire(inputs []dispatch.Input) (list []*linkpb.Input) {
 	for i := range inputs {
 		in := &inputs[i]
-		to := &linkpb.Input{TaskId: in.TaskID, State: int32(in.State), Result: in.Result, Name: in.Name}
+		to := &linkpb.Input{TaskId: in.TaskID, State: int32(in.State), Result: in.Result, Name: in.Name, Digest: in.Digest}
 		if d := in.Download; d != nil {
 			to.ResultBlob, to.ResultUrl, to.ResultHeaders = blobToWire(d.Blob), d.URL, d.Header
 		}
@@ -25,7 +25,7 @@ func inputsToWire(inputs []dispatch.Input) (list []*linkpb.Input) {
 
 func inputsFromWire(list []*linkpb.Input) (inputs []dispatch.Input) {
 	for _, w := range list {
-		in := dispatch.Input{Name: w.Name, Input: task.Input{
+		in := dispatch.Input{Name: w.Name, Digest: w.Digest, Input: task.Input{
 			TaskID: w.TaskId, State: task.State(w.State), Result: w.Result, Blob: blobFromWire(w.ResultBlob), Failure: failureFromWire(w.Failure),
 		}}
 		if in.Blob != nil {

@@ -86,7 +86,7 @@ func (r *remote) send(f *dispatch.Frame) {
 		}
 		sent := l.send(p.address, &linkpb.Message{Assign: m})
 		for _, t := range m.Tasks {
-			t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil
+			t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil
 		}
 		if sent {
 			p.sent++
@@ -129,6 +129,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TakesOutput, t.LastAttempt = a.TakesOutput, a.Last
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
+		t.RunJournal = a.Journal
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}
@@ -202,8 +203,9 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata, OutputItems: x.OutputItems, Suspend: waitsFromWire(x.Suspend),
+				Journal: task.JournalChange{Replace: x.ReplacesRunJournal, Record: x.RunJournal},
 			})
-			x.Output, x.Suspend = nil, nil // l.reader keeps the message
+			x.Output, x.Suspend, x.RunJournal = nil, nil, nil // l.reader keeps the message
 		}
 	}
 	for _, x := range m.Returned {

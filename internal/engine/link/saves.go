@@ -34,18 +34,23 @@ func refusalOfSaves(h *linkpb.Hello) error {
 	return task.StepErrorf(reason.FeatureMissing, "balancer %.128s holds the task, and lacks the feature steps: update it", h.Name)
 }
 
-// request is a save of a foreign task's handler, or else the waits with which it has suspended.
+// request is a save of a foreign task's handler, or else what accompanies its failure.
 type request struct {
-	number uint64 // in Link.running
-	save   *dispatch.ForeignSave
-	waits  []task.Suspend
+	number  uint64 // in Link.running
+	save    *dispatch.ForeignSave
+	waits   []task.Suspend
+	journal task.JournalChange
 }
 
-// Save and Suspend implement dispatch.SaveWaiter.
+// Save implements dispatch.SaveWaiter.
 func (o *outcomes) Save(number uint64, s *dispatch.ForeignSave) {
 	o.add(request{number: number, save: s})
 }
-func (o *outcomes) Suspend(number uint64, w []task.Suspend) { o.add(request{number: number, waits: w}) }
+
+// EndAttempt implements dispatch.SaveWaiter.
+func (o *outcomes) EndAttempt(number uint64, waits []task.Suspend, journal task.JournalChange) {
+	o.add(request{number: number, waits: waits, journal: journal})
+}
 
 func (o *outcomes) add(r request) {
 	o.mu.Lock()
@@ -60,14 +65,16 @@ type saveKey struct {
 	number uint32
 }
 
-// keepRequests keeps saves until their owners answer, and waits until the outcome. The caller holds l.mu.
+// keepRequests keeps saves until their owners answer, and the rest until the outcome. The caller holds l.mu.
 func (l *Link) keepRequests(all []request) {
 	for _, r := range all {
 		switch f := l.running.Find(r.number); {
 		case f != nil && r.save != nil:
 			(*f).keepSave(r.save)
 		case f != nil:
-			(*f).answer.Suspend = waitsToWire(r.waits)
+			answer := &(*f).answer
+			answer.Suspend = waitsToWire(r.waits)
+			answer.RunJournal, answer.ReplacesRunJournal = r.journal.Record, r.journal.Replace
 		case r.save != nil:
 			r.save.Refuse(errEnded)
 		}

@@ -126,3 +126,29 @@ func TestSaves_OwnerDiesWithoutAnAdopter_AreRefused(t *testing.T) {
 		b.wantNoOpenSaves(t)
 	})
 }
+
+func TestJournal_WorkerAtAPeer_ChangesItAndGetsItBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		a := start(t, n, "a", dispatch.Options{Store: memory.New()}, Options{Saves: stepCodec{}})
+		w := start(t, n, "b", dispatch.Options{}, Options{}).stepWorker(t)
+		a.enqueue(t, "t")
+		assigned := w.next().Assign[0]
+		for _, step := range []struct {
+			change task.JournalChange
+			want   string
+		}{
+			{task.JournalChange{Record: []byte("one")}, "[one]"},
+			{task.JournalChange{Record: []byte("two")}, "[one two]"},
+			{task.JournalChange{Record: []byte("three"), Replace: true}, "[three]"},
+			{task.JournalChange{Replace: true}, "[]"},
+		} {
+			givenBack := &task.Failure{Reason: task.ReasonCancelled, Retry: true}
+			w.Results([]dispatch.Result{{TaskID: "t", Token: assigned.Token, Failure: givenBack, Journal: step.change}})
+			assigned = w.next().Assign[0]
+			if got := fmt.Sprintf("%s", assigned.Journal); got != step.want {
+				t.Fatalf("the journal is %s, want %s", got, step.want)
+			}
+		}
+	})
+}

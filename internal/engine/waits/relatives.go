@@ -65,12 +65,18 @@ func MarkAbandoned(ctx context.Context, from Reader, page []task.Record) {
 			return
 		}
 		for i, id := range parents {
-			f := seen[i].finding(0)
 			for _, r := range children[id] {
-				r.Abandoned = f.outcome != nil || f.lacks(Parent, r.Owner, r.Parent().Enqueued)
+				r.Abandoned = seen[i].ParentEnded(r.Owner, r.Parent())
 			}
 		}
 	}
+}
+
+// ParentEnded reports whether the parent of a child of this owner has ended or is missing. s is the
+// sighting of p.ID.
+func (s *Sighting) ParentEnded(owner string, p *task.Parent) bool {
+	f := s.finding(0)
+	return f.outcome != nil || f.lacks(Parent, owner, p.Enqueued)
 }
 
 // AwaitChild begins to look for the outcome of a child that is on disk.

@@ -43,6 +43,11 @@ func runFields(c *coder, run *task.Run) {
 	number(c, 14|mustKnow, &run.Awaited)
 	flag(c, 15|mustKnow, &run.Retried)
 	number(c, 16|mustKnow, &run.FirstSave)
+	number(c, 17|maySkip, &run.Parent.Digest)
+	number(c, 18|maySkip, &run.Journal.Records)
+	number(c, 19|maySkip, &run.Journal.Bytes)
+	number(c, 20|maySkip, &run.Journal.Attempt)
+	number(c, 21|maySkip, &run.Journal.Save)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

@@ -13,8 +13,11 @@ import (
 )
 
 // Dependents returns the selected edges in their order, or task.ErrNoEdges while the indexer adds
-// those of an older format. It blocks for the disk.
+// those of an older format. It blocks for the disk, and while the indexer runs relinkSome.
 func (s *Store) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error) {
+	if err := s.awaitRelinking(ctx); err != nil {
+		return nil, err
+	}
 	q.Dependencies = slices.Clone(q.Dependencies) // they may still be read after ctx has ended
 	edges, err := reading(ctx, s, func(in *instance) (_ *[]task.Edge, err error) {
 		if !in.linked.Load() {
@@ -95,33 +98,4 @@ func (w *writer) dropEdges(id string) error {
 		}
 	}
 	return nil
-}
-
-// linkSome adds the edges of the next indexStep notes of an older format, and reports whether they
-// were the last.
-func (in *instance) linkSome(set func(key, value []byte) error) (done bool, err error) {
-	var from []byte
-	open, err := in.value([]byte(unlinkedKey), func(v []byte) error { from = append(from, v...); return nil })
-	if done = err == nil && (!open || string(from) == indexedAll); done || err != nil || in.readOnly {
-		return done && !in.readOnly, err
-	}
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: []byte(notePrefix), UpperBound: after(notePrefix)})
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	left := indexStep
-	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		if left--; left < 0 {
-			return false, set([]byte(unlinkedKey), it.Key())
-		}
-		id, name, _ := bytes.Cut(it.Key()[len(notePrefix):], []byte("/"))
-		if err := setEdge(string(id), task.Note{Name: string(name), Body: it.Value()}, set); err != nil {
-			return false, err
-		}
-	}
-	if it.Error() != nil {
-		return false, it.Error()
-	}
-	return true, set([]byte(unlinkedKey), []byte(indexedAll))
 }

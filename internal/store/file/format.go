@@ -41,39 +41,44 @@ const format = 9
 const oldestReadable = 1
 
 // upgrades[n] converts format n to n+1. It adds the changes to one batch and does not
-// commit it.
+// commit it. The database has all commits of the log by then.
 var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	1: func(*pebble.DB, *pebble.Batch) error { return nil },
 	2: func(*pebble.DB, *pebble.Batch) error { return nil },
 	3: func(*pebble.DB, *pebble.Batch) error { return nil },
 	4: func(*pebble.DB, *pebble.Batch) error { return nil },
 	5: func(*pebble.DB, *pebble.Batch) error { return nil },
-	6: func(db *pebble.DB, b *pebble.Batch) error {
-		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte(notePrefix), UpperBound: after(notePrefix)})
-		if err != nil {
-			return err
-		}
-		if noted := it.First(); it.Close() == nil && !noted { // damage is left to the indexer
-			return nil
-		}
-		return b.Set([]byte(unlinkedKey), []byte(notePrefix), nil)
-	},
+	6: func(_ *pebble.DB, b *pebble.Batch) error { return b.Set([]byte(unlinkedKey), []byte(notePrefix), nil) },
 	7: func(_ *pebble.DB, b *pebble.Batch) error { return b.Delete([]byte(groupedKey), nil) },
 	8: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
-// checkFormat writes the format into a new database, upgrades an older one, and refuses
-// a newer one. The changes are on disk after the next flush.
+// checkFormat writes the format into a new database, and refuses a newer one. The changes are on
+// disk after the next flush.
 func checkFormat(db *pebble.DB) error {
 	has, err := storedFormat(db)
 	if err != nil {
 		return err
 	}
 	if has == 0 {
-		return errors.Join(db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.NoSync), db.Set([]byte(groupedKey), []byte(noGroups), pebble.NoSync))
+		return errors.Join(
+			db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.NoSync),
+			db.Set([]byte(groupedKey), []byte(noGroups), pebble.NoSync),
+			db.Set([]byte(unlinkedKey), []byte(indexedAll), pebble.NoSync),
+		)
 	}
 	if has > format {
 		return fmt.Errorf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", has, format)
+	}
+	return nil
+}
+
+// upgradeFormat upgrades a database of an older format. The log must have been replayed: a step would
+// miss its commits, and they would overwrite the step's changes. These are on disk after the next flush.
+func upgradeFormat(db *pebble.DB) error {
+	has, err := storedFormat(db)
+	if err != nil {
+		return err
 	}
 	for ; has < format; has++ {
 		if err := upgrade(db, has); err != nil {

@@ -203,6 +203,8 @@ func (b *indexBuffer) each(indexes []listing.Range, r *task.Record, f func(key [
 type indexer struct {
 	buffer  indexBuffer // guarded by the store's token
 	running atomic.Bool // stays set after damage, which a second run would meet again
+	// relinking is closed at the end of the last run that had work for relinkSome; nil if there was none.
+	relinking atomic.Pointer[chan struct{}]
 }
 
 const (
@@ -261,22 +263,26 @@ func (in *instance) indexStored(b *indexBuffer, id string, value []byte, set fun
 }
 
 // completeIndexes says which kinds of index have all tasks; see the fields of instance.
-type completeIndexes struct{ indexed, grouped, linked bool }
+type completeIndexes struct{ indexed, grouped, linked, relinked bool }
 
 func (in *instance) setComplete(c completeIndexes) {
 	in.indexed.Store(c.indexed)
 	in.grouped.Store(c.grouped)
 	in.linked.Store(c.linked)
+	in.relinked.Store(c.relinked)
 }
 
 func (in *instance) hasAllIndexes() bool {
-	return in.indexed.Load() && in.grouped.Load() && in.linked.Load()
+	return in.indexed.Load() && in.grouped.Load() && in.linked.Load() && in.relinked.Load()
 }
 
 // indexNext does a step for each kind of index.
 func (in *instance) indexNext(set func(key, value []byte) error) (c completeIndexes, err error) {
 	if c.indexed, err = in.indexSome(set, indexedKey, finishedPrefix, unfinishedPrefix); err == nil {
 		c.linked, err = in.linkSome(set)
+	}
+	if err == nil {
+		c.relinked, err = in.relinkSome(set)
 	}
 	if err == nil {
 		c.grouped, err = in.indexSome(set, groupedKey, coldPrefix, unfinishedPrefix)
@@ -307,7 +313,12 @@ func (s *Store) startIndexer(in *instance) {
 	if in.hasAllIndexes() || in.readOnly || s.Full() != nil || s.indexer.running.Swap(true) {
 		return
 	}
+	ended := make(chan struct{})
+	if !in.relinked.Load() {
+		s.indexer.relinking.Store(&ended)
+	}
 	s.collector.done.Go(func() {
+		defer close(ended)
 		s.o.Log.Info("adding the stored tasks to the indexes; until that is done, listings are slower, and may lack the orders by time", "directory", s.dir)
 		if err := s.indexAll(s.room.life, in); err != nil {
 			s.o.Log.Error("the stored tasks can't be indexed, and so can't be listed by time", "directory", s.dir, "error", err)

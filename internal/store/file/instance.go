@@ -30,7 +30,8 @@ type instance struct {
 	readOnly  bool        // set before open
 	interim   bool        // see startInterim
 	uncounted bool        // an old balancer has written the database without numbering its commits
-	linked    atomic.Bool // all dependencies are in the index of dependents
+	linked    atomic.Bool // the index of dependents is built
+	relinked  atomic.Bool // relinkSome has nothing to add to it
 	grouped   atomic.Bool // the indexer has nothing to add to the groups
 	groups    groups
 	stripes   stripes

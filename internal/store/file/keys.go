@@ -22,8 +22,8 @@ import (
 //	                     record.MessageInline, or its stack; see record.Text.Key
 //	a/<id>/<name>        a note of any task; see task.Note
 //	g/<dependency>/<id>  a task that names a dependency; the value is task.Edge.Index
-//	j                    the key of the next note whose edge the indexer must add; absent or
-//	                     indexedAll if there is none
+//	j                    the key of the next note whose edge the indexer must add, or indexedAll
+//	k                    the same while j is absent; see relinkSome
 //	p/<id>               payload and metadata of any task; written once, even if
 //	                     both are empty, because checkID relies on it
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
@@ -69,6 +69,7 @@ const (
 	notePrefix       = "a/"
 	edgePrefix       = "g/"
 	unlinkedKey      = "j"
+	uncheckedKey     = "k"
 	contentPrefix    = "p/"
 	pausedPrefix     = "f/"
 	settingPrefix    = "s/"

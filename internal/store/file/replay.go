@@ -15,7 +15,8 @@ import (
 )
 
 // recoverLog adds the commits that are only in the log to the database. Unless the instance is
-// read-only, it then begins a new epoch. It discards no data before it has checked all segments.
+// read-only, it then upgrades the format and begins a new epoch. It discards no data before it has
+// checked all segments.
 func (in *instance) recoverLog() error {
 	if err := in.loadSegments(); err != nil {
 		return err
@@ -25,6 +26,11 @@ func (in *instance) recoverLog() error {
 	}
 	if err := in.loadSegments(); err != nil {
 		return err
+	}
+	if !in.readOnly {
+		if err := upgradeFormat(in.db); err != nil {
+			return err
+		}
 	}
 	if err := in.indexAtOpen(); err != nil || in.readOnly {
 		return err

@@ -36,16 +36,12 @@ func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(path), ".zip")
 		parts := strings.Split(name, "-")
 		// The usual form has the file store of the last release, and the long form all others.
-		if parts[0] == "outbox" || (parts[0] == "file" && parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
+		if _, isStore := kinds[parts[0]]; !isStore || (parts[0] == "file" && parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			files := must(zip.OpenReader(path))(t)
-			defer files.Close()
-			dir := t.TempDir()
-			check(t, os.CopyFS(dir, files))
-			verify(t, parts[2], kinds[parts[0]], dir)
+			verify(t, parts[2], kinds[parts[0]], unpack(t, path))
 		})
 	}
 }
@@ -162,4 +158,14 @@ func pack(t *testing.T, name string, version int, by programs, dir string) {
 	path := fmt.Sprintf("testdata/%s-%d-%s.zip", name, version, filepath.Base(string(by)))
 	check(t, os.WriteFile(path, packed.Bytes(), 0o644))
 	t.Logf("wrote internal/test/compat/%s, %d bytes", path, packed.Len())
+}
+
+// unpack returns a directory with the files of a fixture.
+func unpack(t *testing.T, path string) string {
+	t.Helper()
+	files := must(zip.OpenReader(path))(t)
+	defer files.Close()
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, files))
+	return dir
 }

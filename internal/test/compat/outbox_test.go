@@ -33,6 +33,8 @@ SELECT reparto_outbox.enqueue('orphan', '', '{"task_id":"refused","after":{"task
 // lines, and never change one.
 var releasedOutboxSteps = []string{
 	"17c7fb346fd8e7e7934765aa2e0bf8d5e71fddac0e6d21b51f62393f2a5e3b14",
+	"02a438aec2d8dd2134d9870dff86286d54c0a3a586b61196f8568036537d2907",
+	"993e1c6142ce92c54699a757a217532dafadcf388baed59bfa23e69bccf1a40b",
 }
 
 func TestOutboxSteps_Released_NeverChange(t *testing.T) {
@@ -61,6 +63,9 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 		must(conn.Exec(t.Context(), outboxRows))(t)
 		var version int
 		check(t, conn.QueryRow(t.Context(), "SELECT reparto_outbox.schema_version()").Scan(&version))
+		if version >= 3 {
+			must(conn.Exec(t.Context(), `SELECT reparto_outbox.enqueue('approve', '', '{"task_id":"ask","manual":true}')`))(t)
+		}
 		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
 		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
 		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))

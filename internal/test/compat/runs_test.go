@@ -101,6 +101,30 @@ func (b *balancer) wantRunsToContinue(tasks []*pb.Task) {
 	}
 }
 
+func (b *balancer) wantManualTasksToTakeAnswers(tasks []*pb.EnqueueTask) {
+	b.t.Helper()
+	for _, task := range tasks {
+		if !task.GetManual() {
+			continue
+		}
+		b.answer(task.GetTaskId(), "yes")
+		if result := b.await(task.GetTaskId(), succeeded).GetResult(); string(result) != "yes" {
+			b.t.Errorf("%s has the result %q", task.GetTaskId(), result)
+		}
+	}
+}
+
+func TestRollback_DatabaseWithRuns_IsContinuedByTheFirstReleaseWithThem(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	old, url, dir := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t), t.TempDir()
+	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
+	f.addRuns()
+	stored := f.contents()
+	stop(t, f.Process)
+	old.open(t, url, dir).wantRunsToContinue(stored.tasks.GetTasks())
+}
+
 func TestRollback_StoreWithRuns_IsRefusedByTheLastReleaseWithout(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

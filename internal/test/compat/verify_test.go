@@ -40,6 +40,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	}
 	b = today(t).open(t, location, dir, flags...) // it reads what the upgrade has written
 	b.wantContents(r.contents)
+	b.wantDependents(r.requests[shop].Tasks)
 	b.wantBlobs(r.tasks.Tasks)
 	b.wantOutput(r.tasks.Tasks)
 	b.wantRunningTaskToFinish(r)
@@ -47,6 +48,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantQueuedTaskToRun(r.request("late.queued"))
 	b.wantBacklogToRunInOrder(r)
 	b.wantRunsToContinue(r.tasks.Tasks)
+	b.wantManualTasksToTakeAnswers(r.requests[shop].Tasks)
 }
 
 func (b *balancer) wantBacklogToRunInOrder(r *report) {

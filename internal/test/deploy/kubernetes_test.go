@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,25 +30,34 @@ func TestKubernetes(t *testing.T) {
 		})
 	}
 	for name, values := range map[string]string{"one": "", "several": clusterValues(t)} {
-		run("from the last release with "+name, func(t *testing.T, n *node) {
-			before, _ := n.upgrade(releasedChart(t), values)
-			r, notes := n.upgrade(chart, values)
-			if r.balancers.UID != before.balancers.UID || strings.Contains(notes, "WARNING") {
-				t.Errorf("the StatefulSet was replaced: %s", notes)
-			}
-			n.runTask(r)
-		})
+		for _, commit := range releasesWithAChart(t) {
+			run("from "+commit+" with "+name, func(t *testing.T, n *node) {
+				before, _ := n.upgrade(releasedChart(t, commit), values)
+				r, notes := n.upgrade(chart, values)
+				if r.balancers.UID != before.balancers.UID || strings.Contains(notes, "WARNING") {
+					t.Errorf("the StatefulSet was replaced: %s", notes)
+				}
+				n.runTask(r)
+			})
+		}
 	}
 	run("from a volume to PostgreSQL and back", testChangeOfStore)
 	run("a new size", testSize)
-	run("a new size for a volume of the last release", testSizeOfReleased)
+	run("a new size for a volume of the first chart", testSizeOfReleased)
 	run("scaling", testScaling)
 }
 
-func releasedChart(t *testing.T) string {
+// firstChart is the first release with a chart. Its StatefulSet makes the claim of its volume.
+const firstChart = "598de77a"
+
+func releasesWithAChart(t *testing.T) []string {
 	commits := regexp.MustCompile(`(?m)^\w+`).FindAllString(string(must(os.ReadFile("../../../.ci/releases"))(t)), -1)
+	return commits[slices.Index(commits, firstChart):]
+}
+
+func releasedChart(t *testing.T, commit string) string {
 	file := t.TempDir() + "/chart.tgz"
-	must(exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "--prefix=reparto/", "--output", file, commits[len(commits)-1]+":deploy/helm").Output())(t)
+	must(exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "--prefix=reparto/", "--output", file, commit+":deploy/helm").Output())(t)
 	return file
 }
 
@@ -124,7 +134,7 @@ func testSize(t *testing.T, n *node) {
 func testSizeOfReleased(t *testing.T, n *node) {
 	n.send(t, http.MethodPost, classes, "{metadata: {name: fast}, provisioner: test, allowVolumeExpansion: true}")
 	const values = "balancer: {volume: {storageClass: fast}}"
-	r, _ := n.upgrade(releasedChart(t), values)
+	r, _ := n.upgrade(releasedChart(t, firstChart), values)
 	claim := r.balancers.Spec.VolumeClaimTemplates[0]
 	claim.Name = "data-reparto-0"
 	n.create("/persistentvolumeclaims", claim)

@@ -1,0 +1,6 @@
+functions:
+  first:
+    on-limit: keep-first
+  debounced:
+    key-debounce: 1m
+    key-debounce-max: 1h

@@ -1,0 +1,4 @@
+schedules:
+  review:
+    cron: "@yearly"
+    task: {function: approve, manual: true}

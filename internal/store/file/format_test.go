@@ -3,6 +3,7 @@ package file
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -107,4 +108,21 @@ func wantUpgraded(t *testing.T, disk vfs.FS, version byte, changes []task.Change
 		t.Error("a store with a cold task has no groups")
 	}
 	succeed(t, s.Close())
+}
+
+// It replaces the steps for a while, so it can't run beside other tests.
+func TestOpen_TasksOnlyInTheLog_AreSeenByEachStep(t *testing.T) {
+	steps := maps.Clone(upgrades)
+	defer maps.Copy(upgrades, steps)
+	disk, seeing := storeOfFormat(t, oldestReadable, false, tasksOfFormat(oldestReadable)), 0
+	for from, step := range steps {
+		upgrades[from] = func(db *pebble.DB, b *pebble.Batch) error {
+			seeing += (&instance{db: db}).countKeys(contentPrefix, 1)
+			return step(db, b)
+		}
+	}
+	succeed(t, openIn(t, Options{FS: disk}).Close())
+	if seeing != format-oldestReadable {
+		t.Errorf("%d of %d steps have seen the tasks", seeing, format-oldestReadable)
+	}
 }

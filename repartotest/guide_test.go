@@ -19,6 +19,7 @@ import (
 	"reparto/repartotest"
 	"reparto/worker"
 	"reparto/worker/typed"
+	"reparto/worker/workertest"
 )
 
 // This file has the code of docs/guides/go.md and output.md.
@@ -178,6 +179,30 @@ func TestGuide_StepsAndChildren(t *testing.T) {
 	})}, worker.Options{})
 	if o, err := b.Client().Run(t.Context(), client.DurableTask{Function: "book", Payload: []byte("null")}); err != nil || string(o.Result) != "[3,5]" {
 		t.Errorf("got %s, %v", o.Result, err)
+	}
+}
+
+var ErrDeclined = errors.New("the card is declined")
+
+func TestGuide_CaughtErrorOfAStep_PassesCheckReplay(t *testing.T) {
+	charge := func(context.Context) (int, error) { return 0, ErrDeclined }
+	release := func(context.Context) (int, error) { return 1, nil }
+	apology, p := worker.ChildTask{Function: "apologize"}, []byte("order")
+	fakes := worker.Handlers{"apologize": func(context.Context, worker.Task) ([]byte, error) { return []byte("sorry"), nil }}
+	order := func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		_, err := worker.Step(ctx, "charge", charge)
+		if errors.Is(err, ErrDeclined) { // also after the wait below
+			if _, err := worker.Step(ctx, "release", release); err != nil {
+				return nil, err
+			}
+			return worker.Call(ctx, "sorry", apology)
+		}
+		return nil, err
+	}
+	run := workertest.Run{Children: fakes, CheckReplay: t}
+	result, err := run.Call(t.Context(), order, worker.Task{Payload: p})
+	if err != nil || string(result) != "sorry" {
+		t.Errorf("got %q, %v", result, err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
+	"reparto/worker/internal/steps"
 )
 
 // ChildTask is a task that a handler starts. Its fields are those of client.DurableTask. It has the
@@ -70,49 +71,55 @@ type Child struct {
 }
 
 // Start enqueues a child, and returns when it is on disk. Whenever the handler runs again, Start
-// returns the same child, whatever t says. The worker's principal needs the right to submit it. Names
-// are as for Step.
+// returns the same child. If t has changed, the worker warns once; if t is that of another child, Start
+// fails with CHILDREN_REORDERED. The worker's principal needs the right to submit it. Names are as for Step.
 func Start(ctx context.Context, name string, t ChildTask) (Child, error) {
-	started, err := startChildren(ctx, name, nil, t.wire(name))
+	run, err := runOf(ctx, name)
 	if err != nil {
 		return Child{}, err
 	}
-	return started[0], nil
+	if err := run.Start(ctx, t.wire(name), false); err != nil {
+		return Child{}, err
+	}
+	return childOf(run, name), nil
 }
 
-// StartAll starts a child for each task, in few writes. Their names are name/0, name/1 and so on, so
-// the order of tasks must not change between runs. After an error, some may have been started; the
-// same call then starts the rest.
+func childOf(run *steps.Run, name string) Child {
+	return Child{ID: run.Child(name).GetTaskId(), Name: name}
+}
+
+// StartAll starts a child for each task, in few writes. Their names are name/0, name/1 and so on. If
+// the tasks come in another order in a later run, each gets the child that has its function and
+// payload. After an error, some may have been started; the same call then starts the rest.
 func StartAll(ctx context.Context, name string, tasks []ChildTask) ([]Child, error) {
-	children := make([]*pb.Child, len(tasks))
-	for i, t := range tasks {
-		children[i] = t.wire(fmt.Sprintf("%s/%d", name, i))
-	}
-	return startChildren(ctx, name, nil, children...)
-}
-
-// Call starts a child as Start does, and returns its Result.
-func Call(ctx context.Context, name string, t ChildTask) ([]byte, error) {
-	started, err := startChildren(ctx, name, &pb.Suspend{Children: []string{name}}, t.wire(name))
-	if err != nil {
-		return nil, err
-	}
-	return started[0].Result(ctx)
-}
-
-func startChildren(ctx context.Context, name string, wait *pb.Suspend, children ...*pb.Child) ([]Child, error) {
 	run, err := runOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := run.Start(ctx, children, wait); err != nil {
+	children := make([]*pb.Child, len(tasks))
+	for i, t := range tasks {
+		children[i] = t.wire(fmt.Sprintf("%s/%d", name, i))
+	}
+	if err := run.StartAll(ctx, name, children); err != nil {
 		return nil, err
 	}
 	started := make([]Child, len(children))
 	for i, c := range children {
-		started[i] = Child{ID: run.Child(c.GetName()).GetTaskId(), Name: c.GetName()}
+		started[i] = childOf(run, c.GetName())
 	}
 	return started, nil
+}
+
+// Call starts a child as Start does, and returns its Result.
+func Call(ctx context.Context, name string, t ChildTask) ([]byte, error) {
+	run, err := runOf(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := run.Start(ctx, t.wire(name), true); err != nil {
+		return nil, err
+	}
+	return childOf(run, name).Result(awaited(ctx))
 }
 
 // Result returns the child's result, a *ChildError if it has ended without one, or ErrSuspended if it
@@ -122,7 +129,13 @@ func (c Child) Result(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	outcome, b := run.Child(c.Name), &blobs{}
+	result, err := c.load(ctx, run.Child(c.Name))
+	return result, run.Failed(ctx, err)
+}
+
+// load returns the result of a child that has ended.
+func (c Child) load(ctx context.Context, outcome *pb.Input) ([]byte, error) {
+	b := &blobs{}
 	if j, ok := ctx.Value(jobKey{}).(*job); ok {
 		b = &j.pool.blobs
 	}

@@ -24,6 +24,7 @@ func WaitAll[C Started[T], T any](ctx context.Context, children ...C) ([]T, erro
 		return []T{}, nil
 	}
 	_, err := await(ctx, false, children...)
+	ctx = awaited(ctx)
 	results := make([]T, len(children))
 	for i := 0; err == nil && i < len(children); i++ {
 		results[i], err = children[i].Result(ctx)
@@ -75,5 +76,13 @@ func await[C interface{ child() Child }](ctx context.Context, first bool, childr
 			return nil, steps.Misuse(names[i], reason.InvalidStep, "the task has no such child: wait for one that Start has returned")
 		}
 	}
+	if ctx.Value(awaitedKey{}) != nil {
+		return run, nil
+	}
 	return run, run.Wait(ctx, names, first)
 }
+
+type awaitedKey struct{}
+
+// awaited returns the context for reading the results of a wait that is over, which is no further call.
+func awaited(ctx context.Context) context.Context { return context.WithValue(ctx, awaitedKey{}, true) }

@@ -1,10 +1,12 @@
 package worker
 
 import (
+	"context"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
 )
 
 // contact decides whether a task may start, by when the frames of its session were read; see
@@ -49,6 +51,9 @@ func (p *pool) beginContact(interval time.Duration, registered time.Time) {
 func (p *pool) frameRead(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.contact.gap(now) {
+		p.epoch++
+	}
 	p.contact.read(now)
 	p.wake()
 }
@@ -59,9 +64,35 @@ func (p *pool) frameRead(now time.Time) {
 func (p *pool) endContact() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.epoch++
 	for j := p.waiting.pop(); j != nil; j = p.waiting.pop() {
 		j.answer.Failure = givenBack("the worker's session ended before the task began")
 		p.finish(j)
+	}
+}
+
+// awaitContact is steps.Host.Contact. After a gap or a break, only the answer to a save proves that the
+// assignment is still current; see endContact. An empty one writes nothing.
+func (j *job) awaitContact(ctx context.Context, name string) error {
+	p := j.pool
+	for {
+		p.mu.Lock()
+		epoch := p.epoch
+		current := j.epoch == epoch && !p.contact.gap(time.Now())
+		p.mu.Unlock()
+		if current {
+			return nil
+		}
+		answer, err := j.save(ctx, &pb.Save{})
+		if err != nil {
+			return err
+		}
+		if answer.GetError() != nil {
+			return steps.Refusal(name, answer.GetError())
+		}
+		p.mu.Lock()
+		j.epoch = epoch
+		p.mu.Unlock()
 	}
 }
 

@@ -114,9 +114,12 @@ func (p *pool) putBack(f *frame) {
 
 // answerBytes returns an upper bound of an answer's size in a frame.
 func answerBytes(a *pb.TaskResult) int {
-	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + 48
+	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + len(a.Journal) + 48
 	if f := a.Failure; f != nil {
 		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + 56
+	}
+	if len(a.Journal) > 0 || a.ReplacesJournal {
+		n += 8
 	}
 	for _, wait := range a.Suspend {
 		n += steps.Weight(wait)

@@ -37,6 +37,7 @@ type job struct {
 
 	// Guarded by pool.mu.
 	state      state
+	epoch      uint32 // the last pool.epoch in which the assignment was known to be current
 	prev, next *job
 	progress   *pb.Progress   // the latest report that is not sent yet
 	output     *output.Stream // nil until the handler has output
@@ -81,8 +82,8 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	j.takesSaves = t.GetTakesSaves()
-	if _, children := splitInputs(t); len(t.Steps)+len(children) > 0 {
-		j.steps.Store(steps.NewRun(j.save, t.Steps, children))
+	if _, children := splitInputs(t); len(t.Steps)+len(children)+len(t.Journal) > 0 {
+		j.steps.Store(steps.NewRun(j.host(), t.Steps, children, t.Journal))
 	}
 	return j
 }
@@ -198,7 +199,7 @@ func (j *job) run() (abandon error) {
 	defer func() {
 		if !returned {
 			value := recover() // nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow
-			if suspended, _ = j.endSteps(); !suspended {
+			if suspended, _ = j.endSteps(steps.PanicError(value)); !suspended {
 				err = j.recordPanic(value)
 			}
 		}
@@ -213,11 +214,9 @@ func (j *job) run() (abandon error) {
 			endSpan(ctx, f, abandon)
 		}
 	}()
-	result, err := j.handler(ctx, t)
-	suspended, interrupted := j.endSteps()
-	if err == nil {
-		err = interrupted
-	}
+	var result []byte
+	steps.Handle(func() { result, err = j.handler(ctx, t) })
+	suspended, err = j.endSteps(err)
 	switch {
 	case suspended && !failure.Combine(err).Abandon:
 	case err == nil:

@@ -23,7 +23,7 @@ func runOf(ctx context.Context, name string) (*steps.Run, error) {
 		return nil, steps.Misuse(name, reason.NotDurable, "the context is not that of a handler: in a test, use package workertest")
 	case j.takesSaves:
 		if j.steps.Load() == nil {
-			j.steps.CompareAndSwap(nil, steps.NewRun(j.save, nil, nil))
+			j.steps.CompareAndSwap(nil, steps.NewRun(j.host(), nil, nil, nil))
 		}
 		return j.steps.Load(), nil
 	case !j.pool.balancerSaves.Load():
@@ -40,9 +40,24 @@ func splitInputs(t *pb.AssignTask) (dependencies, children []*pb.Input) {
 	return t.Inputs, nil
 }
 
-// save is the job's steps.Saver. Only the job's end interrupts it: an errgroup cancels its context at
-// the first suspension, and a step that has finished by then should still be saved.
-func (j *job) save(s *pb.Save) (*pb.Saved, error) {
+func (j *job) host() steps.Host {
+	return steps.Host{Attempt: j, Save: j.save, Contact: j.awaitContact, Warn: j.warn, Journals: j.pool.balancerJournals.Load()}
+}
+
+// warn logs each kind of warning once for each function.
+func (j *job) warn(w steps.Warning) {
+	if _, logged := j.pool.warned.LoadOrStore([3]string{j.function, w.Message, w.Detail}, true); logged {
+		return
+	}
+	attrs := []any{"task_id", j.answer.TaskId, "function", j.function, "name", w.Name}
+	if w.Detail != "" {
+		attrs = append(attrs, "detail", w.Detail)
+	}
+	j.pool.errorLog.logger().Warn(w.Message, attrs...)
+}
+
+// save is steps.Host.Save.
+func (j *job) save(ctx context.Context, s *pb.Save) (*pb.Saved, error) {
 	p := j.pool
 	p.mu.Lock()
 	if j.state != running {
@@ -59,6 +74,8 @@ func (j *job) save(s *pb.Save) (*pb.Saved, error) {
 			return answer, nil
 		}
 		j.abort(errStale)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	case <-j.Done():
 	}
 	return nil, context.Cause(j)
@@ -73,24 +90,25 @@ func (p *pool) saved(answers []*pb.Saved) {
 	}
 }
 
-// endSteps is called when the handler has returned or panicked. If the task is suspended, it stores
-// that answer. interrupted is why a save got no answer, in which case no result counts.
-func (j *job) endSteps() (suspended bool, interrupted error) {
+// endSteps is called when the handler has returned err, or has panicked. If the task is suspended, it
+// stores that answer. It returns the error that counts.
+func (j *job) endSteps(err error) (suspended bool, _ error) {
 	run := j.steps.Load()
 	if run == nil {
-		return false, nil
+		return false, err
 	}
-	end := run.End(j)
-	if len(end.Waits) == 0 && end.Interrupted == nil {
-		return false, nil
+	end := run.End(err)
+	j.answer.Journal, j.answer.ReplacesJournal = end.Journal, end.Replaces
+	if !end.GivesBack() && end.Err == nil {
+		return false, err
 	}
-	if j.answer.ResultRef = ""; end.Interrupted != nil {
-		return false, end.Interrupted
+	if j.answer.ResultRef = ""; end.Err != nil {
+		return false, end.Err
 	}
 	if j.answer.Failure = givenBack("the handler waits"); end.Again {
 		j.answer.Failure.RetryAfterMs = 1
 	} else {
 		j.answer.Suspend = end.Waits
 	}
-	return true, nil
+	return true, err
 }

@@ -40,8 +40,10 @@ type pool struct {
 	stopping <-chan struct{}
 	// balancerSnoozes is Ack.snoozes of the last session.
 	balancerSnoozes, snoozeWarned atomic.Bool
-	// balancerSaves is Ack.saves of the last session.
-	balancerSaves atomic.Bool
+	// balancerSaves and balancerJournals are Ack.saves and Ack.journals of the last session.
+	balancerSaves, balancerJournals atomic.Bool
+	// warned has the warnings about steps that were logged; see job.warn.
+	warned sync.Map
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
@@ -49,6 +51,7 @@ type pool struct {
 	keeps        bool           // the balancer acknowledges answers
 	waiting      list
 	contact      contact
+	epoch        uint32 // rises whenever the balancer may have given up the running jobs
 	finished     list
 	withProgress []*job // jobs with unsent progress
 	output       output.Queue
@@ -118,6 +121,7 @@ func (p *pool) admit(j *job) error {
 	}
 	p.forget(token) // the balancer reuses a token only after it has received the answer
 	*p.jobs.Add(token) = j
+	j.epoch = p.epoch
 	if j.handler == nil {
 		j.answer.Failure = failure.New(reasonUnknownFunction, fmt.Sprintf("this worker does not offer the function %q", j.function))
 		p.finish(j)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
 )
 
 // RetryPolicy says which errors of a handler ask for another attempt, and after what time. The
@@ -44,7 +45,7 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 
 // Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.
 func (p RetryPolicy) Apply(t Task, err error) error {
-	if err == nil || errors.Is(err, ErrSuspended) {
+	if err == nil || steps.OnlySuspends(err) {
 		return err
 	}
 	e := failure.Combine(err)
@@ -60,5 +61,5 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 	if p.Jitter > 0 {
 		wait -= time.Duration(rand.Float64() * min(p.Jitter, 1) * float64(wait))
 	}
-	return &failure.Error{Err: err, Retry: failure.Yes, After: wait}
+	return &failure.Error{Err: err, Retry: failure.Yes, After: wait, ByPolicy: true}
 }

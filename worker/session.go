@@ -132,6 +132,7 @@ func (r *runner) open(ctx context.Context, s *session, openBy time.Time) (*pb.Wo
 	s.started = time.Now()
 	r.pool.acked(first.GetAckedTokens()) // before unacknowledged answers are sent again
 	r.pool.balancerSaves.Store(ack.GetSaves())
+	r.pool.balancerJournals.Store(ack.GetJournals())
 	r.pool.beginSession(ack.GetAcknowledgesResults())
 	r.pool.beginContact(s.interval, s.registered)
 	r.pool.balancerSnoozes.Store(ack.GetSnoozes())
@@ -248,7 +249,7 @@ func (s *session) receive(frame *pb.WorkResponse) error {
 // dropPayloads drops references to payloads and metadata, because the frame is reused.
 func dropPayloads(frame *pb.WorkResponse) {
 	for _, t := range frame.AssignTasks {
-		t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil
+		t.Payload, t.Metadata, t.Inputs, t.Steps, t.Journal = nil, nil, nil, nil, nil
 	}
 }
 

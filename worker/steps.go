@@ -10,9 +10,10 @@ import (
 // ErrSuspended is the error of a wait that is not over. Return it from the handler: the task then
 // holds no slot, and after the wait its handler runs again from the top.
 //
-// From then on, all calls that save or wait return it, and the task is suspended whatever the handler
-// returns. Steps that run in other goroutines finish first. A suspension is no failure, and reaches
-// neither the log nor Options.OnError. Middleware can recognize it with errors.Is.
+// A wait blocks while steps run in other goroutines, so this error cancels no step of an errgroup. Once
+// a wait has returned it, all calls that save or wait do, and the task is suspended whatever the handler
+// returns, except for the error of a call that has failed beside the wait. A suspension is no failure,
+// and reaches neither the log nor Options.OnError. Middleware can recognize it with errors.Is.
 var ErrSuspended = steps.ErrSuspended
 
 // StepError says why Step, Start or a related call was refused. Its fields are the call's Name, a
@@ -25,8 +26,15 @@ type StepError = steps.Error
 //
 //	price, err := worker.Step(ctx, "price", func(ctx context.Context) (int, error) { return quote(ctx, order) })
 //
-// The value is saved as JSON, and Step returns what that decodes to, also the first time. An error of
-// f is returned and not saved, so the name stays free. f runs again if the worker dies before saving.
+// The value is saved as JSON, and Step returns what that decodes to, also the first time. The worker
+// warns once if that differs, as with an unexported field. f runs again if the worker dies before saving.
+//
+// An error of f is returned, and the name stays free. If the handler goes on to begin something, later
+// runs get a copy of the error, which satisfies errors.Is and errors.As, but not == or a type switch. If
+// the handler returns the error, a retry calls f again. A panic is treated like an error.
+//
+// If ctx is cancelled with the error of another call, as by an errgroup, f's context ends 10 s later, so
+// that f can finish.
 //
 // A name has 1 to 128 bytes. A handler uses it once, for a step, a sleep or a child; the order of
 // these calls may change between its runs. They may be concurrent. Calls inside f must use its context.
@@ -40,12 +48,13 @@ func Step[T any](ctx context.Context, name string, f func(context.Context) (T, e
 		if err != nil {
 			return nil, err
 		}
-		return steps.Encode(name, &value)
+		return steps.Encode(run, name, value)
 	})
 	if err != nil {
 		return zero, err
 	}
-	return steps.Decode[T](name, saved)
+	value, err := steps.Decode[T](name, saved)
+	return value, run.Failed(ctx, err)
 }
 
 // Checkpoint saves a value, such as a cursor, as JSON. It replaces the earlier one of that name, and
@@ -55,7 +64,7 @@ func Checkpoint[T any](ctx context.Context, name string, value T) error {
 	if err != nil {
 		return err
 	}
-	encoded, err := steps.Encode(name, &value)
+	encoded, err := steps.Encode(run, name, value)
 	if err != nil {
 		return err
 	}
@@ -75,8 +84,8 @@ func Saved[T any](ctx context.Context, name string) (zero T, _ error) {
 	return zero, nil
 }
 
-// Sleep returns ErrSuspended until d has passed since the task first called it with this name. The
-// task's time to live includes the sleep.
+// Sleep returns nil once d has passed since the task first called it with this name, and until then
+// ErrSuspended. The task's time to live includes the sleep.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	run, err := runOf(ctx, name)
 	if err != nil {

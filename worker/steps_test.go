@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,12 +77,13 @@ type siteWorker struct {
 	stop func()
 }
 
-// work starts a worker with one slot.
-func (s *site) work(h worker.Handlers, o worker.Options) siteWorker {
+// work starts a worker, by default with one slot.
+func (s *site) work(h worker.Handlers, o worker.Options, dial ...grpc.DialOption) siteWorker {
 	host := s.network.Host()
-	conn, err := grpc.NewClient(siteAddress, append(worker.DialOptions(nil), grpc.WithContextDialer(host.Dial))...)
+	dial = append(dial, grpc.WithContextDialer(host.Dial))
+	conn, err := grpc.NewClient(siteAddress, append(worker.DialOptions(nil), dial...)...)
 	s.ok(err)
-	o.Slots, o.DrainTimeout, o.Log = 1, time.Second, slog.New(slog.DiscardHandler)
+	o.Slots, o.DrainTimeout, o.Log = max(o.Slots, 1), time.Second, cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(s.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = worker.Run(ctx, conn, h, o) }) // a killed worker can't deliver its results

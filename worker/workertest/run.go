@@ -2,54 +2,90 @@ package workertest
 
 import (
 	"context"
-	"errors"
-	"maps"
+	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
-	pb "reparto/gen/reparto/v1"
 	"reparto/worker"
-	"reparto/worker/internal/failure"
 	"reparto/worker/internal/steps"
 )
 
-// Run keeps the steps and children of one task in memory. The zero value works. It has none of a
-// balancer's limits, retries or times: repartotest has those.
+// Run keeps the steps, children and journal of one task in memory. The zero value works. It has a balancer's limits
+// on sizes, but no retries and no clock of its own: repartotest has those.
 //
-//	run := workertest.Run{Children: worker.Handlers{"approve": yes, "pay": fakePay}}
+//	run := workertest.Run{Children: worker.Handlers{"approve": yes, "pay": fakePay}, CheckReplay: t}
 //	result, err := run.Call(t.Context(), refund, worker.Task{ID: "t", Payload: p})
 type Run struct {
 	// Children has the handlers of the children, by function, also of manual ones. A child runs once
-	// its parent waits for it. Without a handler, it does not end.
+	// its parent waits for it. Without a handler, it does not end, unless it is manual and expires; see Advance.
 	Children worker.Handlers
+	// CheckReplay, if set to the test's *testing.T, makes Call check that the handler can be interrupted anywhere.
+	// When Call has its outcome, it replays the handler from each state that the task has had. The test fails with the
+	// name of the call at which the handler decides differently, a payload or a checkpoint's value has changed, or a
+	// value does not survive its step.
+	//
+	// These replays call no function of a step and no child, but they repeat all code outside of steps. Their time
+	// grows with the square of the number of calls.
+	CheckReplay Reporter
+	// MaxPayload is the balancer's --max-payload, in bytes. 0: its default.
+	MaxPayload int
 
-	mu       sync.Mutex
 	attempts int
-	steps    map[string]*pb.Step
-	children map[string]*child
+	// playing is held while children run.
+	playing sync.Mutex
+	mu      sync.Mutex
+	ledger  ledger
+	check   *check // of the current Call, or nil
+	warned  map[string]bool
 }
 
-type child struct {
-	task    worker.Task
-	run     Run
-	outcome *pb.Input
+// Reporter is the part of testing.TB that a Run needs.
+type Reporter interface {
+	Helper()
+	Errorf(format string, args ...any)
 }
 
 // Call calls h until it has an outcome. As with a balancer, h begins again after each wait, so a test
 // notices effects outside of steps. Sleeps take no time. Call returns worker.ErrSuspended if h waits
 // for a child that has no handler. A later Call continues the task, as a retry or a new version would.
 func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
+	if r.CheckReplay == nil {
+		return r.call(ctx, h, t)
+	}
+	r.CheckReplay.Helper()
+	c := newCheck(h, t)
+	r.locked(func() { r.check = c })
+	result, err := r.call(ctx, h, t)
+	r.locked(func() { r.check = nil })
+	for _, fault := range c.faults(ctx, result, err) {
+		r.CheckReplay.Errorf("workertest: CheckReplay: %s", fault)
+	}
+	return result, err
+}
+
+func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
 	for payload := t.Payload; ctx.Err() == nil; {
 		r.attempts++
 		t.Attempt, t.Payload = r.attempts, slices.Clone(payload)
-		run := r.begin(t.ID)
-		result, err := h(run.In(ctx), t)
-		end := run.End(ctx)
-		if len(end.Waits) == 0 {
+		run := r.begin(ctx, t)
+		var result []byte
+		var err error
+		steps.Handle(func() { result, err = h(run.In(ctx), t) })
+		end := run.End(err)
+		r.locked(func() { r.ledger.finishAttempt(end.Journal, end.Replaces) })
+		switch {
+		case end.Err != nil:
+			return nil, end.Err
+		case !end.GivesBack() && err == nil && len(result) > r.maxPayload():
+			return nil, resultTooLarge(len(result), r.maxPayload())
+		case !end.GivesBack():
 			return result, err
+		case end.Again:
+			continue
 		}
-		if !end.Again && !slices.ContainsFunc(end.Waits, func(w *pb.Suspend) bool { return r.endWait(ctx, w) }) {
-			return nil, worker.ErrSuspended
+		if err := r.endFirst(ctx, end.Waits); err != nil {
+			return nil, err
 		}
 	}
 	return nil, context.Cause(ctx)
@@ -60,76 +96,58 @@ func (r *Run) Started() map[string]worker.Task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	tasks := map[string]worker.Task{}
-	for name, c := range r.children {
+	for name, c := range r.ledger.children {
 		tasks[name] = c.task
 	}
 	return tasks
 }
 
-func (r *Run) begin(id string) *steps.Run {
+// Advance lets time pass, as the handler's sleeps also do. A manual child without a handler expires when its time to
+// live is over, and the next Call gives the handler that failure.
+func (r *Run) Advance(d time.Duration) {
+	r.locked(func() { r.ledger.now += max(d, 0) })
+}
+
+func (r *Run) locked(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.steps == nil {
-		r.steps, r.children = map[string]*pb.Step{}, map[string]*child{}
-	}
-	var children []*pb.Input
-	for _, c := range r.children {
-		children = append(children, c.outcome)
-	}
-	save := func(s *pb.Save) (*pb.Saved, error) { return r.save(id, s), nil }
-	return steps.NewRun(save, slices.Collect(maps.Values(r.steps)), children)
+	f()
 }
 
-func (r *Run) save(parentID string, s *pb.Save) *pb.Saved {
+func (r *Run) maxPayload() int {
+	if r.MaxPayload > 0 {
+		return r.MaxPayload
+	}
+	return defaultMaxPayload
+}
+
+// begin returns the run of the next pass, which ends with ctx.
+func (r *Run) begin(ctx context.Context, t worker.Task) *steps.Run {
+	p := &pass{run: r, attempt: ctx, asked: map[string]time.Time{}}
+	host := steps.Host{Attempt: ctx, Save: p.save, Warn: r.warn, Journals: true, Hurries: true}
+	r.mu.Lock()
+	if r.warned == nil {
+		r.warned = map[string]bool{}
+	}
+	r.ledger.beginAttempt(t, r.maxPayload())
+	s := r.ledger.state
+	if c := r.check; c != nil {
+		c.beginPass(t.Attempt, s)
+		host.Observe = c.observe
+	}
+	r.mu.Unlock()
+	return steps.NewRun(host, s.steps, s.inputs, s.records)
+}
+
+func (r *Run) warn(w steps.Warning) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, step := range s.GetSteps() {
-		r.steps[step.GetName()] = step
+	if r.check != nil {
+		r.check.warn(w)
+		return
 	}
-	saved := &pb.Saved{}
-	for _, c := range s.GetChildren() {
-		id, t := parentID+":"+c.GetName(), c.GetTask()
-		r.children[c.GetName()] = &child{outcome: &pb.Input{Name: c.GetName(), TaskId: id}, task: worker.Task{
-			ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Metadata: t.GetMetadata(), Key: t.GetKey(), Priority: int(t.GetPriority()),
-		}}
-		saved.Children = append(saved.Children, &pb.Enqueued{TaskId: id})
+	if key := w.Message + w.Detail; !r.warned[key] {
+		r.warned[key] = true
+		slog.Warn(w.Message, "name", w.Name, "detail", w.Detail)
 	}
-	return saved
-}
-
-// endWait reports whether it could end a wait. The handler does not run meanwhile.
-func (r *Run) endWait(ctx context.Context, w *pb.Suspend) bool {
-	if name := w.GetSleepName(); name != "" {
-		r.steps[name] = &pb.Step{Name: name, Slept: true}
-	}
-	all := true
-	for _, name := range w.GetChildren() {
-		ended := r.children[name].finish(ctx, r.Children)
-		if ended && w.GetAny() {
-			return true
-		}
-		all = all && ended
-	}
-	return all
-}
-
-// finish runs the child, and reports whether it has ended.
-func (c *child) finish(ctx context.Context, handlers worker.Handlers) bool {
-	h := handlers[c.task.Function]
-	if ended := c.outcome.GetState() != pb.TaskState_TASK_STATE_UNSPECIFIED; ended || h == nil {
-		return ended
-	}
-	ctx, _ = Context(ctx) // its output is not its parent's
-	c.run.Children = handlers
-	result, err := c.run.Call(ctx, h, c.task)
-	switch {
-	case errors.Is(err, worker.ErrSuspended):
-		return false
-	case err != nil:
-		combined := failure.Combine(err)
-		c.outcome.State, c.outcome.Failure = pb.TaskState_TASK_STATE_FAILED, combined.Failure()
-	default:
-		c.outcome.State, c.outcome.Result = pb.TaskState_TASK_STATE_SUCCEEDED, result
-	}
-	return true
 }

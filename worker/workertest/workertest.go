@@ -13,6 +13,7 @@ package workertest
 import (
 	"context"
 
+	"reparto/worker"
 	"reparto/worker/internal/output"
 )
 
@@ -22,7 +23,8 @@ type Output struct{ recorder output.Recorder }
 // Context returns a context for a handler, which ends with parent, and the handler's output.
 func Context(parent context.Context) (context.Context, *Output) {
 	o := &Output{}
-	return new(Run).begin("task").In(o.recorder.In(parent)), o
+	ctx := o.recorder.In(parent)
+	return new(Run).begin(ctx, worker.Task{ID: "task"}).In(ctx), o
 }
 
 // Data returns all data of worker.Emit, joined.

@@ -14,7 +14,11 @@ const maxTypeLen = 128
 func TypeOf(err error) string {
 	const deepest = 100 // an error may wrap itself
 	for range deepest {
-		switch name := fmt.Sprintf("%T", err); name {
+		name := fmt.Sprintf("%T", err)
+		if standIn, ok := err.(interface{ OriginalType() string }); ok {
+			name = standIn.OriginalType()
+		}
+		switch name {
 		case "<nil>", "*errors.errorString":
 			return ""
 		case "*failure.Error", "*fmt.wrapError":

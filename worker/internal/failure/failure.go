@@ -34,6 +34,8 @@ type Error struct {
 	Type *string
 	// Snooze gives the task back for the time in After.
 	Snooze bool
+	// ByPolicy means that a RetryPolicy has added this wrapper, and not the handler.
+	ByPolicy bool
 }
 
 // Choice is whether a handler asks for another attempt.
@@ -74,6 +76,20 @@ func Combine(err error) Error {
 		}
 		sum.Reason, sum.Stack, sum.Abandon = cmp.Or(sum.Reason, e.Reason), cmp.Or(sum.Stack, e.Stack), sum.Abandon || e.Abandon
 		sum.Type, err = cmp.Or(sum.Type, e.Type), e.Err
+	}
+}
+
+// Chosen reports whether the handler itself has given err a reason, or has decided about a retry.
+func Chosen(err error) bool {
+	for {
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
+			return false
+		}
+		if !e.ByPolicy && (e.Reason != "" || e.Retry != Unset) {
+			return true
+		}
+		err = e.Err
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 	frameWeight = 1 << 20
 	saveWeight  = frameWeight / 256
 	childWeight = frameWeight/1000 + 1
-	nameWeight  = frameWeight/maxNames + 1
+	nameWeight  = frameWeight/MaxNames + 1
 )
 
 // Weight returns what a wait counts in a frame, which is more than its size.

@@ -1,24 +1,25 @@
-// Package steps has the state of a handler that saves steps, starts children and waits; see STEPS in
-// worker.proto. A Run answers calls from what the task has saved, and passes the others to a Saver.
+// Package steps has the state of a handler that saves steps, starts children and waits; see STEPS and JOURNAL in
+// worker.proto. A Run answers calls from what the task has saved, and passes the others to its Host.
+//
+// A call enters, replays its outcome or does its work, and receives the outcome in its turn (call.go). Before the
+// work begins something, the journal has all that has led to it (begin.go). A wait that is not over blocks until
+// nothing else runs, and then unwinds the handler (waits.go). End decides what the next pass forgets (end.go).
 package steps
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
-	"sync/atomic"
-	"unicode"
-	"unicode/utf8"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/journal"
 )
 
 // The contract's limits.
 const (
-	maxNames   = 10_000
+	MaxNames   = 10_000
 	maxNameLen = 128
 )
 
@@ -28,9 +29,47 @@ var ErrSuspended = errors.New("the task is suspended: return this error, and the
 // ErrReturned is the error of a call from a goroutine that has outlived its handler.
 var ErrReturned = errors.New("the task's handler has returned: wait for its goroutines first")
 
-// Saver sends a save and blocks until it is answered. An error means that the assignment is over.
-type Saver func(*pb.Save) (*pb.Saved, error)
+// Host is the worker of a run, or a fake.
+type Host struct {
+	// Attempt ends when the assignment is over.
+	Attempt context.Context
+	// Save sends a save, and blocks until it is answered, or the context or the assignment ends.
+	Save func(context.Context, *pb.Save) (*pb.Saved, error)
+	// Contact blocks while the assignment may have been given to another worker. name is for an error.
+	// nil: that can't happen.
+	Contact func(ctx context.Context, name string) error
+	// Warn must not block.
+	Warn func(Warning)
+	// Journals means that the balancer stores records.
+	Journals bool
 
+	// The other fields are for a fake.
+
+	// Hurries means that a wait lingers for long only if the run is Parallel.
+	Hurries bool
+	// Dry means that nothing begins: such a call waits for ever instead.
+	Dry bool
+	// Observe, if not nil, gets the calls of the handler. It must not block.
+	Observe func(Observed)
+}
+
+// Warning is a fault of a handler that does not fail its task.
+type Warning struct {
+	// Message is a constant, Name that of the call, and Detail may be empty.
+	Message, Name, Detail string
+}
+
+// Observed is a call, when it is made, and again when it begins something.
+type Observed struct {
+	// Kind is "step", "checkpoint", "sleep", "child" or "wait".
+	Kind, Name string
+	// Content is a digest of a checkpoint's value, or of children in any order.
+	Content uint64
+	// Nested means that the function of a step has made the call, and Late that the handler is unwound already.
+	Nested, Late, Begins bool
+}
+
+// kind is the kind of a call.
 type kind string
 
 const (
@@ -38,6 +77,7 @@ const (
 	checkpoint kind = "checkpoint"
 	sleep      kind = "sleep"
 	child      kind = "child"
+	waitFor    kind = "wait"
 )
 
 // entry is what a task has saved under a name.
@@ -47,33 +87,73 @@ type entry struct {
 	child *pb.Input
 }
 
-// Run is one call of a handler. Its methods may be called concurrently.
+// phase is how far a run is. It only rises.
+type phase int
+
+const (
+	live     phase = iota
+	unwound        // its waits have returned ErrSuspended
+	returned       // its handler has
+)
+
+// Run is one pass: one call of a handler. Its methods may be called concurrently.
 type Run struct {
-	save Saver
-	// strayWait means that a step's function got ErrSuspended for a context other than its own. That
-	// does not identify the step, so none that is still running is saved.
-	strayWait atomic.Bool
+	host    Host
+	origins origins
 
 	mu    sync.Mutex
+	phase phase
 	saved map[string]entry
-	used  map[string]bool // in this run
-	waits []*pb.Suspend   // that are not over; with one of them, the run is suspended
-	// interrupted is why a save got no answer.
+	used  map[string]bool // by calls of this pass that have not failed
+	// tries counts the calls that have had each result of journal.ID.Inner, and that may be made again.
+	tries map[journal.ID]int
+	// clock counts the calls that were made and the failures that were received.
+	clock int
+	open  int // calls that have not returned
+	// firstRoot is origin.root of the first call.
+	firstRoot uintptr
+	// saving counts those of them that are steps whose functions have succeeded.
+	saving int
+	// changed is closed when a call is made or returns. nil: nobody waits for that.
+	changed chan struct{}
+
+	journal *journal.Journal
+	order   *journal.Order
+	// recorded is closed when the record that is on its way is answered. nil: there is none.
+	recorded chan struct{}
+
+	contents contents
+	failures failures
+	waits    waits
+
+	// interrupted is why a call was ended by the end of the assignment.
 	interrupted error
-	calls       int           // that have not returned
-	idle        chan struct{} // set by End, and closed when calls is 0
-	// These decide Ending.Again.
-	concurrent, advanced, turnedAway bool
+	// verdict, if not nil, fails the attempt whatever the handler returns.
+	verdict error
+	// advanced means that this pass has saved a step or a child, or has got a child's outcome.
+	advanced bool
+	// resumed means that the handler has read a checkpoint, so that it may make other calls than earlier passes did.
+	resumed bool
 }
 
-// NewRun returns the run of an assignment with these steps and children.
-func NewRun(save Saver, steps []*pb.Step, children []*pb.Input) *Run {
-	r := &Run{save: save, saved: make(map[string]entry, len(steps)+len(children)), used: map[string]bool{}}
+// NewRun returns the run of an assignment with these steps, children and records. Of two steps or children with one
+// name, the later counts.
+func NewRun(host Host, steps []*pb.Step, children []*pb.Input, records [][]byte) *Run {
+	r := &Run{
+		host: host, saved: make(map[string]entry, len(steps)+len(children)), used: make(map[string]bool, len(steps)),
+		tries: map[journal.ID]int{}, journal: journal.Load(records),
+	}
+	r.origins.byPlace = map[uint64]origin{}
+	r.order = journal.NewOrder(&r.mu, r.journal)
 	for _, s := range steps {
 		r.keepStep(s)
 	}
 	for _, c := range children {
 		r.keepChild(c)
+	}
+	if r.journal.Unreadable() {
+		host.Warn(Warning{Message: "the task's journal is from another SDK or a newer version, and is ignored: " +
+			"steps that have failed run again"})
 	}
 	return r
 }
@@ -88,7 +168,12 @@ func (r *Run) keepStep(s *pb.Step) {
 	r.saved[s.GetName()] = e
 }
 
-func (r *Run) keepChild(c *pb.Input) { r.saved[c.GetName()] = entry{kind: child, child: c} }
+func (r *Run) keepChild(c *pb.Input) {
+	if _, known := r.saved[c.GetName()]; !known {
+		r.contents.add(c.GetName(), c.GetDigest())
+	}
+	r.saved[c.GetName()] = entry{kind: child, child: c}
+}
 
 func (r *Run) lookup(name string) (entry, bool) {
 	r.mu.Lock()
@@ -104,6 +189,14 @@ func (r *Run) Names() int {
 	return len(r.saved)
 }
 
+// Parallel reports whether calls of the handler have overlapped or have come from different goroutines, in this pass
+// or an earlier one.
+func (r *Run) Parallel() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.journal.Parallel()
+}
+
 type runKey struct{}
 
 // In returns a context for a handler that has no worker.
@@ -115,101 +208,68 @@ func RunIn(ctx context.Context) *Run {
 	return r
 }
 
-// call runs f as one call of the handler, which takes these names unless it fails.
-func (r *Run) call(ctx context.Context, k kind, names []string, f func() error) error {
-	in, depth := scopeOf(ctx)
-	err := r.enter(context.Cause(ctx), k, names, in != nil)
-	if err == nil {
-		defer func() { r.leave(names) }() // also after a panic
-		if err = f(); err == nil {
-			names = nil
-		}
+// awaitChange releases r.mu until something changes, and returns true, or until ctx ends.
+func (r *Run) awaitChange(ctx context.Context) bool {
+	if r.changed == nil {
+		r.changed = make(chan struct{})
 	}
-	if errors.Is(err, ErrSuspended) {
-		if in != nil {
-			in.unwound.Store(true)
-		}
-		if scopesOnStack() > depth {
-			r.strayWait.Store(true)
-		}
+	changed := r.changed
+	r.mu.Unlock()
+	defer r.mu.Lock()
+	select {
+	case <-changed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (r *Run) signalChange() {
+	if r.changed != nil {
+		close(r.changed)
+		r.changed = nil
+	}
+}
+
+// send saves s, and keeps what the answer says. name is for an error. Only a save with a wait ends with ctx, since
+// its answer may be held for long.
+func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, error) {
+	if s.GetWait() == nil {
+		ctx = r.host.Attempt
+	}
+	answer, err := r.host.Save(ctx, s)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case err != nil:
+		return nil, r.interruption(err)
+	case answer.GetError() != nil:
+		return answer, Refusal(name, answer.GetError())
+	case len(answer.GetChildren()) != len(s.GetChildren()):
+		return nil, fmt.Errorf("%q: the balancer answered for %d of %d children",
+			name, len(answer.GetChildren()), len(s.GetChildren()))
+	}
+	for _, saved := range s.GetSteps() {
+		r.keepStep(saved)
+		r.advanced = r.advanced || !saved.GetReplace()
+	}
+	err = r.keepStarted(s.GetChildren(), answer)
+	for _, c := range answer.GetInputs() {
+		r.keepChild(c)
+		r.advanced = true
+	}
+	return answer, err
+}
+
+// interruption returns err, which has ended a call. If that was the end of the assignment, no result counts.
+func (r *Run) interruption(err error) error {
+	if r.host.Attempt.Err() != nil {
+		r.interrupted = err
 	}
 	return err
 }
 
-func (r *Run) enter(ended error, k kind, names []string, inStep bool) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case len(r.waits) > 0:
-		r.turnedAway = true
-		return ErrSuspended
-	case r.idle != nil:
-		return ErrReturned
-	case ended != nil:
-		return ended
-	}
-	for _, name := range names {
-		if err := r.checkName(name, k); err != nil {
-			return err
-		}
-	}
-	for _, name := range names {
-		r.used[name] = k != checkpoint
-	}
-	r.concurrent = r.concurrent || r.calls > 0 && !inStep
-	r.calls++
-	return nil
-}
-
-func (r *Run) checkName(name string, k kind) error {
-	e, saved := r.saved[name]
-	switch {
-	case name == "" || len(name) > maxNameLen || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return Misuse(name, reason.InvalidStep, fmt.Sprintf("a name has 1 to %d bytes of UTF-8, without control characters", maxNameLen))
-	case saved && e.kind != k:
-		return Misuse(name, reason.StepNameReused, fmt.Sprintf("the task has a %s of this name: give the %s another one", e.kind, k))
-	case r.used[name]:
-		return Misuse(name, reason.StepNameReused, "the handler has used this name already: in a loop, add the index to it")
-	}
-	return nil
-}
-
-func (r *Run) leave(free []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, name := range free {
-		delete(r.used, name)
-	}
-	if r.calls--; r.calls == 0 && r.idle != nil {
-		close(r.idle)
-	}
-}
-
-// Ending is how a run ends. Unless it is empty, it overrides the handler's result.
-type Ending struct {
-	// Waits suspend the task.
-	Waits []*pb.Suspend
-	// Again means that the suspension has stopped another goroutine between two calls. The task
-	// should run again at once, because its waits may depend on what that goroutine does next.
-	Again bool
-	// Interrupted is the error of a Saver.
-	Interrupted error
-}
-
-// End is called when the handler has returned. If the run is suspended, End blocks until the
-// calls of other goroutines have returned, or ctx ends.
-func (r *Run) End(ctx context.Context) Ending {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	idle := make(chan struct{})
-	if r.idle = idle; len(r.waits) > 0 && r.calls > 0 {
-		r.mu.Unlock()
-		select {
-		case <-idle:
-		case <-ctx.Done():
-		}
-		r.mu.Lock()
-		r.turnedAway = true // their next calls will be
-	}
-	return Ending{Waits: r.waits, Again: r.concurrent && r.advanced && r.turnedAway, Interrupted: r.interrupted}
+func tooManyChildren(name string) error {
+	return Misuse(name, reason.TooManySteps,
+		fmt.Sprintf("a task has at most %d names: start children that each start a part", MaxNames))
 }

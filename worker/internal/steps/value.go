@@ -4,17 +4,44 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"reparto/gen/reason"
 )
 
-// Encode returns a value as JSON.
-func Encode(name string, value any) ([]byte, error) {
-	encoded, err := json.Marshal(value)
+// Encode returns a value as JSON. It warns if Decode will return something else.
+func Encode[T any](r *Run, name string, value T) ([]byte, error) {
+	encoded, err := json.Marshal(&value)
 	if err != nil {
 		return nil, Misuse(name, reason.StepValueInvalid, "the value can't be encoded: "+err.Error())
 	}
+	lost := lossesOf(value, encoded)
+	if lost.rounds {
+		encoded = append(encoded, exactMark...)
+		lost = lossesOf(value, encoded)
+	}
+	if lost.first != "" {
+		r.host.Warn(Warning{Name: name, Detail: lost.first, Message: "a value changes when it is saved as JSON: " +
+			"use exported fields and concrete types"})
+	}
 	return encoded, nil
+}
+
+func lossesOf[T any](value T, encoded []byte) (lost losses) {
+	var decoded T
+	if err := unmarshal(encoded, &decoded); err != nil {
+		lost.note("can't be decoded: %v", err)
+		return lost
+	}
+	lost.compare(reflect.ValueOf(&value).Elem(), reflect.ValueOf(&decoded).Elem())
+	return lost
+}
+
+func unmarshal(saved []byte, to any) error {
+	if bytes.HasSuffix(saved, []byte(exactMark)) {
+		return decodeExactly(saved, to)
+	}
+	return json.Unmarshal(saved, to)
 }
 
 // Decode returns a saved value. T may have gained or lost fields since. If it has done both, a field
@@ -23,11 +50,11 @@ func Decode[T any](name string, saved []byte) (T, error) {
 	var value, zero T
 	strict := json.NewDecoder(bytes.NewReader(saved))
 	strict.DisallowUnknownFields()
-	if strict.Decode(&value) == nil && len(bytes.TrimSpace(saved[strict.InputOffset():])) == 0 && string(saved) != "null" {
+	if !bytes.HasSuffix(saved, []byte(exactMark)) && strict.Decode(&value) == nil && len(bytes.TrimSpace(saved[strict.InputOffset():])) == 0 && string(saved) != "null" {
 		return value, nil
 	}
 	value = zero
-	err := json.Unmarshal(saved, &value)
+	err := unmarshal(saved, &value)
 	if err == nil {
 		err = compare(saved, &value)
 	}

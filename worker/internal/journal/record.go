@@ -1,0 +1,154 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/binary"
+	"time"
+)
+
+// A record is what one save or result appends to the journal; see JOURNAL in worker.proto. Records are stored, so a
+// change of this format needs a new version, and the old one must stay readable. Numbers are unsigned varints.
+//
+//	record  = "G" 0x01 first item...
+//	item    = op call rest
+//	call    = the 8 bytes of an ID, big-endian
+//	rest    = for opCalled and opReceived: count call...     the steps around the call
+//	          for opFailed: flags mode cancel eclipsed took then size error
+//	          otherwise nothing
+//
+// first is how many items precede the record, so that one which is sent twice changes nothing. A record whose first
+// is 0 begins the journal. flags has flagActed and flagPanicked; took is in milliseconds; then is a call.
+type record struct {
+	first int
+	items []item
+}
+
+const header = "G\x01"
+
+type op byte
+
+const (
+	opCalled    op = 1 // the handler has made the call
+	opReceived  op = 2 // the handler has received its outcome
+	opVoided    op = 3 // an earlier opReceived no longer holds
+	opFailed    op = 4 // the outcome is this failure; it replaces an earlier one
+	opForgotten op = 5 // an earlier opFailed no longer holds
+)
+
+const (
+	flagActed    = 1 << 0
+	flagPanicked = 1 << 1
+)
+
+type item struct {
+	op      op
+	call    ID
+	inside  []ID
+	failure *Failure
+}
+
+func (r record) encode() []byte {
+	b := binary.AppendUvarint([]byte(header), uint64(r.first))
+	for _, it := range r.items {
+		b = appendID(append(b, byte(it.op)), it.call)
+		switch it.op {
+		case opCalled, opReceived:
+			b = binary.AppendUvarint(b, uint64(len(it.inside)))
+			for _, id := range it.inside {
+				b = appendID(b, id)
+			}
+		case opFailed:
+			b = appendFailure(b, it.failure)
+		case opVoided, opForgotten:
+		}
+	}
+	return b
+}
+
+func appendID(b []byte, id ID) []byte { return binary.BigEndian.AppendUint64(b, uint64(id)) }
+
+func appendFailure(b []byte, f *Failure) []byte {
+	var flags byte
+	if f.Acted {
+		flags |= flagActed
+	}
+	if f.Panicked {
+		flags |= flagPanicked
+	}
+	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Eclipsed))
+	b = binary.AppendUvarint(b, uint64(f.Took.Milliseconds()))
+	b = appendID(b, f.Then)
+	b = binary.AppendUvarint(b, uint64(len(f.Error)))
+	return append(b, f.Error...)
+}
+
+func decode(b []byte) (_ record, ok bool) {
+	rest, ok := bytes.CutPrefix(b, []byte(header))
+	if !ok {
+		return record{}, false
+	}
+	in := reader{rest: rest}
+	r := record{first: in.number(1 << 30)}
+	for len(in.rest) > 0 {
+		r.items = append(r.items, in.item())
+	}
+	return r, !in.broken
+}
+
+// reader returns zero values once it is broken.
+type reader struct {
+	rest   []byte
+	broken bool
+}
+
+func (in *reader) fail() { in.rest, in.broken = nil, true }
+
+func (in *reader) bytes(n int) []byte {
+	if n > len(in.rest) {
+		in.fail()
+		return make([]byte, n)
+	}
+	taken := in.rest[:n:n]
+	in.rest = in.rest[n:]
+	return taken
+}
+
+func (in *reader) number(most int) int {
+	n, size := binary.Uvarint(in.rest)
+	if size <= 0 || n > uint64(most) {
+		in.fail()
+		return 0
+	}
+	in.rest = in.rest[size:]
+	return int(n)
+}
+
+func (in *reader) id() ID { return ID(binary.BigEndian.Uint64(in.bytes(8))) }
+
+func (in *reader) item() item {
+	it := item{op: op(in.number(int(opForgotten))), call: in.id()}
+	switch it.op {
+	case opCalled, opReceived:
+		for range in.number(len(in.rest) / 8) {
+			it.inside = append(it.inside, in.id())
+		}
+	case opFailed:
+		it.failure = in.failure()
+	case opVoided, opForgotten:
+	default:
+		in.fail()
+	}
+	return it
+}
+
+func (in *reader) failure() *Failure {
+	flags := in.number(flagActed | flagPanicked)
+	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0}
+	f.Mode = Mode(in.number(int(RunAgain)))
+	f.Cancel = Cancel(in.number(int(TimedOut)))
+	f.Eclipsed = Eclipse(in.number(int(ByFailure)))
+	f.Took = time.Duration(in.number(int(LongestTook.Milliseconds()))) * time.Millisecond
+	f.Then = in.id()
+	f.Error = in.bytes(in.number(len(in.rest)))
+	return f
+}

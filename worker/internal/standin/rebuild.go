@@ -1,0 +1,157 @@
+package standin
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"reparto/worker/internal/failure"
+)
+
+// Copy is a rebuilt error.
+type Copy struct {
+	Err        error
+	recognized atomic.Bool
+}
+
+// Recognized reports whether Err is the original, or has matched a target of errors.Is or errors.As as that would.
+func (c *Copy) Recognized() bool { return c.recognized.Load() }
+
+// Rebuild returns the error for a result of Save. It calls no constructor of the application.
+func Rebuild(saved []byte) *Copy {
+	var n node
+	if json.Unmarshal(saved, &n) != nil {
+		n = node{Text: "the saved error of the step can't be read"}
+	}
+	c := &Copy{}
+	c.Err = c.rebuild(&n)
+	c.recognized.Store(n.Known > 0)
+	return c
+}
+
+func (c *Copy) rebuild(n *node) error {
+	if 0 < n.Known && n.Known <= len(wellKnown) {
+		return wellKnown[n.Known-1]
+	}
+	e := standIn{node: n, copy: c}
+	for _, cause := range n.Causes {
+		if cause != nil {
+			e.causes = append(e.causes, c.rebuild(cause))
+		}
+	}
+	if v := n.Verdict; v != nil {
+		return &failure.Error{
+			Err:    append(e.causes, errors.New(n.Text))[0],
+			Reason: v.Reason, Retry: v.Retry, After: v.After, Snooze: v.Snooze, ByPolicy: v.ByPolicy, Type: v.Type,
+		}
+	}
+	if n.Joined {
+		return &Joined{e}
+	}
+	return &Error{e}
+}
+
+// Error stands for an error with at most one cause.
+type Error struct{ standIn }
+
+// Unwrap returns the cause, or nil.
+func (e *Error) Unwrap() error {
+	if len(e.causes) == 0 {
+		return nil
+	}
+	return e.causes[0]
+}
+
+// Joined stands for an error with a list of causes.
+type Joined struct{ standIn }
+
+// Unwrap returns the causes.
+func (e *Joined) Unwrap() []error { return e.causes }
+
+type standIn struct {
+	node   *node
+	causes []error
+	copy   *Copy
+}
+
+func (e *standIn) Error() string { return e.node.Text }
+
+func (e *standIn) saved() node { return *e.node }
+
+// OriginalType is for failure.TypeOf.
+func (e *standIn) OriginalType() string { return e.node.Type }
+
+// Is reports whether the original would have matched the target, as far as its type, text and fields tell.
+func (e *standIn) Is(target error) bool {
+	matches := e.is(target)
+	if matches {
+		e.copy.recognized.Store(true)
+	}
+	return matches
+}
+
+func (e *standIn) is(target error) bool {
+	if at := slices.Index(wellKnown, target); at >= 0 {
+		return slices.Contains(e.node.Is, at+1)
+	}
+	t := reflect.TypeOf(target)
+	if t == nil || t.String() != e.node.Type {
+		return false
+	}
+	if cutText(target) == e.node.Text {
+		return true
+	}
+	if _, hasMethod := target.(interface{ Is(error) bool }); !hasMethod {
+		return false
+	}
+	built, whole := e.node.build(t, e.causes)
+	return whole && built.Interface().(interface{ Is(error) bool }).Is(target)
+}
+
+// As sets a target of the original's type to a value with its plain fields. It also serves the interfaces for
+// timeouts, such as net.Error, and for the status of a gRPC call.
+func (e *standIn) As(target any) bool {
+	to := reflect.ValueOf(target).Elem()
+	if to.Kind() == reflect.Interface {
+		return e.asInterface(to)
+	}
+	if to.Type().String() != e.node.Type {
+		return false
+	}
+	built, whole := e.node.build(to.Type(), e.causes)
+	to.Set(built)
+	if whole {
+		e.copy.recognized.Store(true)
+	}
+	return true
+}
+
+func (e *standIn) asInterface(to reflect.Value) bool {
+	var offers []error
+	if e.node.Timeout != nil {
+		offers = append(offers, netError{e.node})
+	}
+	if saved := new(spb.Status); e.node.Status != nil && proto.Unmarshal(e.node.Status, saved) == nil {
+		offers = append(offers, status.ErrorProto(saved))
+	}
+	for _, offer := range offers {
+		if offer != nil && reflect.TypeOf(offer).Implements(to.Type()) {
+			to.Set(reflect.ValueOf(offer))
+			e.copy.recognized.Store(true)
+			return true
+		}
+	}
+	return false
+}
+
+type netError struct{ node *node }
+
+func (e netError) Error() string   { return e.node.Text }
+func (e netError) Timeout() bool   { return *e.node.Timeout }
+func (e netError) Temporary() bool { return e.node.Temporary }

@@ -1,0 +1,266 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"reparto/gen/reason"
+	"reparto/worker/internal/journal"
+	"reparto/worker/internal/standin"
+)
+
+// call is one call of the handler.
+type call struct {
+	kind kind
+	// name is that of the call, which for a list of children is not among names.
+	name string
+	// names are those that it takes, unless it fails.
+	names []string
+	// content is Observed.Content.
+	content uint64
+	// outer is the step whose function has made the call, or nil. inside has the IDs of all such steps.
+	outer  *call
+	inside []journal.ID
+	origin origin
+
+	// The run's mutex guards the rest.
+
+	// id is a Try of group. Both are 0 for a call that has no place in the journal.
+	id, group journal.ID
+	made      int // Run.clock
+	began     time.Time
+	ended     time.Time // only after a failure
+	// retries is the result of triesAgainLater.
+	retries bool
+	// known means that an earlier pass with overlapping calls has made it.
+	known bool
+	open  bool
+	// saving means that it counts in Run.saving.
+	saving bool
+	// waits counts its own open wait and those inside it. With one, it does not run.
+	waits int
+	// cancelled means that the end of its context has reached it.
+	cancelled bool
+	// failures are those that calls inside it have received.
+	failures []*received
+	// unfollowed are those of them, and not of deeper calls, after which its function has made no call.
+	unfollowed []*received
+}
+
+// letters are a part of each journal.ID, and so are stored.
+var letters = map[kind]byte{step: 's', sleep: 'z', child: 'c', waitFor: 'w', checkpoint: 'k'}
+
+type callKey struct{}
+
+func newCall(ctx context.Context, k kind, name string) *call {
+	c := &call{kind: k, name: name}
+	if c.outer, _ = ctx.Value(callKey{}).(*call); c.outer != nil {
+		c.inside = append(slices.Clip(c.outer.inside), c.outer.id)
+	}
+	return c
+}
+
+// depth returns how many open steps are around the call.
+func (c *call) depth() (n int) {
+	for outer := c.outer; outer != nil; outer = outer.outer {
+		if outer.open {
+			n++
+		}
+	}
+	return n
+}
+
+// do makes a call. done reports under the mutex whether the task has its outcome; otherwise work gets it.
+func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() error) (err error) {
+	c.origin = r.origins.ofCaller()
+	replayed, saved, err := r.enter(ctx, c, done)
+	if err != nil {
+		return err
+	}
+	finished := false
+	defer func() {
+		if !finished {
+			r.abandon(ctx, c, recover())
+		}
+	}()
+	var earlier *replay
+	if replayed != nil {
+		earlier = r.replay(ctx, c, replayed)
+	}
+	if earlier != nil {
+		err = earlier.copy.Err
+	} else if !saved {
+		err = work()
+	}
+	finished = true
+	r.receive(ctx, c, outcome{err: err, replay: earlier})
+	if earlier != nil && replayed.Panicked {
+		panic(earlier.panicValue())
+	}
+	return err
+}
+
+// abandon ends a call whose work has panicked with a value, and panics again. nil means runtime.Goexit.
+func (r *Run) abandon(ctx context.Context, c *call, value any) {
+	if value == nil {
+		r.receive(ctx, c, outcome{err: ErrReturned})
+		return
+	}
+	r.receive(ctx, c, outcome{err: PanicError(value), panicked: true})
+	panic(value)
+}
+
+// enter opens a call. It returns the failure of an earlier pass, if any, and whether the task has an outcome.
+func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.Failure, saved bool, _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.observe(c, false)
+	if err := r.closed(c); err != nil {
+		return nil, false, err
+	}
+	saved = done()
+	if err := r.claim(c); err != nil {
+		return nil, false, err
+	}
+	r.clock++
+	c.made, c.began, c.open = r.clock, time.Now(), true
+	r.firstRoot = cmp.Or(r.firstRoot, c.origin.root)
+	// The winner of a race may have its outcome before another goroutine makes a call.
+	if r.open > c.depth() || c.origin.root != r.firstRoot {
+		r.journal.SetParallel()
+	}
+	r.open++
+	r.waits.running++
+	r.identify(c)
+	r.follow(c, ctx.Err() == nil)
+	if c.id == 0 {
+		return nil, false, nil
+	}
+	c.known = r.order.Call(c.id, c.inside)
+	failure := r.journal.Failure(c.id)
+	if failure != nil && failure.Mode == journal.RunAgain {
+		failure = nil
+	}
+	if saved && failure == nil {
+		r.order.Replay(c.id)
+	}
+	return failure, saved, nil
+}
+
+// orderedCheckpoints is how many checkpoints of one name have a place in the journal. A handler may make millions,
+// and once it continues at one, it does not repeat those before.
+const orderedCheckpoints = 16
+
+func (r *Run) identify(c *call) {
+	var outer journal.ID
+	if c.outer != nil {
+		outer = c.outer.id
+	}
+	group := outer.Inner(letters[c.kind], c.name)
+	if c.kind == checkpoint && (r.resumed || r.tries[group] == orderedCheckpoints) {
+		return
+	}
+	c.group, c.id = group, group.Try(r.tries[group])
+	if c.kind == waitFor || c.kind == checkpoint {
+		r.tries[group]++
+	}
+}
+
+func (r *Run) observe(c *call, begins bool) {
+	if r.host.Observe != nil {
+		r.host.Observe(Observed{string(c.kind), c.name, c.content, c.outer != nil, r.waits.over.Load(), begins})
+	}
+}
+
+// closed returns why no call may begin any more, or nil.
+func (r *Run) closed(c *call) error {
+	switch {
+	case r.waits.over.Load():
+		r.turnAway(c)
+		return ErrSuspended
+	case r.phase == returned:
+		return ErrReturned
+	}
+	return context.Cause(r.host.Attempt)
+}
+
+func (r *Run) claim(c *call) error {
+	for _, name := range c.names {
+		if err := r.checkName(name, c.kind); err != nil {
+			return err
+		}
+	}
+	for _, name := range c.names {
+		r.used[name] = c.kind != checkpoint
+	}
+	return nil
+}
+
+func (r *Run) checkName(name string, k kind) error {
+	e, saved := r.saved[name]
+	switch {
+	case name == "" || len(name) > maxNameLen || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return Misuse(name, reason.InvalidStep,
+			fmt.Sprintf("a name has 1 to %d bytes of UTF-8, without control characters", maxNameLen))
+	case saved && e.kind != k:
+		return Misuse(name, reason.StepNameReused,
+			fmt.Sprintf("the task has a %s of this name: give the %s another one", e.kind, k))
+	case r.used[name]:
+		return Misuse(name, reason.StepNameReused, "the handler has used this name already: in a loop, add the index to it")
+	}
+	return nil
+}
+
+// outcome is how a call ends.
+type outcome struct {
+	err      error
+	panicked bool
+	// replay is set if err is from an earlier pass.
+	replay *replay
+}
+
+// receive closes a call when it is the turn of its outcome.
+func (r *Run) receive(ctx context.Context, c *call, o outcome) {
+	var savedError []byte
+	if o.err != nil && o.replay == nil && r.host.Journals && !r.waits.over.Load() {
+		savedError = standin.Save(o.err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer r.leave(c, o.err != nil)
+	if r.host.Attempt.Err() != nil {
+		r.order.Close() // others may wait for this outcome
+	}
+	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil }
+	if c.id != 0 && counts() {
+		r.order.Receive(c.id, c.inside, func() bool { return r.open == c.depth()+1 })
+	}
+	if o.err != nil && counts() {
+		r.fail(ctx, c, o, savedError)
+	}
+}
+
+func (r *Run) leave(c *call, failed bool) {
+	if failed && c.kind != waitFor && c.kind != checkpoint {
+		r.tries[c.group]++
+		for _, name := range c.names {
+			delete(r.used, name)
+		}
+	}
+	c.open = false
+	r.open--
+	if c.saving {
+		r.saving--
+	}
+	if c.waits == 0 {
+		r.waits.running--
+	}
+	r.signalChange()
+	r.noteActivity()
+}

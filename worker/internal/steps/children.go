@@ -1,0 +1,177 @@
+package steps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+)
+
+// Start starts a child, unless the task has one of its name. With waits, it returns nil only when that has finished.
+func (r *Run) Start(ctx context.Context, one *pb.Child, waits bool) error {
+	name := one.GetName()
+	c := newCall(ctx, child, name)
+	c.names, c.content = []string{name}, Digest(one.GetTask())
+	var swapped error
+	done := func() bool {
+		r.contents.setManual(one)
+		swapped = r.checkContent(name, c.content)
+		return swapped == nil && r.saved[name].child != nil && (!waits || r.finished(name))
+	}
+	return r.do(ctx, c, done, func() error {
+		if swapped != nil {
+			return swapped
+		}
+		return r.startOne(ctx, c, one, waits)
+	})
+}
+
+func (r *Run) startOne(ctx context.Context, c *call, one *pb.Child, waits bool) error {
+	wait := &pb.Suspend{Children: []string{c.name}}
+	if r.Child(c.name) != nil {
+		return r.awaitChildren(ctx, c, wait)
+	}
+	saves, err := batch([]*pb.Child{one})
+	if err != nil {
+		return err
+	}
+	if err := r.begin(ctx, c); err != nil {
+		return err
+	}
+	if waits {
+		saves[0].Wait = wait
+	}
+	answer, err := r.send(ctx, c.name, saves[0])
+	if err == nil {
+		r.mu.Lock()
+		err = r.checkContent(c.name, c.content)
+		r.mu.Unlock()
+	}
+	if !waits {
+		return err
+	}
+	return r.afterAsking(ctx, c, wait, answer, err)
+}
+
+// StartAll starts those of the children that the task does not have. They come with the names name/0, name/1 and so
+// on, and get those of the children that have their contents.
+func (r *Run) StartAll(ctx context.Context, name string, children []*pb.Child) error {
+	if len(children) > MaxNames {
+		return tooManyChildren(children[MaxNames].GetName())
+	}
+	c := newCall(ctx, child, name+"/")
+	l := newList(name, children)
+	for _, digest := range l.digests {
+		c.content += digest
+	}
+	done := func() bool {
+		c.names = r.match(l)
+		return len(r.missing(l)) == 0
+	}
+	return r.do(ctx, c, done, func() error { return r.startList(ctx, c, l) })
+}
+
+func (r *Run) startList(ctx context.Context, c *call, l *list) error {
+	r.mu.Lock()
+	missing := r.missing(l)
+	r.mu.Unlock()
+	saves, err := batch(missing)
+	if err != nil {
+		return err
+	}
+	if err := r.begin(ctx, c); err != nil {
+		return err
+	}
+	for _, s := range saves {
+		if _, err := r.send(ctx, s.GetChildren()[0].GetName(), s); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.matchAgain(l)
+}
+
+// batch divides children into saves that each fit into a frame.
+func batch(children []*pb.Child) (saves []*pb.Save, err error) {
+	room := 0
+	for _, c := range children {
+		encoded, err := proto.Marshal(c) // otherwise it would break the stream
+		if err != nil {
+			return nil, Misuse(c.GetName(), reason.StepValueInvalid, "the child can't be encoded: "+err.Error())
+		}
+		weight := len(encoded) + childWeight
+		if room -= weight; room < 0 {
+			saves, room = append(saves, &pb.Save{}), frameWeight/2-weight
+		}
+		last := saves[len(saves)-1]
+		last.Children = append(last.Children, c)
+	}
+	return saves, nil
+}
+
+// keepStarted keeps the children of a save, and returns the first refusal.
+func (r *Run) keepStarted(children []*pb.Child, answer *pb.Saved) (err error) {
+	for i, started := range answer.GetChildren() {
+		kept := &pb.Input{Name: children[i].GetName(), TaskId: started.GetTaskId()}
+		if i < len(answer.GetDigests()) {
+			kept.Digest = answer.GetDigests()[i]
+		}
+		if started.GetError() == nil {
+			r.keepChild(kept)
+			r.advanced = true
+		} else if err == nil {
+			err = Refusal(kept.GetName(), started.GetError())
+		}
+	}
+	return err
+}
+
+// Child returns a child with its outcome, if that is known; nil if there is no such child.
+func (r *Run) Child(name string) *pb.Input {
+	e, _ := r.lookup(name)
+	return e.child
+}
+
+// Finished reports whether the outcome of a child is known.
+func (r *Run) Finished(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.finished(name)
+}
+
+func (r *Run) finished(name string) bool {
+	return r.saved[name].child.GetState() != pb.TaskState_TASK_STATE_UNSPECIFIED
+}
+
+// Wait returns nil if all the children have finished, or with first, one of them.
+func (r *Run) Wait(ctx context.Context, children []string, first bool) error {
+	name := slices.Min(children)
+	if len(children) > 1 {
+		name = fmt.Sprintf("%s and %d more", name, len(children)-1)
+	}
+	c := newCall(ctx, waitFor, name)
+	var open []string
+	done := func() bool {
+		open = slices.DeleteFunc(slices.Clone(children), r.finished)
+		return len(open) == 0 || first && len(open) < len(children)
+	}
+	return r.do(ctx, c, done, func() error {
+		slices.Sort(open)
+		return r.awaitChildren(ctx, c, &pb.Suspend{Children: slices.Compact(open), Any: first})
+	})
+}
+
+func (r *Run) awaitChildren(ctx context.Context, c *call, wait *pb.Suspend) error {
+	r.mu.Lock()
+	err := r.refused(ctx, c)
+	r.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return r.await(ctx, c, wait)
+}

@@ -1,0 +1,207 @@
+package steps
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+)
+
+// Digest returns Input.digest for a child that is started with this task.
+func Digest(t *pb.EnqueueTask) uint64 {
+	h := sha256.New()
+	h.Write(append([]byte(t.GetFunction()), 0))
+	h.Write(t.GetPayload())
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
+// contents knows what the children were started with, so that no call gets the result of another's content. The
+// run's mutex guards it.
+type contents struct {
+	// digests has those that are known, by name.
+	digests map[string]uint64
+	// unclaimed has, by digest, the children that no call of this pass has found with their content.
+	unclaimed map[uint64]map[string]bool
+	// displaced has, by digest, one of those whose name a call has used with other content.
+	displaced map[uint64]string
+	// manual has the children that only an answer ends.
+	manual map[string]bool
+}
+
+func (cs *contents) add(name string, digest uint64) {
+	if digest == 0 {
+		return
+	}
+	if cs.digests == nil {
+		cs.digests, cs.unclaimed, cs.displaced = map[string]uint64{}, map[uint64]map[string]bool{}, map[uint64]string{}
+	}
+	if cs.unclaimed[digest] == nil {
+		cs.unclaimed[digest] = map[string]bool{}
+	}
+	cs.digests[name] = digest
+	cs.unclaimed[digest][name] = true
+}
+
+func (cs *contents) setManual(c *pb.Child) {
+	if !c.GetTask().GetManual() {
+		return
+	}
+	if cs.manual == nil {
+		cs.manual = map[string]bool{}
+	}
+	cs.manual[c.GetName()] = true
+}
+
+// checkContent returns an error if a single call has the content of another child, and its name has not.
+func (r *Run) checkContent(name string, digest uint64) error {
+	cs := &r.contents
+	own, known := cs.digests[name]
+	if own == digest {
+		delete(cs.unclaimed[digest], name)
+		return nil
+	}
+	_, exists := r.saved[name]
+	if exists && !known {
+		return nil
+	}
+	other := cs.displaced[digest]
+	if exists && len(cs.unclaimed[digest]) > 0 {
+		other = slices.Min(slices.Collect(maps.Keys(cs.unclaimed[digest])))
+	}
+	if other != "" {
+		return Misuse(name, reason.ChildrenReordered, fmt.Sprintf("the call has the function and payload of the child "+
+			"%.128q, so its name has come to stand for another item: sort the items, or compute them in a step", other))
+	}
+	if exists {
+		cs.displaced[own] = name
+		r.warnOfContent(name)
+	}
+	return nil
+}
+
+func (r *Run) warnOfContent(name string) {
+	r.host.Warn(Warning{Name: name, Message: "a child was started with another function or payload, and keeps those: " +
+		"compute values that change in a step"})
+}
+
+// list is the items of a StartAll.
+type list struct {
+	name    string
+	items   []*pb.Child
+	digests []uint64 // of the items
+	has     map[uint64]bool
+}
+
+func newList(name string, items []*pb.Child) *list {
+	l := &list{name: name, items: items, digests: make([]uint64, len(items)), has: make(map[uint64]bool, len(items))}
+	for i, item := range items {
+		l.digests[i] = Digest(item.GetTask())
+		l.has[l.digests[i]] = true
+	}
+	return l
+}
+
+func (l *list) nameAt(index int) string { return l.name + "/" + strconv.Itoa(index) }
+
+// match gives each item the child that has its content, or else a name, and returns the names.
+func (r *Run) match(l *list) []string {
+	candidates := make([]string, len(l.items))
+	for i := range l.items {
+		candidates[i] = l.nameAt(i)
+	}
+	for name := l.nameAt(len(candidates)); r.saved[name].child != nil && !r.used[name]; name = l.nameAt(len(candidates)) {
+		candidates = append(candidates, name) // the list was longer
+	}
+	names, reordered := r.matchContents(l, candidates)
+	next := 0
+	for i, item := range l.items {
+		switch {
+		case names[i] != "":
+			delete(r.contents.unclaimed[l.digests[i]], names[i])
+		case reordered:
+			names[i], next = r.freeName(l, next)
+		default:
+			names[i] = candidates[i]
+			if r.contents.digests[names[i]] != 0 {
+				r.warnOfContent(names[i])
+			}
+		}
+		item.Name = names[i]
+		r.contents.setManual(item)
+	}
+	return names
+}
+
+// matchContents returns for each item the candidate that has its content, or "". The first candidates are the items'
+// own names. reordered means that the other items can't keep those.
+func (r *Run) matchContents(l *list, candidates []string) (names []string, reordered bool) {
+	names = make([]string, len(l.items))
+	others := map[uint64][]string{}
+	for i, name := range candidates {
+		switch digest := r.contents.digests[name]; {
+		case i < len(names) && (digest == l.digests[i] || digest == 0 && r.saved[name].child != nil):
+			names[i] = name
+		case l.has[digest]:
+			others[digest] = append(others[digest], name)
+			reordered = reordered || i < len(names)
+		}
+	}
+	for i, digest := range l.digests {
+		if same := others[digest]; names[i] == "" && len(same) > 0 {
+			names[i], others[digest] = same[0], same[1:]
+			reordered = true
+		}
+	}
+	return names, reordered
+}
+
+// freeName returns the first name of the list from an index on that nothing has, and the index after it.
+func (r *Run) freeName(l *list, from int) (name string, next int) {
+	for index := from; ; index++ {
+		name := l.nameAt(index)
+		if _, taken := r.saved[name]; !taken && !r.used[name] {
+			return name, index + 1
+		}
+	}
+}
+
+func (r *Run) missing(l *list) (items []*pb.Child) {
+	for _, item := range l.items {
+		if r.saved[item.GetName()].child == nil {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// matchAgain is called when the items are started. The answers may show that a name had a child already, if the
+// balancer has crashed between that child's write and its parent's.
+func (r *Run) matchAgain(l *list) error {
+	candidates := make([]string, len(l.items))
+	for i, item := range l.items {
+		candidates[i] = item.GetName()
+	}
+	names, reordered := r.matchContents(l, candidates)
+	for i, name := range names {
+		if name == "" && reordered {
+			return Misuse(l.name, reason.ChildrenReordered, fmt.Sprintf("the items have come in another order, and the child "+
+				"%.128q turned out to exist with another one: sort the items, or compute them in a step", candidates[i]))
+		}
+	}
+	for i, name := range names {
+		if name == "" {
+			r.warnOfContent(candidates[i])
+			continue
+		}
+		delete(r.contents.unclaimed[l.digests[i]], name)
+		if name != candidates[i] {
+			l.items[i] = &pb.Child{Name: name} // its save may still be in a frame
+		}
+	}
+	return nil
+}

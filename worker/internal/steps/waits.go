@@ -1,0 +1,288 @@
+package steps
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
+)
+
+const (
+	// A goroutine may take so long from one call to its next: beside waits that only an answer or much time ends,
+	// and beside others.
+	linger, briefLinger = time.Second, 20 * time.Millisecond
+	// longSleep is above what a branch that is cut off should have to wait.
+	longSleep = time.Minute
+	// While steps keep the handler here, a wait asks again at intervals between these.
+	firstAsk, longestAsk = 50 * time.Millisecond, 30 * time.Second
+)
+
+// wait is a wait that is not over.
+type wait struct {
+	call *call
+	// suspend is nil for a call that can't go on in this pass.
+	suspend   *pb.Suspend
+	openEnded bool
+	// strays is how many steps are around it whose contexts it has not got.
+	strays int
+}
+
+// waits decides when a handler is unwound. The run's mutex guards it.
+type waits struct {
+	open map[*wait]struct{}
+	// brief counts the open waits that are not open-ended, and strays adds up theirs.
+	brief, strays int
+	// running counts the open calls that neither wait nor contain a wait; asking, the waits that ask again.
+	running, asking int
+	// active is when a call last returned or began to wait, if there are open waits.
+	active time.Time
+	// latest, unless zero, ends the lingering well before the deadline of a wait's context.
+	latest time.Time
+	// elsewhere means that a goroutine other than the handler's has waited.
+	elsewhere bool
+	timer     *time.Timer
+	// closed is closed when the open waits must return.
+	closed chan struct{}
+
+	// over means that the handler is unwound. The fields below are set then.
+	over     atomic.Bool
+	unwound  []*wait
+	unwindAt time.Time
+	// lingered means that all those waits are open-ended.
+	lingered bool
+	// turnedAway means that a call has come since.
+	turnedAway bool
+	// wantedAt is the last Run.clock at which the handler's own goroutine has made a call that the suspension has ended.
+	wantedAt int
+}
+
+// Sleep returns nil if the sleep is over.
+func (r *Run) Sleep(ctx context.Context, name string, d time.Duration) error {
+	c := newCall(ctx, sleep, name)
+	c.names = []string{name}
+	done := func() bool {
+		_, over := r.saved[name]
+		return over
+	}
+	return r.do(ctx, c, done, func() error {
+		if err := r.begin(ctx, c); err != nil {
+			return err
+		}
+		return r.await(ctx, c, &pb.Suspend{SleepName: name, SleepMs: convert.Millis(max(d, 0))})
+	})
+}
+
+// await returns nil when a wait is over.
+func (r *Run) await(ctx context.Context, c *call, s *pb.Suspend) error {
+	answer, err := r.send(ctx, c.name, &pb.Save{Wait: s})
+	return r.afterAsking(ctx, c, s, answer, err)
+}
+
+// afterAsking is the rest of await, given the result of a save with the wait.
+func (r *Run) afterAsking(ctx context.Context, c *call, s *pb.Suspend, answer *pb.Saved, err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil || answer.GetReady() {
+		c.cancelled = ctx.Err() != nil
+		return err
+	}
+	r.order.Void(c.id)
+	return r.block(ctx, c, &wait{suspend: s, openEnded: r.openEnded(c, s)})
+}
+
+func (r *Run) openEnded(c *call, s *pb.Suspend) bool {
+	branches := r.journal.Parallel() || !c.origin.own() && !r.host.Hurries
+	if s.GetSleepName() != "" {
+		return branches && s.GetSleepMs() > longSleep.Milliseconds()
+	}
+	isManual := func(name string) bool { return r.contents.manual[name] }
+	return (branches || !r.host.Hurries) && slices.ContainsFunc(s.GetChildren(), isManual)
+}
+
+// block releases r.mu until a wait is over, the handler is unwound or has returned, or ctx ends.
+func (r *Run) block(ctx context.Context, c *call, w *wait) error {
+	if err := r.refused(ctx, c); err != nil {
+		return err
+	}
+	w.call, w.strays = c, max(c.origin.steps-c.depth(), 0)
+	r.addWait(ctx, w)
+	defer r.removeWait(w)
+	for began := time.Now(); ; {
+		closed, ask := r.waits.closed, r.nextAsk(w, time.Since(began))
+		r.mu.Unlock()
+		select {
+		case <-closed:
+		case <-ask:
+		case <-ctx.Done():
+		case <-r.host.Attempt.Done():
+		}
+		r.mu.Lock()
+		if r.waits.over.Load() {
+			return ErrSuspended
+		}
+		if err := r.refused(ctx, c); err != nil {
+			return r.interruption(err)
+		}
+		if r.waits.running > r.waits.strays { // otherwise the handler is unwound soon
+			if over, err := r.askAgain(ctx, w); over || err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// nextAsk returns when a wait should ask again. The pauses grow with its age and with the number of waits.
+func (r *Run) nextAsk(w *wait, age time.Duration) <-chan time.Time {
+	if w.suspend == nil {
+		return nil
+	}
+	pause := min(max(age/4, firstAsk, time.Duration(len(r.waits.open))*time.Millisecond), longestAsk)
+	if left := time.Duration(w.suspend.GetSleepMs())*time.Millisecond - age; left > 0 {
+		pause = min(pause, left)
+	}
+	return time.After(pause)
+}
+
+func (r *Run) askAgain(ctx context.Context, w *wait) (over bool, _ error) {
+	r.waits.asking++
+	r.mu.Unlock()
+	answer, err := r.send(ctx, w.call.name, &pb.Save{Wait: w.suspend})
+	r.mu.Lock()
+	r.waits.asking--
+	if err != nil || answer.GetReady() {
+		w.call.cancelled = ctx.Err() != nil
+		return err == nil, err
+	}
+	r.settle()
+	return false, nil
+}
+
+func (r *Run) addWait(ctx context.Context, w *wait) {
+	ws := &r.waits
+	if ws.open == nil {
+		ws.open, ws.closed = map[*wait]struct{}{}, make(chan struct{})
+	}
+	if len(ws.open) == 0 {
+		ws.latest = time.Time{}
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		if half := time.Now().Add(time.Until(deadline) / 2); ws.latest.IsZero() || half.Before(ws.latest) {
+			ws.latest = half
+		}
+	}
+	ws.open[w] = struct{}{}
+	ws.elsewhere = ws.elsewhere || !w.call.origin.own()
+	ws.count(w, 1)
+	r.noteActivity()
+}
+
+func (r *Run) removeWait(w *wait) {
+	delete(r.waits.open, w)
+	r.waits.count(w, -1)
+}
+
+// count adds a wait to the counts, or with -1 takes it out.
+func (ws *waits) count(w *wait, n int) {
+	if !w.openEnded {
+		ws.brief += n
+	}
+	ws.strays += n * w.strays
+	for c := w.call; c != nil; c = c.outer {
+		ran := c.waits == 0
+		c.waits += n
+		if c.open && ran != (c.waits == 0) {
+			ws.running -= n
+		}
+	}
+}
+
+func (r *Run) noteActivity() {
+	if len(r.waits.open) > 0 {
+		r.waits.active = time.Now()
+		r.settle()
+	}
+}
+
+// settle unwinds the handler if all its calls have waited for long enough, or sets the timer for that.
+func (r *Run) settle() {
+	ws := &r.waits
+	if r.phase != live || len(ws.open) == 0 || ws.running > ws.strays || ws.asking > 0 {
+		return
+	}
+	left := time.Until(ws.active.Add(r.lingering()))
+	if !ws.latest.IsZero() {
+		left = min(left, max(time.Until(ws.latest), time.Until(ws.active.Add(briefLinger))))
+	}
+	switch {
+	case left <= 0:
+		r.unwind()
+	case ws.timer == nil:
+		ws.timer = time.AfterFunc(left, r.settleLater)
+	default:
+		ws.timer.Reset(left)
+	}
+}
+
+func (r *Run) settleLater() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.settle()
+}
+
+// lingering returns how long a goroutine that is between two calls may take.
+func (r *Run) lingering() time.Duration {
+	switch {
+	case r.waits.brief == 0 || r.order.Replaying():
+		return linger
+	case r.journal.Parallel() || r.waits.elsewhere:
+		return briefLinger
+	}
+	return 0
+}
+
+func (r *Run) unwind() {
+	ws := &r.waits
+	ws.unwound = slices.SortedFunc(maps.Keys(ws.open), func(a, b *wait) int { return a.call.made - b.call.made })
+	ws.unwindAt, ws.lingered = time.Now(), ws.brief == 0
+	for _, w := range ws.unwound {
+		if w.call.origin.own() {
+			ws.wantedAt = max(ws.wantedAt, w.call.made)
+		}
+	}
+	ws.over.Store(true)
+	r.enterPhase(unwound)
+}
+
+// enterPhase releases all calls that block.
+func (r *Run) enterPhase(p phase) {
+	if r.phase == live {
+		r.order.Close()
+		if r.waits.closed != nil {
+			close(r.waits.closed)
+		}
+		if r.waits.timer != nil {
+			r.waits.timer.Stop()
+		}
+	}
+	r.phase = p
+	r.signalChange()
+}
+
+// turnAway notes a call that comes after the handler was unwound.
+func (r *Run) turnAway(c *call) {
+	ws := &r.waits
+	ws.turnedAway = true
+	follows := c.origin.own() && ws.wantedAt > 0 // its goroutine has got ErrSuspended itself
+	if c.origin.own() {
+		ws.wantedAt = r.clock + 1
+	}
+	// A call that the unwinding itself causes, such as a deferred one, comes at once.
+	if ws.lingered && !follows && time.Since(ws.unwindAt) > briefLinger {
+		r.host.Warn(Warning{Name: c.name, Message: "a call came after its handler was suspended, and is put off until " +
+			"the wait is over: move the work before it into a step"})
+	}
+}

@@ -1,0 +1,249 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"reparto/client"
+	"reparto/internal/test/testkit"
+	"reparto/worker"
+)
+
+func approval(ctx context.Context) error {
+	return errorOf(worker.Call(ctx, "ask", worker.ChildTask{Function: "approve", Manual: true}))
+}
+
+// together runs functions in an errgroup with its context.
+func together(ctx context.Context, functions ...func(context.Context) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, f := range functions {
+		g.Go(func() error { return f(ctx) })
+	}
+	return g.Wait()
+}
+
+// wantSuspendedAfter checks when the first attempt of "run" ends.
+func (s *site) wantSuspendedAfter(d time.Duration) {
+	s.Helper()
+	runs := func() bool {
+		synctest.Wait()
+		info, err := s.Get(s.Context(), "run")
+		s.ok(err)
+		return info.State == client.Running
+	}
+	const margin = 50 * time.Millisecond
+	if time.Sleep(d - margin); d > 0 && !runs() {
+		s.Errorf("the task is suspended before %v", d)
+	}
+	if time.Sleep(2 * margin); runs() {
+		s.Errorf("the task is not suspended after %v", d)
+	}
+}
+
+func TestWait_BesideSteps_UnwindsWhenTheyHaveEnded(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		return together(ctx, approval, func(ctx context.Context) error {
+			err := s.slowStep(ctx, "render", 3*time.Second)
+			time.Sleep(500 * time.Millisecond)
+			return errors.Join(err, s.slowStep(ctx, "mail", time.Second))
+		})
+	}, func(at *site, s *shop) {
+		at.wantSuspendedAfter(5500 * time.Millisecond)
+		s.want(at, "render mail")
+	})
+}
+
+func TestWait_InASequentialHandler_DoesNotLinger(t *testing.T) {
+	atShop(t, func(ctx context.Context, _ *shop) error { return worker.Sleep(ctx, "nap", 5*time.Minute) },
+		func(at *site, _ *shop) { at.wantSuspendedAfter(0) })
+}
+
+func TestWait_AttemptTimesOutSoon_LingersLess(t *testing.T) {
+	atSite(t, func(at *site) {
+		new(shop).open(at, approval)
+		task := client.DurableTask{Function: "run", ID: "run", AttemptTimeout: 800 * time.Millisecond}
+		at.ok(errorOf(at.Enqueue(at.Context(), task)))
+		at.wantSuspendedAfter(400 * time.Millisecond)
+	})
+}
+
+func TestWait_CallComesTooLate_IsNamedInAWarning(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		defer func() { _ = s.step(ctx, "deferred") }()
+		return errors.Join(together(ctx, approval), s.step(ctx, "next"), together(ctx, func(ctx context.Context) error {
+			time.Sleep(2 * time.Second)
+			return s.step(ctx, "mail")
+		}))
+	}, func(at *site, s *shop) {
+		time.Sleep(time.Minute)
+		s.want(at, "")
+		s.wantWarnings(at, "WARN", 1)
+		s.wantWarnings(at, "name=mail", 1)
+	})
+}
+
+func TestWait_SiblingFails_TheFailureBeatsTheSuspension(t *testing.T) {
+	for _, withContext := range []bool{false, true} {
+		atShop(t, func(ctx context.Context, s *shop) error {
+			g := new(errgroup.Group)
+			if withContext {
+				g, ctx = errgroup.WithContext(ctx)
+			}
+			g.Go(func() error { return approval(ctx) })
+			g.Go(func() error { return s.step(ctx, "mail", errDeclined) })
+			return g.Wait()
+		}, func(at *site, _ *shop) { at.wantFailure("HANDLER_ERROR", "declined") })
+	}
+}
+
+func TestWait_InACleanUpWhoseErrorIsDropped_StillSuspends(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		defer func() {
+			if nap(ctx) == nil {
+				_ = s.step(ctx, "release")
+			}
+		}()
+		return s.step(ctx, "charge", errDeclined)
+	}, func(at *site, s *shop) {
+		at.wantFailure("HANDLER_ERROR", "declined")
+		s.want(at, "charge release")
+	})
+}
+
+func TestStep_SiblingFails_FinishesUnlessItHangs(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		return together(ctx,
+			func(ctx context.Context) error { return s.slowStep(ctx, "slow", 5*time.Second) },
+			func(ctx context.Context) error { return s.slowStep(ctx, "hung", time.Hour) },
+			func(ctx context.Context) error {
+				time.Sleep(time.Second)
+				return s.step(ctx, "bad", errDeclined)
+			})
+	}, func(at *site, s *shop) {
+		at.wantFailure("HANDLER_ERROR", "declined")
+		s.want(at, "bad slow hung-aborted")
+	})
+}
+
+func TestStep_HandlerReturnsASiblingsFailureAtOnce_IsStillSaved(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		slow := make(chan error, 1)
+		go func() { slow <- s.slowStep(ctx, "slow", 5*time.Second) }()
+		time.Sleep(time.Second)
+		if err := s.step(ctx, "bad", errBusy); err != nil {
+			return err
+		}
+		return <-slow
+	}, func(at *site, s *shop) {
+		at.wantResult("ok")
+		s.want(at, "bad slow bad")
+	})
+}
+
+func TestSleep_WinsARaceWithAStep_WinsItInEachPass(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		paid, late := make(chan error, 1), make(chan error, 1)
+		go func() { paid <- s.slowStep(ctx, "pay", 3*time.Second) }()
+		go func() { late <- worker.Sleep(ctx, "limit", 2*time.Second) }()
+		select {
+		case err := <-paid:
+			return errors.Join(err, s.step(ctx, "ship"))
+		case err := <-late:
+			time.Sleep(100 * time.Millisecond)
+			return errors.Join(err, s.step(ctx, "refund"), nap(ctx))
+		}
+	}, func(at *site, s *shop) {
+		at.wantResult("ok")
+		s.want(at, "refund pay")
+	})
+}
+
+func TestJournal_DeployRemovesOverlappingCalls_DelaysOnePass(t *testing.T) {
+	atSite(t, func(at *site) {
+		s := &shop{}
+		step := func(name string) func(context.Context) error {
+			return func(ctx context.Context) error { return s.slowStep(ctx, name, time.Millisecond) }
+		}
+		naps := func(ctx context.Context) (err error) {
+			for i := 0; i < 5 && err == nil; i++ {
+				err = worker.Sleep(ctx, fmt.Sprint(i), 10*time.Second)
+			}
+			return err
+		}
+		before := s.open(at, func(ctx context.Context) error {
+			return errors.Join(together(ctx, step("a"), step("b")), naps(ctx))
+		})
+		began := time.Now()
+		at.begin("")
+		time.Sleep(time.Second)
+		before.stop()
+		s.open(at, naps)
+		at.wantResult("ok")
+		if took := time.Since(began).Truncate(time.Second); took != 51*time.Second {
+			at.Errorf("the run took %v", took)
+		}
+	})
+}
+
+func TestJournal_ManyOverlappingCalls_FitInProportion(t *testing.T) {
+	calls := testkit.Scale(500, 9999)
+	atShop(t, func(ctx context.Context, _ *shop) error {
+		var g errgroup.Group
+		g.SetLimit(4)
+		for i := range calls {
+			g.Go(func() error { return save(ctx, fmt.Sprint("an-item-with-a-rather-long-name/", i), i) })
+		}
+		return errors.Join(g.Wait(), nap(ctx))
+	}, func(at *site, s *shop) {
+		at.wantResult("ok")
+		size := 0
+		for _, save := range s.saves {
+			if record := save.GetJournal(); len(record) > 0 {
+				size += len(record) + 8
+			}
+		}
+		if size == 0 || size*10_000/calls > 768<<10 {
+			at.Errorf("%d calls have a journal of %d bytes", calls, size)
+		}
+	})
+}
+
+func TestStep_WorkerHasLostContact_BeginsOnlyIfTheAttemptIsStillItsOwn(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault   func(*site, siteWorker)
+		attempt int
+	}{
+		"worker is given up": {func(_ *site, w siteWorker) { w.Kill() }, 2},
+		"connection breaks":  {func(_ *site, w siteWorker) { time.Sleep(time.Minute - time.Millisecond); w.Break() }, 1},
+		"balancer restarts": {func(at *site, _ siteWorker) {
+			time.Sleep(59 * time.Second)
+			at.balancer.Stop()
+			time.Sleep(3 * time.Second)
+			at.startBalancer()
+		}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, func(at *site) {
+				s := &shop{}
+				first := s.open(at, func(ctx context.Context) error {
+					time.Sleep(time.Minute)
+					return s.step(ctx, "charge")
+				})
+				at.begin("")
+				c.fault(at, first)
+				s.open(at, func(ctx context.Context) error { return s.step(ctx, "charge") })
+				if o := at.wantResult("ok"); o.Attempt != c.attempt {
+					at.Errorf("the task ended in attempt %d", o.Attempt)
+				}
+				time.Sleep(2 * time.Minute)
+				s.want(at, "charge")
+			})
+		})
+	}
+}

@@ -1,0 +1,218 @@
+package workertest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker"
+	"reparto/worker/internal/journal"
+	"reparto/worker/internal/steps"
+)
+
+// These are as in a balancer.
+const (
+	defaultMaxPayload = 3 << 20
+	defaultTTL        = 7 * 24 * time.Hour
+	// nameOverhead is what a step or a child counts beside its name and content, in bytes.
+	nameOverhead = 24
+)
+
+// state is what an assignment carries. Its lists are only appended to or replaced, so a copy stays as it is. Of two
+// entries with one name, the later counts.
+type state struct {
+	steps   []*pb.Step
+	inputs  []*pb.Input
+	records [][]byte
+}
+
+// ledger is what a balancer would keep of a task. The mutex of its Run guards it.
+type ledger struct {
+	state
+	taskID              string
+	payload, maxPayload int // bytes
+	// sizes has what each name counts, and bytes their sum.
+	sizes map[string]int
+	bytes int
+	// recordBytes is what the records count.
+	recordBytes int
+	children    map[string]*child
+	// now is the time that sleeps and Run.Advance have let pass.
+	now time.Duration
+	// sleeps has the end of each, as a value of now.
+	sleeps map[string]time.Duration
+}
+
+type child struct {
+	task worker.Task
+	run  Run
+	// expires is a value of ledger.now; 0 unless the child is manual.
+	expires time.Duration
+	// outcome is replaced when the child ends.
+	outcome *pb.Input
+}
+
+func (c *child) ended() bool { return c.outcome.GetState() != pb.TaskState_TASK_STATE_UNSPECIFIED }
+
+func (l *ledger) beginAttempt(t worker.Task, maxPayload int) {
+	if l.sizes == nil {
+		l.sizes, l.children, l.sleeps = map[string]int{}, map[string]*child{}, map[string]time.Duration{}
+	}
+	l.taskID, l.payload, l.maxPayload = t.ID, len(t.Payload), maxPayload
+}
+
+func (l *ledger) finishAttempt(record []byte, replaces bool) {
+	if replaces {
+		l.records, l.recordBytes = nil, 0
+	}
+	_ = l.addRecord(record) // a result's record is dropped if it does not fit
+}
+
+func refusal(why reason.Reason, format string, args ...any) *pb.Error {
+	return &pb.Error{Reason: string(why), Message: fmt.Sprintf(format, args...)}
+}
+
+func resultTooLarge(size, limit int) error {
+	err := fmt.Errorf("the result has %d bytes; at most %d are allowed", size, limit)
+	return worker.Fail(string(reason.ResultTooLarge), err)
+}
+
+func (l *ledger) addRecord(record []byte) *pb.Error {
+	if len(record) == 0 {
+		return nil
+	}
+	size := l.recordBytes + len(record) + journal.RecordOverhead
+	if size > journal.MaxBytes {
+		return refusal(reason.JournalFull, "the journal has no room for the record")
+	}
+	l.records, l.recordBytes = append(l.records, record), size
+	return nil
+}
+
+// admit lets a name have content of this size, or refuses that.
+func (l *ledger) admit(name string, content int) *pb.Error {
+	before, known := l.sizes[name]
+	size := nameOverhead + len(name) + content
+	if !known && len(l.sizes) == steps.MaxNames {
+		return refusal(reason.TooManySteps,
+			"with %q, the task has more than %d steps, sleeps and children", name, steps.MaxNames)
+	}
+	if total := l.payload + l.bytes + size - before; size > before && total > l.maxPayload {
+		return refusal(reason.NotesTooLarge,
+			"with %q, the task's payload, steps and results of children have %d bytes; at most %d are allowed",
+			name, total, l.maxPayload)
+	}
+	l.sizes[name] = size
+	l.bytes += size - before
+	return nil
+}
+
+// apply stores all of a save, and answers it as if its wait were not over.
+func (l *ledger) apply(s *pb.Save) *pb.Saved {
+	if refused := l.addRecord(s.GetJournal()); refused != nil {
+		return &pb.Saved{Error: refused}
+	}
+	for _, step := range s.GetSteps() {
+		if refused := l.admit(step.GetName(), len(step.GetValue())); refused != nil {
+			return &pb.Saved{Error: refused}
+		}
+		l.steps = append(l.steps, step)
+	}
+	saved := &pb.Saved{}
+	for _, c := range s.GetChildren() {
+		refused := l.start(c)
+		var kept *pb.Input
+		if refused == nil {
+			kept = l.children[c.GetName()].outcome
+		}
+		saved.Children = append(saved.Children, &pb.Enqueued{TaskId: kept.GetTaskId(), Error: refused})
+		saved.Digests = append(saved.Digests, kept.GetDigest())
+	}
+	name := s.GetWait().GetSleepName()
+	if _, known := l.sleeps[name]; name != "" && !known {
+		if saved.Error = l.admit(name, 0); saved.GetError() == nil {
+			l.sleeps[name] = l.now + time.Duration(s.GetWait().GetSleepMs())*time.Millisecond
+		}
+	}
+	return saved
+}
+
+func (l *ledger) start(c *pb.Child) *pb.Error {
+	name, t := c.GetName(), c.GetTask()
+	id := l.taskID + ":" + name
+	if l.children[name] != nil {
+		return nil
+	}
+	if size := len(t.GetPayload()); size > l.maxPayload {
+		return refusal(reason.PayloadTooLarge, "the payload has %d bytes; at most %d are allowed", size, l.maxPayload)
+	}
+	if refused := l.admit(name, len(id)); refused != nil {
+		return refused
+	}
+	started := &child{outcome: &pb.Input{Name: name, TaskId: id, Digest: steps.Digest(t)}}
+	started.task = worker.Task{
+		ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Metadata: t.GetMetadata(), Key: t.GetKey(),
+		Priority: int(t.GetPriority()),
+	}
+	if t.GetManual() {
+		started.expires = l.now + timeToLive(t)
+	}
+	l.children[name] = started
+	l.inputs = append(l.inputs, started.outcome)
+	return nil
+}
+
+func timeToLive(t *pb.EnqueueTask) time.Duration {
+	switch {
+	case t.GetExpireTime() != nil:
+		return max(time.Until(t.GetExpireTime().AsTime()), 1)
+	case t.GetTimeToLive().AsDuration() > 0:
+		return t.GetTimeToLive().AsDuration()
+	}
+	return defaultTTL
+}
+
+// end gives a child its outcome, unless the task has no room for that.
+func (l *ledger) end(c *child, outcome *pb.Input) error {
+	outcome.Name, outcome.TaskId, outcome.Digest = c.outcome.GetName(), c.outcome.GetTaskId(), c.outcome.GetDigest()
+	if refused := l.admit(outcome.GetName(), len(outcome.GetTaskId())+len(outcome.GetResult())); refused != nil {
+		return steps.Refusal(outcome.GetName(), refused)
+	}
+	c.outcome = outcome
+	l.inputs = append(l.inputs, outcome)
+	return nil
+}
+
+// endSleep lets the time pass until the end of a sleep.
+func (l *ledger) endSleep(name string) {
+	l.now = max(l.now, l.sleeps[name])
+	l.steps = append(l.steps, &pb.Step{Name: name, Slept: true})
+}
+
+// outcomes returns those of a wait's children, and whether the wait is over.
+func (l *ledger) outcomes(w *pb.Suspend) (inputs []*pb.Input, over bool) {
+	for _, name := range w.GetChildren() {
+		if c := l.children[name]; c.ended() {
+			inputs = append(inputs, c.outcome)
+		}
+	}
+	return inputs, len(inputs) > 0 && (w.GetAny() || len(inputs) == len(w.GetChildren()))
+}
+
+// firstExpiry returns the first time at which an open manual child of these waits expires.
+func (l *ledger) firstExpiry(waits []*pb.Suspend) (_ time.Duration, ok bool) {
+	var times []time.Duration
+	for _, w := range waits {
+		for _, name := range w.GetChildren() {
+			if c := l.children[name]; c.expires > 0 && !c.ended() {
+				times = append(times, c.expires)
+			}
+		}
+	}
+	if len(times) == 0 {
+		return 0, false
+	}
+	return slices.Min(times), true
+}

@@ -23,7 +23,8 @@ def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
     if isinstance(outcome, str):
         return encode(task, None, result_ref=outcome, result_metadata=metadata)
     if not isinstance(outcome, bytes):
-        return encode(task, outcome, result_metadata=metadata, suspend=ctx._suspension())
+        journal = ctx._last_record()._asdict()
+        return encode(task, outcome, result_metadata=metadata, suspend=ctx._suspension(), **journal)
     if metadata:
         return encode(task, None, result=outcome, result_metadata=metadata)
     return result_frame(task.task_id, task.attempt, task.token, outcome)

@@ -16,12 +16,14 @@ from typing import Any, Awaitable, Callable, Generator, Protocol, TypeVar
 from . import _codecs
 from ._client import Client
 from ._codecs import Codec
-from ._errors import Fail, Suspended
+from ._errors import Fail
 from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
 from ._standing import Standing
 from ._steps.calls import _Steps
+from ._steps.host import Host, Observer
+from ._steps.journal import LastRecord
 from ._steps.run import Run
 from ._steps.saves import TOO_OLD, Answer
 from ._sync import SyncClient
@@ -42,6 +44,11 @@ class Sink(Protocol):
 
     #: The balancer knows steps.
     knows_saves: bool
+    #: It also keeps journals.
+    knows_journals: bool
+
+    def contact(self, ctx: Context) -> Answer | None:
+        """Return None if a step may begin, or else an answer that comes once it may."""
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         """Send a save, after the output so far."""
@@ -85,6 +92,7 @@ class Context(_Steps):
 
     In an `async def`, await these calls; in a plain `def` they block. They may run concurrently. A
     wait raises `Suspended` once no step runs, which also ends what other branches do outside steps.
+    Each pass gets the same errors, and on an event loop also its outcomes in the same order.
     """
 
     __slots__ = (
@@ -103,6 +111,7 @@ class Context(_Steps):
         "_input_files",
         "_standing",
         "_run",
+        "_observer",
     )
 
     def __init__(
@@ -122,6 +131,7 @@ class Context(_Steps):
         self._input_files: dict[int, Path] | None = None  # by position
         self._standing: Standing | None = None  # of its session, until the handler begins
         self._run: Run | None = None
+        self._observer: Observer | None = None  # of a fake
         self._reason: str | None = None
         self._exit: BaseException | None = None  # of a task or callback that the handler started
         self._task: asyncio.Task[None] | None = None
@@ -312,21 +322,48 @@ class Context(_Steps):
                     raise Fail(TOO_OLD.message, reason=TOO_OLD.reason)
                 message = "only a stored task can have steps and children: use enqueue or run"
                 raise Fail(message, reason="NOT_DURABLE")
-            send = functools.partial(self._sink.save, self)
-            tracing = self._clients.tracing if self._clients else None
-            run = Run(self._assignment, self._input_files or {}, send, tracing)
+            run = Run(self._assignment, self._input_files or {}, self._host(self._sink))
             with _lazy_lock:
                 self._run = self._run or run
         self.raise_if_cancelled()
+        self._run.course.note_handling()
         return self._run
+
+    def _host(self, sink: Sink) -> Host:
+        return Host(
+            function=self.function,
+            send=functools.partial(sink.save, self),
+            contact=functools.partial(sink.contact, self),
+            knows_journals=sink.knows_journals,
+            main=self._task,
+            owns=lambda variables: variables.get(current) is self,
+            began=self._received,
+            remaining=lambda: self.time_remaining,
+            tracing=self._clients.tracing if self._clients else None,
+            observer=self._observer,
+        )
 
     def _suspension(self) -> list[pb.Suspend]:
         """Return what the task waits for, if its handler is suspended."""
         return self._run.activity.suspension if self._run and not self.cancelled else []
 
-    def _raise_if_suspended(self) -> None:
-        if self._suspension():
-            raise Suspended from None
+    def _raise_if_unwound(self, error: BaseException | None) -> None:
+        """Raise what takes the place of the handler's result or error, such as `Suspended`."""
+        if self._run and not self.cancelled:
+            self._run.course.raise_if_unwound(error)
+
+    def _settle(self, error: BaseException | None) -> None:
+        """Like `_raise_if_unwound`, once that result or error is final."""
+        if self._run and not self.cancelled:
+            self._run.course.settle(error)
+
+    async def _finish(self, error: BaseException | None) -> None:
+        """Like `_settle`, but first wait for the steps that still run."""
+        if self._run:
+            await self._run.course.finish(error, lambda: self.cancelled)
+
+    def _last_record(self) -> LastRecord:
+        return self._run.course.last_record if self._run else LastRecord()
 
     def _tries(self) -> int:
         """Return the number of this attempt, without those that may have ended in a wait."""
@@ -337,11 +374,11 @@ class Context(_Steps):
     def _cancel(self, reason: str) -> None:
         self._reason = reason
         if self._run:
-            self._run.activity.end()
+            self._run.course.cancel()
         if self._wakeup:
             self._wakeup.set()
-        if self._on_cancel:
-            self._on_cancel()
+        if on_cancel := self._on_cancel:
+            on_cancel()
 
     def _timeout_reason(self) -> str:
         task = self._assignment

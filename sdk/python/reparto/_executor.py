@@ -81,9 +81,10 @@ class Executor:
                     result = await call(ctx, payload)
                 else:
                     result = await self._call(handler, ctx, payload)
-            finally:
-                if ctx._run:
-                    await ctx._run.finish(ctx.cancelled)
+            except BaseException as error:
+                await ctx._finish(error)
+                raise
+            await ctx._finish(None)
             if ctx.cancelled and hasattr(result, "read") and hasattr(result, "close"):
                 result.close()
             ctx.raise_if_cancelled()  # what a handler returns then may be half of its work

@@ -6,11 +6,12 @@ import traceback
 from collections.abc import Iterator
 
 from ._context import Context
-from ._errors import Fail, ProcessDied, Retry, Snooze
+from ._errors import Fail, ProcessDied, Retry, Snooze, Suspended
 from ._exits import from_signal
 from ._handler import Handler
 from ._stack import stack_of, user_frames
 from ._steps.children import ChildFailed
+from ._steps.copies import members_of
 from ._text import clip, shorten
 from ._time import milliseconds
 from .v1.task_pb2 import Failure
@@ -53,8 +54,10 @@ def failure_of(
                 f"{FAILED}: %s", ctx.task_id, ctx.function, f"{error}\n{error.stack}".rstrip()
             )
         return _death(error, ctx, handler)
-    if not (errors := [each for each in _leaves(error) if not isinstance(each, Snooze)]):
-        after = max(each.after for each in _leaves(error) if isinstance(each, Snooze))
+    # A group may have the suspension of a wait beside the failure that has prevailed over it.
+    leaves = [each for each in _leaves(error) if not isinstance(each, Suspended)] or [error]
+    if not (errors := [each for each in leaves if not isinstance(each, Snooze)]):
+        after = max(each.after for each in leaves if isinstance(each, Snooze))
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
         return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
     errors = [Fail(reason="DEPENDENCY_FAILED") if isinstance(e, ChildFailed) else e for e in errors]
@@ -144,14 +147,8 @@ def _intended(errors: list[BaseException]) -> Failure:
     return failure
 
 
-def _members(error: BaseException) -> tuple[BaseException, ...]:
-    # By name, since Python 3.10 has groups only from a package.
-    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
-    return getattr(error, "exceptions", ()) if is_group else ()
-
-
 def _leaves(error: BaseException) -> Iterator[BaseException]:
-    if not (members := _members(error)):
+    if not (members := members_of(error)):
         yield error
     for member in members:
         yield from _leaves(member)
@@ -166,7 +163,7 @@ def _parts(
     text, intended = _text(error), isinstance(error, _INTENDED)
     repeats = before == ": " and text and any(text in other for other in seen.values())
     seen[id(error)] = text
-    if members := _members(error):
+    if members := members_of(error):
         if not all(isinstance(each, _INTENDED) for each in _leaves(error)):
             yield f"{before}{_name(error)}: {text}"
             before = ": "

@@ -104,16 +104,22 @@ class Hooks:
 async def _innermost(call: Next, ctx: Context, payload: Any) -> Any:
     """Show middleware a suspension as such, whatever the handler has made of it."""
     try:
-        return await call(ctx, payload)
-    finally:
-        ctx._raise_if_suspended()
+        result = await call(ctx, payload)
+    except BaseException as error:
+        ctx._raise_if_unwound(error)
+        raise
+    ctx._raise_if_unwound(None)
+    return result
 
 
 def _innermost_plain(call: PlainNext, ctx: Context, payload: Any) -> Any:
     try:
-        return call(ctx, payload)
-    finally:
-        ctx._raise_if_suspended()
+        result = call(ctx, payload)
+    except BaseException as error:
+        ctx._raise_if_unwound(error)
+        raise
+    ctx._raise_if_unwound(None)
+    return result
 
 
 def _through(middleware: Middleware, call: Next, ctx: Context, payload: Any) -> Any:

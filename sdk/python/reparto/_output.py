@@ -8,7 +8,9 @@ from collections.abc import Callable, Container, Mapping
 from concurrent.futures import Future
 from typing import Any
 
+from ._contact import Contact
 from ._context import Context
+from ._standing import Standing
 from ._steps.saves import TOO_OLD, Answer, Saves, answered
 from .v1 import worker_pb2 as pb
 
@@ -39,7 +41,8 @@ class _TaskOutput:
 class Outputs:
     """The `Sink` of a worker. It keeps items across sessions until they are acknowledged.
 
-    Any thread may call `emit`, `log`, `progress` and `save`; only the loop calls the others.
+    Any thread may call `emit`, `log`, `progress`, `save` and `contact`; only the loop calls the
+    others.
     """
 
     def __init__(self, running: Mapping[int, Context], answered: Container[int]) -> None:
@@ -48,8 +51,9 @@ class Outputs:
         self._running, self._answered = running, answered
         self._lock = threading.RLock()  # a finalizer or a signal handler may log under it
         self._send: Callable[[bytes], None] | None = None
+        self._contact = Contact(self._probe)
         # Of the last session.
-        self.knows_saves = True
+        self.knows_saves = self.knows_journals = True
         self._max_message = 4 << 20
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
@@ -59,6 +63,18 @@ class Outputs:
             if not self.knows_saves:
                 return answered(pb.Saved(error=TOO_OLD))
             return out.saves.add(save, self._send, self._max_message)
+
+    def contact(self, ctx: Context) -> Answer | None:
+        with self._lock:
+            token = ctx._assignment.token
+            if ctx.cancelled or self._running.get(token) is not ctx:
+                return answered(None)
+            return self._contact.ask(token)
+
+    def heard(self, standing: Standing) -> None:
+        """Call it after each frame, when its cancellations are handled."""
+        with self._lock:
+            self._contact.heard(standing)
 
     def saved(self, saved: pb.Saved) -> None:
         with self._lock:
@@ -100,6 +116,7 @@ class Outputs:
         with self._lock:
             if out := self.tasks.get(token):
                 out.saves.answer_all(None)
+            self._contact.cancel(token)
             while out and out.blocked:
                 _, admitted = out.blocked.popleft()
                 if admitted.set_running_or_notify_cancel():
@@ -131,7 +148,7 @@ class Outputs:
         """Begin a session, and send all items and saves that are not acknowledged."""
         self.tick()
         with self._lock:
-            self._send, self.knows_saves = send, ack.saves
+            self._send, self.knows_saves, self.knows_journals = send, ack.saves, ack.journals
             self._max_message = ack.limits.max_message_bytes or 4 << 20
             for out in list(self.tasks.values()):
                 for frame in list(out.frames):
@@ -139,10 +156,12 @@ class Outputs:
                 if not ack.saves:
                     out.saves.answer_all(pb.Saved(error=TOO_OLD))
                 out.saves.repeat(send)
+            self._contact.begin_session(self._running)
 
     def detach(self) -> None:
         with self._lock:
             self._send = None
+            self._contact.end_session()
 
     def tick(self) -> None:
         """Send the progress that is due, and forget tasks whose answer is acknowledged."""
@@ -152,6 +171,10 @@ class Outputs:
                     self._send_progress(out)
                 elif token not in self._answered:
                     del self.tasks[token]
+
+    def _probe(self, token: int) -> Answer:
+        ctx = self._running.get(token)
+        return self.save(ctx, pb.Save()) if ctx else answered(None)
 
     def _open(self, ctx: Context) -> _TaskOutput | None:
         return self._of(ctx) if ctx._assignment.takes_output else None

@@ -291,9 +291,11 @@ class Pool:
                                 await ctx._standing.wait()
                             ctx._standing = None
                             result = await handler.call(ctx, value)
-                    finally:
-                        if ctx._run:
-                            await ctx._run.finish(ctx.cancelled)
+                    except BaseException as error:
+                        await ctx._finish(error)
+                        raise
+                    if ctx._run:
+                        await ctx._finish(None)
                     if ctx._reason:
                         ctx.raise_if_cancelled()
                     if type(result) is not bytes or handler.returns is not bytes:

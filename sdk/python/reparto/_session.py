@@ -119,6 +119,7 @@ class Session:
                 self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
             elif not self.closed_at:
                 self._elsewhere.cancel(cancel)
+        self._pool.outputs.heard(self._standing)
         if frame.HasField("drain"):
             self.drain = frame.drain
             self._changed()

@@ -130,10 +130,13 @@ async def acall(
 
 
 class _Callbacks:
-    knows_saves = True
+    knows_saves, knows_journals = True, False
 
     def __init__(self, emit: Callable[[bytes], object], log: Callable[[str], object]) -> None:
         self._emit, self._log = emit, log
+
+    def contact(self, ctx: Context) -> None:
+        return None
 
     def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
         if save.children:

@@ -36,6 +36,26 @@ def run(ctx: Context) -> str:
     return ask.result()
 
 
+@worker.task("saga")
+def saga(ctx: Context) -> str:
+    try:
+        ctx.step("charge", lambda: 1 / (ctx.attempt - 1))
+    except ZeroDivisionError:
+        ctx.step("release", int)
+        return f"released, {ctx.call('sorry', pid) > 0}"
+    return "shipped"
+
+
+@worker.task("late")
+def late(ctx: Context) -> None:
+    ctx.step("price", int)
+    hold("between")
+    try:
+        ctx.step("charge", lambda: mark("charged"))
+    finally:
+        mark("left")
+
+
 @worker.task("answer")
 async def answer(ctx: Context, id: str) -> None:
     await asyncio.gather(ctx.sleep_durably("nap", "1ms"), ctx.checkpoint("id", id))

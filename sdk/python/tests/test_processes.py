@@ -389,3 +389,26 @@ async def test_run_continues_at_its_next_step_after_a_death(serve, client):
     assert await client.run("run", id="a") == b"yes"
     reasons = [each.reason for each in (await client.get("a")).attempts]
     assert reasons[:2] == ["PROCESS_DIED", "SUSPENDED"]
+
+
+async def test_caught_failure_stays_after_a_wait(serve, client):
+    serve("--processes=1")
+    assert await client.run("saga", id="a") == b"released, True"
+    assert (await client.get("a")).attempt > 1
+
+
+@pytest.mark.parametrize("flags", [["--heartbeat=1s"]])
+async def test_step_of_an_attempt_that_was_given_up_does_not_begin(
+    balancer, serve, client, tmp_path
+):
+    parent = serve("--processes=1")
+    await client.enqueue("late", id="a")
+    await marked(tmp_path / "between")
+    parent.send_signal(signal.SIGSTOP)
+    (other := Worker(balancer.address)).task("late")(lambda: None)
+    async with other:
+        await client.wait("a")
+    (tmp_path / "release").touch()
+    parent.send_signal(signal.SIGCONT)
+    await marked(tmp_path / "left")
+    assert not (tmp_path / "charged").exists()

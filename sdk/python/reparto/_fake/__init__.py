@@ -1,5 +1,5 @@
 """A balancer in memory, behind the methods of the real client.
 
 `tasks` has the states of tasks, `attempts` runs their handlers, `calls` and `schedules` answer
-requests, `transport` joins these, and `clients` is what users see.
+requests, `transport` joins these, and `clients` is what users see. `replay` checks handlers.
 """

@@ -27,6 +27,7 @@ from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import saves
 from .limits import backoff
+from .replay import ReplayCheck
 from .tasks import Record, Tasks, wake
 
 WORKER_ID = "fake"
@@ -51,7 +52,7 @@ class LentClients(HandlerClients):
 class Attempt:
     """Begins at once, in an asyncio task of its own: a caller that leaves does not cancel it."""
 
-    knows_saves = True
+    knows_saves = knows_journals = True
 
     def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
         self._tasks, self._record, self._settings = tasks, record, worker._settings
@@ -67,17 +68,27 @@ class Attempt:
             record.continued.add(task.attempt)
         saves.add_to(assignment := _assignment(record), tasks, record)
         self._ctx = Context(assignment, time.monotonic(), self._report, self._clients, self)
+        self._check: ReplayCheck | None = None
+        if tasks.checks_replay:
+            self._check = ReplayCheck(assignment, self._next_assignment, self._clients, self._call)
+            self._ctx._observer = self._check
         task.state, record.ctx, record.delayed = pb.TASK_STATE_RUNNING, self._ctx, False
         task.ClearField("progress")
         tasks.changed(record)
         # As in a worker, the handler does not see the context variables of the caller.
         self._ctx._task = contextvars.Context().run(lambda: asyncio.create_task(self._run()))
 
+    def contact(self, ctx: Context) -> Answer | None:
+        return answered(None) if ctx.cancelled or self._record.ctx is not ctx else None
+
     def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
         with self._tasks.lock:
             if ctx.cancelled or self._record.ctx is not ctx:
                 return answered(None)
-            return answered(saves.apply(self._tasks, self._record, save))
+            saved = saves.apply(self._tasks, self._record, save)
+        if self._check:
+            self._check.add_point()
+        return answered(saved)
 
     def emit(self, ctx: Context, data: bytes) -> None:
         self._append(data=data)
@@ -98,11 +109,17 @@ class Attempt:
                     record.task.progress.CopyFrom(item.progress)
                 wake(record.waiters)
 
+    def _next_assignment(self) -> worker_pb2.AssignTask:
+        with self._tasks.lock:
+            saves.add_to(assignment := _assignment(self._record), self._tasks, self._record)
+        assignment.attempt += 1
+        return assignment
+
     async def _run(self) -> None:
         ctx, outcome = self._ctx, cast(bytes | pb.Failure, b"")
         current.set(ctx)
         try:
-            outcome = await self._call()
+            outcome = await self._call_real()
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
             if not (ctx.cancelled or is_snooze(outcome) or ctx._suspension()):
@@ -112,21 +129,41 @@ class Attempt:
         finally:
             ctx._task = None
             try:
+                await self._check_replay(isinstance(outcome, bytes))
                 await self._clients.close()
             finally:
                 with self._tasks.lock:
                     self._conclude(outcome)
 
-    async def _call(self) -> bytes:
-        ctx, limits = self._ctx, Answers()
-        limits.max_result = most = self._tasks.max_payload
+    async def _check_replay(self, succeeded: bool) -> None:
+        ctx, record = self._ctx, self._record
+        if not self._check or ctx.cancelled:
+            return
+        if problem := await self._check.problem(record.begun if succeeded else ()):
+            message = f"check_replay: task {ctx.task_id} of {ctx.function}: {problem}"
+            with self._tasks.lock:
+                self._tasks.mismatch = self._tasks.mismatch or message
+                failure = pb.Failure(reason="PANIC", message=message, error_type="AssertionError")
+                if not record.done:
+                    self._tasks.finish(record, pb.TASK_STATE_FAILED, failure)
+        # After a failure, the handler may take another course.
+        record.begun = [*record.begun, *self._check.begun] if ctx._suspension() else []
+
+    async def _call_real(self) -> bytes:
+        ctx = self._ctx
         with contextlib.ExitStack() as stack:
-            executor = Executor(self._settings, {ctx.function: self._handler}, limits)
-            stack.callback(executor.close)
             if self._settings.capture_logs:
                 stack.enter_context(_capture.captured(self))
             loop, stop = asyncio.get_running_loop(), self._record.stop
             stack.callback(loop.call_later(ctx.time_remaining, stop, ctx._timeout_reason()).cancel)
+            result = await self._call(ctx)
+        return result
+
+    async def _call(self, ctx: Context) -> bytes:
+        limits = Answers()
+        limits.max_result = most = self._tasks.max_payload
+        executor = Executor(self._settings, {ctx.function: self._handler}, limits)
+        with contextlib.closing(executor):
             ctx._interruptible = True
             ctx.raise_if_cancelled()
             result = await executor.run(self._handler, ctx)
@@ -140,6 +177,7 @@ class Attempt:
         self._entry.end_time.GetCurrentTime()
         if isinstance(outcome, pb.Failure):
             self._entry.failure.CopyFrom(outcome)
+            saves.end_journal(record, self._ctx._last_record())
         if record.done:
             tasks.changed(record)
         elif isinstance(outcome, bytes):

@@ -51,6 +51,15 @@ class _Recorder:
     _fake: FakeTransport
 
     @property
+    def check_replay(self) -> bool:
+        """As the argument of `FakeClient`. Set it on a fake that a fixture has made."""
+        return self._fake.tasks.checks_replay
+
+    @check_replay.setter
+    def check_replay(self, on: bool) -> None:
+        self._fake.tasks.checks_replay = on
+
+    @property
     def tasks(self) -> list[RecordedTask]:
         """All tasks that it has received, also from handlers, in order and in today's state."""
         with self._fake.tasks.lock:
@@ -123,8 +132,9 @@ class FakeClient(Client, _Recorder):
     middleware and retries, but without delay and backoff. Its handler's client is this fake.
 
     A handler that waits is suspended, and runs again from the top. A wait for its task runs its
-    children, and skips a sleep once nothing else can run. A manual task needs its `answer` and
-    never expires: `drain`, find it in `tasks`, answer it, and then wait.
+    children, and skips a sleep once nothing else can run. A manual task needs its `answer`:
+    `drain`, find it in `tasks`, answer it, and then wait. It expires if a skipped sleep outlasts
+    it, or if it has its own `time_to_live` and a wait has needed nothing else for a second.
 
     Sizes and times have the limits of a balancer's default settings. There are no other limits,
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop
@@ -134,14 +144,19 @@ class FakeClient(Client, _Recorder):
         workers: Their handlers run the tasks; don't start them. Waiting for a task without a
             handler raises `NoVerdict` (NO_WORKER).
         blobs: Allow payloads, results and inputs above 3 MiB, for a balancer that does.
+        check_replay: After each attempt, run its handler again from each of its saves, as after a
+            crash there. The wait or `drain` raises AssertionError with the name of the call at
+            which it decides differently, or whose payload or value changes. The functions of steps
+            run no more often, and all other code many times.
     """
 
-    def __init__(self, *workers: Worker, blobs: bool = False) -> None:
+    def __init__(self, *workers: Worker, blobs: bool = False, check_replay: bool = False) -> None:
         for worker in workers:
             if not isinstance(worker, Worker):
                 raise TypeError(f"invalid worker {quote(worker)}: give a Worker with handlers")
         super().__init__("localhost:9090")
         self._stand_in = self._fake = FakeTransport(workers, blobs)
+        self.check_replay = check_replay
 
     async def drain(self, *, delayed: bool = False) -> None:
         """Run all tasks that can run, and those that they enqueue. A failure raises nothing.
@@ -164,11 +179,14 @@ class FakeClient(Client, _Recorder):
 class FakeSyncClient(SyncClient, _Recorder):
     """A `FakeClient` whose methods block. Pass workers, or a `FakeClient` to share its tasks."""
 
-    def __init__(self, *workers: Worker | FakeClient, blobs: bool = False) -> None:
+    def __init__(
+        self, *workers: Worker | FakeClient, blobs: bool = False, check_replay: bool = False
+    ) -> None:
         given: Any = workers
         shares = len(given) == 1 and isinstance(given[0], FakeClient)
         self._async: FakeClient = given[0] if shares else FakeClient(*given, blobs=blobs)
         self._fake = self._async._fake
+        self.check_replay |= check_replay
         _SyncQueries.__init__(self, self._async)
 
     def drain(self, *, delayed: bool = False) -> None:

@@ -7,6 +7,7 @@ from .._errors import Code, NoVerdict
 from ..v1 import task_pb2 as pb
 
 MAX_PAYLOAD = 3 << 20
+NOTE_OVERHEAD = 24  # bytes that each step, sleep and child counts beyond its name and value
 
 _DAY = 86_400.0
 _TIME_TO_LIVE, _MAX_TIME_TO_LIVE, _MAX_TIMEOUT = 7 * _DAY, 366 * _DAY, _DAY

@@ -4,6 +4,9 @@ import time
 
 from .. import _options
 from .._errors import Code, NoVerdict
+from .._steps import records
+from .._steps.contents import digest_of
+from .._steps.journal import LastRecord
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import limits
@@ -15,12 +18,15 @@ _MAX_LEVELS = 16
 def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Saved:
     """Never delay an answer: a handler that runs again shows its mistakes."""
     saved = worker_pb2.Saved()
+    if not _append_to_journal(record, save.journal):
+        message = f"the task's journal would exceed its {records.MAX_BYTES} bytes"
+        return worker_pb2.Saved(error=pb.Error(reason="JOURNAL_FULL", message=message))
     for step in save.steps:
-        grows = len(step.value) - record.steps.get(step.name, pb.TaskStep()).value_bytes
-        if len(record.request.payload) + record.saved_bytes + grows > tasks.max_payload:
-            message = f"payload and steps may have at most {tasks.max_payload} bytes"
-            return worker_pb2.Saved(error=pb.Error(reason="NOTES_TOO_LARGE", message=message))
-        record.saved_bytes += grows
+        if (old := record.steps.get(step.name)) and not step.replace:
+            continue
+        grows = len(step.value) - old.value_bytes if old else _size(step.name, step.value)
+        if error := _grow(tasks, record, grows):
+            return worker_pb2.Saved(error=error)
         kind = pb.STEP_KIND_CHECKPOINT if step.replace else pb.STEP_KIND_STEP
         entry = _add_step(record, step.name, kind, began=-step.duration_ms)
         entry.value, entry.value_bytes = step.value, len(step.value)
@@ -29,10 +35,14 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
         try:
             started = record.children.get(child.name) or _start(tasks, record, child)
             saved.children.add(task_id=started.task.task_id)
+            saved.digests.append(started.digest)
         except NoVerdict as error:
             saved.children.add(error=pb.Error(reason=error.reason, message=error.message))
+            saved.digests.append(0)
     if save.HasField("wait") and all(each.task_id for each in saved.children):
         if (name := save.wait.sleep_name) and name not in record.sleeps:
+            if refused := _grow(tasks, record, _size(name)):
+                return worker_pb2.Saved(error=refused)
             record.sleeps[name] = tasks.clock + save.wait.sleep_ms
             _add_step(record, name, pb.STEP_KIND_SLEEP, ends=save.wait.sleep_ms)
         saved.ready = tasks.is_over(record, save.wait)
@@ -44,11 +54,43 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
 def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> None:
     """Give an assignment what its task has saved."""
     assignment.takes_saves = not record.submitted
+    assignment.journal.extend(record.journal)
     assignment.inputs.extend(map(_input, record.children.values()))
     for name, step in record.steps.items():
         if record.sleeps.get(name, 0) <= tasks.clock:
             replace, slept = step.kind == pb.STEP_KIND_CHECKPOINT, name in record.sleeps
             assignment.steps.add(name=name, value=step.value, replace=replace, slept=slept)
+
+
+def end_journal(record: Record, last: LastRecord) -> None:
+    if last.replaces_journal:
+        record.journal, record.journal_bytes = [], 0
+    _append_to_journal(record, last.journal)
+
+
+def _append_to_journal(record: Record, content: bytes) -> bool:
+    """Report whether it has fit."""
+    if content:
+        size = record.journal_bytes + len(content) + records.RECORD_OVERHEAD
+        if size > records.MAX_BYTES:
+            return False
+        record.journal.append(content)
+        record.journal_bytes = size
+    return True
+
+
+def _size(name: str, value: bytes = b"") -> int:
+    return limits.NOTE_OVERHEAD + len(name.encode()) + len(value)
+
+
+def _grow(tasks: Tasks, record: Record, more: int) -> pb.Error | None:
+    """Count further bytes among what a task has saved, unless they are too many."""
+    if more > 0 and len(record.request.payload) + record.saved_bytes + more > tasks.max_payload:
+        what = "payload, steps and results of children"
+        message = f"{what} may have at most {tasks.max_payload} bytes"
+        return pb.Error(reason="NOTES_TOO_LARGE", message=message)
+    record.saved_bytes += more
+    return None
 
 
 def _add_step(
@@ -77,7 +119,10 @@ def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
     )
     request.MergeFrom(child.task)
     limits.check_new(request, False, tasks.max_payload)
+    if error := _grow(tasks, parent, _size(child.name, request.task_id.encode())):
+        raise NoVerdict(Code.FAILED_PRECONDITION, error.reason, error.message)
     record = parent.children[child.name] = tasks.add(request)
+    record.digest = digest_of(request.function, request.payload)
     record.parent, record.level = parent, 0 if child.detach else parent.level + 1
     record.task.parent_id, record.task.child_name = parent.task.task_id, child.name
     record.task.detached = child.detach
@@ -94,4 +139,5 @@ def _input(child: Record) -> pb.Input:
         state=state,
         result=task.result,
         failure=task.failure,
+        digest=child.digest,
     )

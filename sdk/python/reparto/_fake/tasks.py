@@ -16,6 +16,7 @@ from .._threads import post, resolve
 from ..v1 import task_pb2 as pb
 from ..v1.worker_pb2 import Suspend
 from . import limits
+from .replay import Made
 
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
 
@@ -41,7 +42,11 @@ class Record:
     level: int = 0  # below the first task of its run
     children: dict[str, "Record"] = field(default_factory=dict)
     steps: dict[str, pb.TaskStep] = field(default_factory=dict)
-    saved_bytes: int = 0
+    digest: int = 0  # of a child
+    journal: list[bytes] = field(default_factory=list)
+    journal_bytes: int = 0
+    begun: list[Made] = field(default_factory=list)  # for check_replay: since its last failure
+    saved_bytes: int = 0  # of its steps, its children and their results
     saved_seq: int = 0  # of the last change before its last step
     sleeps: dict[str, int] = field(default_factory=dict)  # their ends, by Tasks.clock
     waits: list[Suspend] = field(default_factory=list)  # while it is suspended
@@ -101,6 +106,9 @@ class Tasks:
         self.waiters: list[asyncio.Future[None]] = []  # for any change
         self.clock = 0  # milliseconds of sleep that were skipped
         self.sleepers: dict[Record, None] = {}
+        self.unanswered: dict[Record, int] = {}  # manual tasks, with their deadlines by `clock`
+        self.checks_replay = False
+        self.mismatch = ""  # what that check has found, until it is raised
 
     def find(self, id: str) -> Record:
         if not (record := self.stored.get(id)):
@@ -140,6 +148,8 @@ class Tasks:
     def queue(self, record: Record) -> None:
         waits = record.open or record.delayed or record.waits or record.task.manual
         record.task.state = pb.TASK_STATE_SCHEDULED if waits else pb.TASK_STATE_QUEUED
+        if record.task.manual and not (record.open or record.delayed):
+            self.unanswered.setdefault(record, self.clock + round(1000 * record.time_to_live))
         record.task.waiting.open = len(record.open) + len(record.awaited)
         self.changed(record)
 
@@ -157,16 +167,24 @@ class Tasks:
         self._resume_if_over(record)
 
     def skip_to(self, clock: int) -> None:
-        """Let time pass for the tasks that sleep."""
+        """Let time pass for the tasks that sleep, and those that wait for an answer."""
         before, self.clock = self.clock, clock
+        askers = (each.parent for each in self.unanswered if each.parent)
+        for record in dict.fromkeys(each for each in askers if each.waits and not each.wakes_at):
+            record.skipped += (clock - before) / 1000
+            if record.skipped >= record.time_to_live and not record.done:
+                self._expire(record)
         for record in list(self.sleepers):
             if not (end := record.wakes_at):
                 continue  # it has ended with its parent
             record.skipped += (min(end, clock) - before) / 1000
             if record.skipped >= record.time_to_live:
-                self.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
+                self._expire(record)
             elif end <= clock:
                 self._resume_if_over(record)
+        for record, deadline in list(self.unanswered.items()):
+            if deadline <= clock and not record.done:
+                self._expire(record)
 
     def changed(self, record: Record) -> None:
         self.changes.append(record)
@@ -243,6 +261,9 @@ class Tasks:
                     found.append(each)
         return found[len(roots) :]
 
+    def _expire(self, record: Record) -> None:
+        self.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
+
     def _resume_if_over(self, record: Record) -> None:
         if any(self.is_over(record, wait) for wait in record.waits):
             self._end_waits(record)
@@ -266,6 +287,9 @@ class Tasks:
         task.finish_time.GetCurrentTime()
         task.ClearField("waiting")
         self._end_waits(record)
+        self.unanswered.pop(record, None)
+        if record.parent:
+            record.parent.saved_bytes += len(task.result)
         if failure:
             task.failure.reason, task.failure.message = failure.reason, failure.message
             task.failure.error_type = failure.error_type

@@ -28,6 +28,7 @@ from .tasks import Record, Tasks, invalid, wake
 M = TypeVar("M", bound=Message)
 
 _SUBMIT_TIMEOUT_MS = 300_000
+_ANSWER_SECONDS = 1.0  # for which a wait leaves the test time to answer, before it skips time
 
 
 class FakeTransport:
@@ -132,6 +133,7 @@ class FakeTransport:
                         break
                     change = self._attempt(record)
                 await change
+                self._raise_mismatch()
 
     def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
         task.payload = payload if isinstance(payload, bytes) else payload.read()
@@ -161,7 +163,22 @@ class FakeTransport:
                 if seq != len(self.tasks.changes) or last.done or self._skip_time(blocked):
                     continue
                 change = self._next(self.tasks.waiters)  # only an answer can help
-            await change
+                limited = [each for each in blocked if _has_own_limit(each)]
+                deadline = self._first_deadline(limited)
+            await asyncio.wait([change], timeout=_ANSWER_SECONDS if deadline else None)
+            with self.tasks.lock:
+                if deadline and seq == len(self.tasks.changes) and not self._closed:
+                    self.tasks.skip_to(max(deadline, self.tasks.clock))
+
+    def _first_deadline(self, records: list[Record]) -> int | None:
+        """Return when the first manual one of these expires."""
+        return min(filter(None, map(self.tasks.unanswered.get, records)), default=None)
+
+    def _raise_mismatch(self) -> None:
+        with self.tasks.lock:
+            message, self.tasks.mismatch = self.tasks.mismatch, ""
+        if message:
+            raise AssertionError(message)
 
     async def _run_needed(self, last: Record) -> list[Record]:
         """Run what a task needs, depth first, and return the tasks that can't run now."""
@@ -182,6 +199,7 @@ class FakeTransport:
                 last.waiters.append(change)  # it may be cancelled while a dependency runs
                 stack[-1] = record, record.needs()
             await change
+            self._raise_mismatch()
         return [record for record in blocked if not record.done]
 
     def _skip_time(self, blocked: list[Record]) -> bool:
@@ -190,7 +208,7 @@ class FakeTransport:
             if record.ready and not self._worker_of(record) and not _is_unawaited(record):
                 raise _no_worker(record)
         if end := min(filter(None, (record.wakes_at for record in blocked)), default=None):
-            self.tasks.skip_to(end)
+            self.tasks.skip_to(min(end, self._first_deadline(blocked) or end))
         elif delayed := [record for record in blocked if record.delayed]:
             first = min(delayed, key=lambda record: int(record.task.run_at.ToNanoseconds()))
             first.delayed = False
@@ -286,11 +304,15 @@ async def _either(change: asyncio.Future[None], completing: asyncio.Task[None]) 
 def _inputs_too_large(record: Record, most: int) -> pb.Failure | None:
     after = record.request.after
     results = [] if after.pipe or after.omit_results else record.dependencies
-    inputs = sum(len(each.task.result) for each in [*results, *record.children.values()])
+    inputs = sum(len(each.task.result) for each in results)
     if (size := len(record.request.payload) + record.saved_bytes + inputs) <= most:
         return None
     message = f"payload and inputs have {size} bytes; at most {most} are allowed: set omit_results"
     return pb.Failure(reason="NOTES_TOO_LARGE", message=message)
+
+
+def _has_own_limit(record: Record) -> bool:
+    return bool(record.request.HasField("time_to_live") or record.request.HasField("expire_time"))
 
 
 def _is_unawaited(child: Record) -> bool:

@@ -159,11 +159,15 @@ class _Child:
         os.killpg(0, signal.SIGKILL)  # the parent has died
 
     def _begin(
-        self, encoded: bytes, received: float, sizes: tuple[int, int, int, bool], knows_saves: bool
+        self,
+        encoded: bytes,
+        received: float,
+        sizes: tuple[int, int, int, bool],
+        knows: tuple[bool, bool],
     ) -> None:
         answers, task = self._pool.answers, pb.AssignTask.FromString(encoded)
         answers.max_result, answers.max_message, answers.min_blob, answers.snoozes = sizes
-        self._outputs.begin(task.token, knows_saves)
+        self._outputs.begin(task.token, knows)
         self._pool.add([task], received)
 
     def _answer(self, frame: bytes) -> None:

@@ -3,6 +3,7 @@
 To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `saved` for each
 `save`, `cancel`, `stopping` and `exit`.
 To the parent: `ready` or `unfit`; then `emit`, `log`, `progress`, `save`, `answer`, and `record`.
+An empty `save` asks whether a step may begin.
 """
 
 import asyncio

@@ -19,6 +19,7 @@ from .._context import Context
 from .._errors import ProcessDied
 from .._executor import inputs_prefix
 from .._stack import crash_stack, handler_stack
+from .._steps.saves import answered
 from .._threads import post, resolve
 from ..v1 import worker_pb2 as pb
 from .pipe import ParentEnd
@@ -100,8 +101,9 @@ class Process:
         self._ctx, self._answer = ctx, self._loop.create_future()
         ctx._interruptible, ctx._on_cancel = False, self._cancel
         sizes = limits.max_result, limits.max_message, limits.min_blob, limits.snoozes
-        task, knows_saves = ctx._assignment.SerializeToString(), ctx._sink and ctx._sink.knows_saves
-        self._pipe.send(("task", task, ctx._received, sizes, knows_saves))
+        assert ctx._sink
+        knows = ctx._sink.knows_saves, ctx._sink.knows_journals
+        self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes, knows))
         if self._max_memory:
             self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, self.tasks)
         try:
@@ -187,7 +189,10 @@ class Process:
         elif kind == "save":
             save = pb.WorkRequest.FromString(content).saves[0]
             address = pb.Saved(token=save.token, number=save.number)  # the sink has its own numbers
-            answer = ctx._sink.save(ctx, save)
+            if save == pb.Save(token=save.token, number=save.number):
+                answer = ctx._sink.contact(ctx) or answered(pb.Saved())
+            else:
+                answer = ctx._sink.save(ctx, save)
             answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
         elif not ctx.cancelled:
             taken = "taken", ctx._assignment.token

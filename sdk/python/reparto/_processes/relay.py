@@ -33,10 +33,14 @@ class RelayedOutputs(Outputs):
         self._progress_due = 0.0
         self._saves = Saves(0)
 
-    def begin(self, token: int, knows_saves: bool) -> None:
+    def begin(self, token: int, knows: tuple[bool, bool]) -> None:
         with self._lock:
             self._token, self._progress_due = token, 0.0
-            self._saves, self.knows_saves = Saves(token), knows_saves
+            self._saves = Saves(token)
+            self.knows_saves, self.knows_journals = knows
+
+    def contact(self, ctx: Context) -> Answer:
+        return self.save(ctx, pb.Save())  # the parent answers an empty one itself
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         def send(frame: bytes) -> None:

@@ -2,9 +2,13 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
+import time
 from collections.abc import Coroutine
 from concurrent.futures import Future
 from typing import Any, TypeVar
+
+from .._threads import post, resolve
 
 T = TypeVar("T")
 
@@ -36,9 +40,32 @@ async def result_of(future: Future[T]) -> T:
 async def done_within(future: Future[Any], seconds: float) -> bool:
     if not asyncio._get_running_loop():
         return bool(concurrent.futures.wait([future], seconds).done)
-    wrapped = asyncio.wrap_future(future)
+    # Not asyncio.wait: a fake takes its timer for one of the handler.
+    woken = (loop := asyncio.get_running_loop()).create_future()
+    timer = loop.call_later(seconds, resolve, woken, None)
+    future.add_done_callback(lambda _: post(loop, resolve, woken, None))
     try:
-        await asyncio.wait([wrapped], timeout=seconds)
+        await woken
     finally:
-        wrapped.cancel()
+        timer.cancel()
     return future.done()
+
+
+def either(first: Future[Any], second: Future[Any]) -> Future[None]:
+    """Return a future that is done once one of two is."""
+    done = promise()
+
+    def finish(_: object) -> None:
+        with contextlib.suppress(concurrent.futures.InvalidStateError):
+            done.set_result(None)
+
+    first.add_done_callback(finish)
+    if not done.done():
+        second.add_done_callback(finish)
+    return done
+
+
+def now() -> float:
+    """Return the time by the clock that the caller's timers use."""
+    loop = asyncio._get_running_loop()
+    return loop.time() if loop else time.monotonic()

@@ -1,16 +1,19 @@
 """Keeps the saves of one assignment until the balancer has answered them."""
 
+import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import TypeAlias
 
+from .._errors import Fail, Retry
 from .._stream import Alone
+from .._text import quote
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import Error
 from .blocking import promise
 
 #: Gets None if the attempt ends first.
-Answer: TypeAlias = "Future[pb.Saved | None]"
+Answer: TypeAlias = Future[pb.Saved | None]
 
 TOO_OLD = Error(
     reason="FEATURE_MISSING",
@@ -25,6 +28,22 @@ _FEW = 3
 def answered(saved: pb.Saved | None) -> Answer:
     (answer := promise()).set_result(saved)
     return answer
+
+
+def check_answer(name: str, saved: pb.Saved | None) -> pb.Saved:
+    """Return an answer, or raise the error that it means for the call with this name."""
+    if saved is None:
+        raise asyncio.CancelledError("the attempt has ended")
+    if saved.HasField("error"):
+        raise refusal(f"can't save {quote(name)}", saved.error)
+    return saved
+
+
+def refusal(what: str, error: Error) -> Fail | Retry:
+    message = f"{what}: {error.message}"
+    if error.retry_after_ms:
+        return Retry(message, reason=error.reason, after=error.retry_after_ms / 1000)
+    return Fail(message, reason=error.reason)
 
 
 class Saves:

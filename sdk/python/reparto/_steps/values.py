@@ -1,18 +1,24 @@
 """Encodes the values of steps and checkpoints.
 
 A value is JSON, unless its type is a Codec or a protobuf message. If no type is declared, one of
-another class than JSON's own is saved as {"$class": "uuid:UUID", "value": ...}. Tasks keep their
-values across deployments, so this format may be extended but never changed.
+another class than JSON's own is saved as {"$class": "uuid:UUID", "value": ...}, and one with such
+parts in the format of `nested`, as the value of the class "reparto:nested".
+
+Such an object may begin with a further "$class", whose value is an object of hints. Release 0.4.0
+reads only the last of equal keys, and so ignores them. The hints are the `zones` of datetimes, and
+the `nested` form of a value whose parts that release reads as their base classes.
+
+Tasks keep their values across deployments, so this format may be extended but never changed.
 """
 
 import contextlib
 import functools
 import inspect
 import json
-import sys
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from decimal import Decimal
 from typing import Any
 
 from .. import _json
@@ -21,15 +27,18 @@ from .._function import DECLARED
 from .._json import models
 from .._json.compare import differences
 from .._text import quote, shorten
+from . import nested, zones
 
 _PLAIN = type(None), bool, int, float, str, list, dict
+_NESTED = "reparto:nested"
+_HINTED = b'{"$class":{'
 
 
 def kind_of(returns: Any, function: Any = None) -> Any:
     """Return `returns`, or the function's annotation, or Any. Raise TypeError for an unfit type."""
     if returns is not DECLARED:
         if not _own_decoder(returns):
-            _reader(returns)
+            _json.cached_reader(returns)
         return returns
     while isinstance(function, functools.partial):
         function = function.func
@@ -42,21 +51,27 @@ def kind_of(returns: Any, function: Any = None) -> Any:
     return Any
 
 
-def encode(name: str, value: Any, kind: Any) -> bytes:
-    """Raise Fail unless `decode` would return the same value."""
+def encode(
+    name: str, value: Any, kind: Any, on_change: Callable[[str], object] = lambda how: None
+) -> bytes:
+    """Raise Fail if the value can't be read back, or a number would lose digits.
+
+    `on_change` gets a description of any other difference in what `decode` would return.
+    """
     try:
         if loads := _own_decoder(kind):
-            data = kind.dumps(value) if hasattr(kind, "dumps") else value.SerializeToString()
-            loads(data)
-            return data.encode() if isinstance(data, str) else bytes(data)
-        if kind is Any and type(value) not in _PLAIN or _names_class(value):
-            own = f"{type(value).__module__}:{type(value).__qualname__}"
-            named = {"$class": own.replace("__mp_main__:", "__main__:"), "value": value}
-            with contextlib.suppress(TypeError, ValueError):  # it may still be a kind of dict
-                return _checked(_json.encode(named), value, kind)
-        return _checked(_json.encode(value), value, kind)
+            own = kind.dumps(value) if hasattr(kind, "dumps") else value.SerializeToString()
+            loads(own)
+            return own.encode() if isinstance(own, str) else bytes(own)
+        data, change = _best_form(value, kind)
+        unnamed: list[object] = []
+        if found := zones.of(value, unnamed.append):
+            data = _with_hints(data, value, zones=found)
     except Exception as error:
         raise invalid(f"can't save the value of {quote(name)}", error) from None
+    if change or unnamed:
+        on_change(change or "a datetime keeps only its offset: give it a ZoneInfo")
+    return data
 
 
 def decode(name: str, data: bytes, kind: Any) -> Any:
@@ -70,48 +85,91 @@ def invalid(what: str, why: object) -> Fail:
     return Fail(f"{what}: {shorten(str(why))}", reason="STEP_VALUE_INVALID")
 
 
-def _checked(data: bytes, value: object, kind: Any) -> bytes:
-    for path, sent, read in differences(value, _read(data, kind), models.has_own_form):
-        raise ValueError(
-            f"the {type(sent).__name__} at ${path} would come back changed, as "
-            f"{type(read).__name__}: pass the value's type as returns="
-        )
+def _best_form(value: Any, kind: Any) -> tuple[bytes, str]:
+    """Return the first form that keeps the value, or else the last readable one and its change."""
+    changed, problem = None, None
+    for write in _writers(value, kind):
+        try:
+            data = write()
+            if not (changes := list(differences(value, _read(data, kind), models.has_own_form))):
+                return _with_exact_classes(data, value, kind), ""
+            changed = data, changes
+        except (TypeError, ValueError) as error:
+            problem = problem or error
+    if not changed:
+        raise problem or ValueError
+    data, changes = changed
+    for path, sent, read in changes:
+        if _is_number(sent) and _is_number(read) and Decimal(str(sent)) != Decimal(str(read)):
+            raise ValueError(f"the number {sent} at ${path} would come back as {read}")
+    path, sent, read = changes[0]
+    how = f"the {type(sent).__name__} at ${path} comes back changed, as {type(read).__name__}"
+    return data, f"{shorten(how)}: pass the value's type as returns="
+
+
+def _writers(value: Any, kind: Any) -> Iterator[Callable[[], bytes]]:
+    """Yield the forms that 0.4.0 reads before the one that it does not."""
+    if kind is Any and type(value) not in _PLAIN or nested.names_class(value):
+        yield lambda: _json.encode({"$class": nested.class_name(type(value)), "value": value})
+    yield lambda: _json.encode(value)
+    if kind is Any:
+        yield lambda: _json.encode({"$class": _NESTED, "value": nested.write(value)})
+
+
+def _with_exact_classes(data: bytes, value: Any, kind: Any) -> bytes:
+    """Keep parts that JSON writes as their base classes, such as the members of an IntEnum."""
+    is_nested = data.startswith(b'{"$class":"%s"' % _NESTED.encode())
+    if kind is Any and type(value) in (list, tuple, dict) and not is_nested:
+        with contextlib.suppress(TypeError, ValueError):
+            if _has_subclasses(value):
+                nested.read(exact := nested.write(value))
+                return _with_hints(data, value, nested=exact)
     return data
 
 
+def _has_subclasses(value: Any) -> bool:
+    parts = [*value, *value.values()] if type(value) is dict else value
+    return any(
+        _has_subclasses(part) if type(part) in (list, dict) else type(part) not in _PLAIN
+        for part in parts
+    )
+
+
+def _is_number(value: object) -> bool:
+    return isinstance(value, (int, float, Decimal)) and not isinstance(value, bool)
+
+
+def _with_hints(data: bytes, value: Any, **hints: object) -> bytes:
+    if not nested.names_class(json.loads(data)):
+        data = b'{"$class":%s,"value":%s}' % (_json.encode(nested.class_name(type(value))), data)
+    return b'{"$class":%s,%s' % (_json.encode({**_hints(data), **hints}), data[1:])
+
+
+def _hints(data: bytes) -> dict[str, Any]:
+    if not data.startswith(_HINTED):
+        return {}
+    pairs = json.loads(data, object_pairs_hook=lambda pairs: [key for key, _ in pairs])
+    if pairs.count("$class") < 2:  # a plain dict with that key
+        return {}
+    hints: dict[str, Any] = json.JSONDecoder().raw_decode(data.decode(), len(_HINTED) - 1)[0]
+    return hints
+
+
 def _read(data: bytes, kind: Any) -> Any:
-    value = json.loads(data or b"null")
-    if _names_class(value):
-        kind, value = _find_class(value["$class"]) if kind is Any else kind, value["value"]
-    return value if kind is Any else _reader(kind)(value)
-
-
-def _names_class(value: object) -> bool:
-    return isinstance(value, dict) and value.keys() == {"$class", "value"}
-
-
-def _find_class(name: str) -> type:
-    """Stored data must not make a worker import anything."""
-    module, _, path = name.partition(":")
-    found: object = sys.modules.get(module)
-    for part in path.split("."):
-        found = getattr(found, "__dict__", {}).get(part)
-    if not isinstance(found, type):
-        raise TypeError(f"its class {name} is not imported: pass the type as returns=")
-    return found
+    value, hints = json.loads(data or b"null"), _hints(data)
+    if kind is Any and "nested" in hints:
+        value = nested.read(hints["nested"])
+    elif not nested.names_class(value):
+        value = value if kind is Any else _json.cached_reader(kind)(value)
+    elif value["$class"] != _NESTED:
+        kind = nested.find_class(value["$class"]) if kind is Any else kind
+        value = _json.cached_reader(kind)(value["value"])
+    elif kind is Any:
+        value = nested.read(value["value"])
+    else:
+        value = _json.cached_reader(kind)(nested.without_classes(value["value"]))
+    return zones.restore(value, hints["zones"]) if "zones" in hints else value
 
 
 def _own_decoder(kind: Any) -> Callable[[bytes], Any] | None:
     return getattr(kind, "loads", None) or getattr(kind, "FromString", None)
-
-
-def _reader(kind: Any) -> Callable[[Any], Any]:
-    try:
-        return _cached_reader(kind, repr(kind))
-    except TypeError:  # it may have no hash
-        return _json.reader(kind)
-
-
-@functools.lru_cache(maxsize=1024)
-def _cached_reader(kind: Any, spelling: str) -> Callable[[Any], Any]:
-    return _json.reader(kind)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import json
 import logging
@@ -53,11 +54,13 @@ class Attempts:
 
     def run(self, ctx: Context, payload: bytes) -> bytes:
         result, sender = self._begin(ctx, payload), type(self._backend)
+        if ctx._observer and ctx._observer.is_rehearsal:
+            _call(ctx, result)
+            return b""
         task_started.send_robust(sender, task_result=result)
         try:
-            value = normalize_json(_call(ctx, result))
+            value = normalize_json(_settled_call(ctx, result))
             ctx.raise_if_cancelled()
-            ctx._raise_if_suspended()
             encoded = json.dumps(value, separators=(",", ":")).encode()
         except BaseException as error:
             if ends_task(failure_of(error, ctx, self._handler, quiet=True), ctx):
@@ -112,6 +115,17 @@ class Attempts:
         return result
 
 
+def _settled_call(ctx: Context, result: TaskResult) -> Any:
+    """Raise what will end the attempt, so that Django's signals report the same."""
+    try:
+        value = _call(ctx, result)
+    except BaseException as error:
+        ctx._settle(error)
+        raise
+    ctx._settle(None)
+    return value
+
+
 def _call(ctx: Context, result: TaskResult) -> Any:
     task, kwargs = result.task, result.kwargs
     args = [TaskContext(task_result=result), *result.args] if task.takes_context else result.args
@@ -122,11 +136,19 @@ def _call(ctx: Context, result: TaskResult) -> Any:
 
 
 async def _until_cancelled(ctx: Context, start: Callable[[], Awaitable[Any]]) -> Any:
-    running = asyncio.ensure_future(start())
-    ctx._on_cancel = lambda: post(running.get_loop(), running.cancel)
-    if ctx.cancelled:
-        running.cancel()
-    return await running
+    running = asyncio.current_task()  # a further task would count as a branch of the handler
+    assert running
+
+    def interrupt() -> None:
+        if running and ctx._on_cancel:
+            running.cancel()
+
+    ctx._on_cancel = functools.partial(post, running.get_loop(), interrupt)
+    try:
+        ctx.raise_if_cancelled()
+        return await start()
+    finally:
+        ctx._on_cancel = None
 
 
 def _time_in(id: str) -> datetime | None:

@@ -75,6 +75,10 @@ class Additions(SimpleTestCase):
         [child] = backend.client.list(parent_id=result.id)
         assert tasks.arun.get_result(child.id).args == [1]
 
+    def test_caught_failure_stays_after_a_wait(self):
+        assert (result := tasks.saga.enqueue()).wait() == ["released", True]
+        assert not result.errors and signals(result).count("SUCCESSFUL") == 1
+
     def test_manual_task(self):
         yes, no = (echo.using(manual=True).enqueue() for _ in range(2))
         dependent = echo.enqueue(yes)
@@ -154,6 +158,14 @@ class WithFake(TestCase):
             each.enqueue("SELECT id FROM orders")
         backend.drain()
         assert [result.return_value for result in backend.results] == [7, 7]
+
+    def test_check_replay(self):
+        self.addCleanup(backend.clear)
+        backend.client.check_replay = True
+        assert (result := tasks.saga.enqueue()).wait() == ["released", True]
+        assert signals(result) == ["READY", "RUNNING", "RUNNING", "SUCCESSFUL"]
+        tasks.unsteady.enqueue()
+        self.assertRaisesMessage(AssertionError, "in place of", backend.drain)
 
 
 def before_relay():

@@ -1,5 +1,6 @@
 import asyncio
 import os
+import uuid
 from pathlib import Path
 
 from asgiref.sync import sync_to_async
@@ -103,6 +104,23 @@ def run():
     ctx = reparto.current_context()
     first = ctx.step("first", lambda: ctx.attempt)
     return ctx.call("rest", arun.child(first))
+
+
+@task
+async def saga():
+    ctx = reparto.current_context()
+    try:
+        await ctx.step("charge", lambda: 1 / (ctx.attempt - 1))
+    except ZeroDivisionError:
+        await ctx.step("release", int)
+        await ctx.sleep_durably("nap", "300ms")
+        return ["released", ctx.attempt > 1]
+    return ["shipped"]
+
+
+@task
+def unsteady():
+    reparto.current_context().step(str(uuid.uuid4()), int)
 
 
 @task

@@ -1,0 +1,64 @@
+"""Checks the names of a task's steps, sleeps and children."""
+
+import re
+import threading
+from collections.abc import Iterable, Sequence
+
+from .._errors import Fail
+from .._text import quote
+from ..v1 import worker_pb2 as pb
+
+MAX_NAMES = 10_000
+
+_NAME = re.compile(r"[^\0-\x1f\x7f-\x9f\ud800-\udfff]+")
+
+
+class Names:
+    """Any thread may use it. A kind is "step", "checkpoint", "sleep" or "child"."""
+
+    def __init__(self, task: pb.AssignTask) -> None:
+        self._lock = threading.Lock()
+        self._used: set[str] = set()  # in this attempt
+        self._kinds = {each.name: "child" for each in task.inputs if each.name} | {
+            step.name: "sleep" if step.slept else "checkpoint" if step.replace else "step"
+            for step in task.steps
+        }
+
+    def is_used(self, name: str) -> bool:
+        return name in self._used
+
+    def claim(self, kind: str, names: Sequence[str]) -> None:
+        with self._lock:
+            for name in names:
+                self._check(name, kind)
+                if name in self._used and kind != "checkpoint":
+                    message = f"the name {quote(name)} is used twice: in a loop, add a number to it"
+                    raise Fail(message, reason="STEP_NAME_REUSED")
+            if len(self._kinds) + sum(name not in self._kinds for name in names) > MAX_NAMES:
+                raise Fail(
+                    f"with {quote(names[-1])}, the task would have more than {MAX_NAMES} names: "
+                    "start a detached child to continue",
+                    reason="TOO_MANY_STEPS",
+                )
+            self._used.update(names)
+            self._kinds.update(dict.fromkeys(names, kind))
+
+    def release(self, names: Iterable[str]) -> None:
+        """Let the handler try these again."""
+        with self._lock:
+            self._used.difference_update(names)
+
+    def check_readable(self, name: str) -> None:
+        self._check(name, "step" if self._kinds.get(name) == "step" else "checkpoint")
+
+    def _check(self, name: str, kind: str) -> None:
+        check_name(name)
+        if (known := self._kinds.get(name, kind)) != kind:
+            message = f"the name {quote(name)} is that of a {known}: give the {kind} another"
+            raise Fail(message, reason="STEP_NAME_REUSED")
+
+
+def check_name(name: object) -> None:
+    if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= 128):
+        message = f"invalid name {quote(name)}: give 1 to 128 bytes without control characters"
+        raise Fail(message, reason="INVALID_STEP")

@@ -1,0 +1,249 @@
+"""A balancer for one task that can kill its worker at any point, and the judge of that task."""
+
+import asyncio
+import contextvars
+import random
+import threading
+import time
+from collections import Counter
+
+from reparto import Context, Worker, _answers
+from reparto._context import current
+from reparto._executor import Executor
+from reparto._failure import failure_of
+from reparto._steps.blocking import promise
+from reparto.v1 import task_pb2
+from reparto.v1 import worker_pb2 as pb
+
+MOST_PASSES, MAX_ATTEMPTS = 2000, 6
+
+
+class Down(Exception):
+    """What a step raises. Its constructor does not take its `args`."""
+
+    def __init__(self, name, *, code):
+        super().__init__(f"{name} is down")
+        self.name, self.code = name, code
+
+
+class World:
+    """`kills` is the share of the points at which the worker dies, once at each."""
+
+    knows_saves = knows_journals = True
+
+    def __init__(self, seed, kills, threads=False):
+        self.random = random.Random(seed)
+        self.faults = []
+        self.judged = self.excused = self.killed = 0
+        self.tries = Counter()
+        self.values = {}
+        self.answered = set()  # the manual children that have their answers
+        self.reasons = {}  # the decisions on which each child depends
+        self.failing_children = set()
+        self._kills, self._threads = kills, threads
+        self._decided = {}
+        self._finished = set()  # the steps whose work has ended since the last kill
+        self._checkpoints = set()
+        self._ends = {}  # of sleeps and children; None for a manual child
+        self._sleeps = set()
+        self.journal = []
+        self._points = set()
+        self._failures = self._skipped = 0
+        self._open = []  # the answers that are on their way
+        self._ctx = None
+        self._lock = threading.RLock()
+
+    # The judge.
+
+    def rely(self, seen):
+        """Record that something has begun because of these decisions."""
+        for name, choice in seen.items():
+            self.judged += name in self._decided
+            if (first := self._decided.setdefault(name, choice)) != choice:
+                self.faults.append(f"{name} was {first}, and is now {choice}")
+
+    def begin_step(self, ctx, name, seen):
+        with self._lock:
+            self.point(ctx, "before", name, self.tries[name])
+            ctx.raise_if_cancelled()
+            self.rely(seen)
+            if name in self.values or name in self._finished:
+                self.faults.append(f"{name} runs again")
+            self.tries[name] += 1
+            return self.tries[name]
+
+    def end_step(self, ctx, name):
+        with self._lock:
+            if not ctx.cancelled:
+                self._finished.add(name)
+
+    def point(self, ctx, *place):
+        if not ctx.cancelled and place not in self._points:
+            self._points.add(place)
+            if self.random.random() < self._kills:
+                self.killed += 1
+                self._finished.clear()
+                self._end(ctx)
+
+    def _excuse(self):
+        """After a failed attempt, a loop over one name may begin again unless it has succeeded."""
+        for key in list(self._decided):
+            if key.endswith("/try") and key.removesuffix("/try") not in self.values:
+                del self._decided[key]
+                self.excused += 1
+
+    # The balancer.
+
+    def contact(self, ctx):
+        return None
+
+    def save(self, ctx, save):
+        with self._lock:
+            answer = promise()
+            names = [each.name for each in [*save.steps, *save.children]] + [save.wait.sleep_name]
+            place = tuple(names), bool(save.journal) and len(self.journal)
+            self.point(ctx, "unsaved", place)
+            saved = None if ctx.cancelled else self._apply(save)
+            self.point(ctx, "unanswered", place)
+            if self._threads or ctx.cancelled:
+                answer.set_result(None if ctx.cancelled else saved)
+            else:
+                self._open.append(answer)
+                delay = self.random.choice([0.001, 0.002, 0.02])
+                asyncio.get_running_loop().call_later(delay, self._answer, answer, saved)
+            return answer
+
+    def _answer(self, answer, saved):
+        if not answer.done():
+            answer.set_result(saved)
+
+    def _apply(self, save):
+        if save.journal:
+            self.journal.append(save.journal)
+            if self._kills and self.random.random() < 0.02:
+                self.journal.append(save.journal)
+        for step in save.steps:
+            self._note_progress(step.name)
+            self.values[step.name] = step.value
+            self._checkpoints.update([step.name] * step.replace)
+        saved = pb.Saved()
+        for child in save.children:
+            if self._note_progress(child.name):
+                self.rely(self.reasons.get(child.name, {}))
+                took = self.random.choice([0, 0.05, 0.3, 2])
+                self._ends[child.name] = None if child.task.manual else self._now() + took
+            saved.children.add(task_id=child.name)
+        if save.HasField("wait"):
+            if (name := save.wait.sleep_name) and self._note_progress(name):
+                self._sleeps.add(name)
+                self._ends[name] = self._now() + save.wait.sleep_ms / 1000
+            saved.ready = self._end_of(save.wait) <= self._now()
+            saved.inputs.extend(map(self._input, save.wait.children if saved.ready else ()))
+        return saved
+
+    def _note_progress(self, name):
+        is_new = name not in self.values and name not in self._ends
+        self._failures *= not is_new
+        return is_new
+
+    def _now(self):
+        return self._skipped if self._threads else asyncio.get_running_loop().time()
+
+    def _time_of(self, name):
+        if self._ends[name] is None:
+            return 0 if name in self.answered else float("inf")
+        return self._ends[name]
+
+    def _end_of(self, wait):
+        times = map(self._time_of, wait.children or [wait.sleep_name])
+        return min(times) if wait.any else max(times)
+
+    def _input(self, name):
+        made = task_pb2.Input(name=name, task_id=name)
+        if self._time_of(name) <= self._now():
+            failed = name in self.failing_children
+            made.state = task_pb2.TASK_STATE_FAILED if failed else task_pb2.TASK_STATE_SUCCEEDED
+        return made
+
+    def _assignment(self, attempt):
+        task = pb.AssignTask(
+            task_id="t", function="f", attempt=attempt, time_remaining_ms=10**9, takes_saves=True
+        )
+        task.journal.extend(self.journal)
+        for name, value in self.values.items():
+            task.steps.add(name=name, value=value, replace=name in self._checkpoints)
+        for name in self._ends:
+            if name not in self._sleeps:
+                task.inputs.append(self._input(name))
+            elif self._ends[name] <= self._now():
+                task.steps.add(name=name, slept=True)
+        return task
+
+    # The worker.
+
+    async def run(self, function):
+        """Return the reason of the task's failure, or "" if it has succeeded."""
+        worker = Worker("unused:1")
+        worker.task("f", retry_on=(Down, asyncio.TimeoutError))(function)
+        executor = Executor(worker._settings, worker._handlers, _answers.Answers())
+        try:
+            for attempt in range(1, MOST_PASSES):
+                result = await self._attempt(executor, worker._handlers["f"], attempt)
+                if (reason := await self._conclude(result)) is not None:
+                    return reason
+        finally:
+            executor.close()
+        self.faults.append("it does not end")
+        return "ENDLESS"
+
+    async def _attempt(self, executor, handler, number):
+        """Return the TaskResult, or None if the worker has died."""
+        ctx = Context(self._assignment(number), time.monotonic(), print, None, self)
+
+        async def handle():
+            current.set(ctx)
+            try:
+                return _answers.frame_for(ctx, await executor.run(handler, ctx))
+            except BaseException as error:
+                if not ctx.cancelled and not ctx._suspension():
+                    self._excuse()
+                return _answers.frame_for(ctx, failure_of(error, ctx, handler, quiet=True))
+
+        ctx._task = contextvars.Context().run(asyncio.ensure_future, handle())
+        ctx._interruptible = not self._threads
+        await asyncio.wait([ctx._task])
+        self.point(ctx, "result", len(self.journal), len(self.values), len(self._ends))
+        frame = None if ctx.cancelled else ctx._task.result()
+        self._end(ctx)
+        while others := asyncio.all_tasks() - {asyncio.current_task()}:
+            for task in others:
+                task.cancel()
+            await asyncio.gather(*others, return_exceptions=True)
+        return frame and pb.WorkRequest.FromString(frame).task_results[0]
+
+    def _end(self, ctx):
+        ctx._cancel("CANCELLED")
+        while self._open:
+            self._answer(self._open.pop(), None)
+        if not self._threads:
+            ctx._task.get_loop().call_soon(ctx._task.cancel)
+
+    async def _conclude(self, result):
+        pause = self.random.choice([0, 0.1, 3])
+        if result and not result.HasField("failure"):
+            return ""
+        if result:
+            self.journal = [] if result.replaces_journal else self.journal
+            self.journal += [result.journal] if result.journal else []
+        if result and result.suspend:
+            if (end := min(map(self._end_of, result.suspend))) == float("inf"):
+                self.faults.append("it waits for an answer that nobody was asked for")
+                return "STUCK"
+            pause += max(0, end - self._now())
+        elif result and result.failure.reason != "CANCELLED":
+            self._failures += 1
+            if not result.failure.retry or self._failures == MAX_ATTEMPTS:
+                return result.failure.reason
+        self._skipped += pause + 1e-6
+        await asyncio.sleep(0 if self._threads else pause + 1e-6)
+        return None

@@ -1,0 +1,63 @@
+"""Random handlers keep their decisions, wherever they are interrupted.
+
+For other seeds: REPARTO_TEST_SEEDS=1000-5000 pytest tests/test_oracle.py
+"""
+
+import asyncio
+import logging
+import os
+from collections import Counter
+
+import pytest
+from oracle import programs
+from oracle.clock import Stalled, VirtualLoop
+from oracle.world import World
+
+from reparto import Context
+
+
+def seeds(count):
+    first, _, end = os.environ.get("REPARTO_TEST_SEEDS", f"0-{count}").partition("-")
+    return range(int(first), int(end))
+
+
+def judge(seed, kills, plain):
+    program, world = programs.generate(seed, plain), World(seed, kills, plain)
+
+    async def handler(ctx: Context) -> None:
+        await programs.Async(ctx, world).run(program, {})
+
+    def plain_handler(ctx: Context) -> None:
+        programs.Plain(ctx, world).run(program, {})
+
+    loop = asyncio.new_event_loop() if plain else VirtualLoop(busy=seed % 4 == 0)
+    loop.set_exception_handler(lambda *_: None)  # the programs leave errors in abandoned tasks
+    try:
+        world.reason = loop.run_until_complete(world.run(plain_handler if plain else handler))
+    except Stalled:
+        world.reason = "STALLED"
+    finally:
+        loop.close()
+    doomed = any(node.fails is programs.ALWAYS for node in program.walk())
+    if world.reason not in ("", *["HANDLER_ERROR", "DEPENDENCY_FAILED"] * doomed):
+        world.faults.append(f"it ends with {world.reason}")
+    return world
+
+
+@pytest.mark.parametrize(
+    ("plain", "kills", "count"),
+    [(False, 0, 200), (False, 0.2, 100), (False, 1, 40), (True, 0, 30), (True, 0.5, 30)],
+)
+def test_random_handlers_keep_their_decisions(plain, kills, count, caplog):
+    caplog.set_level(logging.ERROR, "reparto")
+    faults, totals = {}, Counter()
+    for seed in seeds(count):
+        world = judge(seed, kills, plain)
+        totals.update(judged=world.judged, excused=world.excused, killed=world.killed)
+        totals.update(programs=1, succeeded=not world.reason)
+        if world.faults:
+            faults[seed] = world.faults[0]
+    print(len(faults), "wrong;", dict(totals))
+    assert not faults
+    assert totals["judged"] > 4 * totals["excused"] and totals["judged"] > totals["programs"]
+    assert totals["succeeded"] > totals["programs"] / 2 and bool(totals["killed"]) == bool(kills)

@@ -38,6 +38,7 @@ export type {
   ValueSchema,
 } from "./worker/steps/api.js";
 export { ChildFailed, Suspended } from "./worker/steps/errors.js";
+export type { ErrorClass } from "./worker/steps/saved-error.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 
 export interface ClientOptions extends CommonClientOptions, GrpcOptions {}

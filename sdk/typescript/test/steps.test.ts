@@ -169,7 +169,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
         ({ attempt }, { step }) =>
           attempt > 1 ? step("a", () => "", z.string()) : step("a", () => 1).then(again),
       ],
-      ["STEP_VALUE_INVALID", (_, { step }) => step("a", () => NaN)],
+      ["STEP_VALUE_INVALID", (_, { step }) => step("a", () => new Date(NaN))],
       ["STEP_VALUE_INVALID", async (_, { call }) => (await call("a", "echo", "{")).json()],
       ["INVALID_STEP", (_, { sleep }) => sleep("ä".repeat(65), 1)],
       ["INVALID_STEP", (_, { waitAny }) => waitAny("a", [])],

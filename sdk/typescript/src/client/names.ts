@@ -43,6 +43,7 @@ export const WORKER_ONLY = {
   catchRejections: true,
   captureConsole: true,
   onError: true,
+  errors: true,
 } as const;
 
 const TASK: Names<TaskOptions> = {

@@ -29,6 +29,9 @@ export class Entry {
   readonly steps = new Map<string, TaskStep>();
   readonly children = new Map<string, Entry>();
   parent?: Entry;
+  /** The records that its handler has left, and their size as a balancer counts it. */
+  journal: Uint8Array[] = [];
+  journalBytes = 0;
   /** What its suspended handler waits for. */
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */

@@ -18,6 +18,7 @@ import { onlyNames } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/offer.js";
+import type { WorkerOptions } from "../worker/options.js";
 import type { DurableHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
@@ -38,12 +39,25 @@ export interface FakeClientOptions {
   logger?: Logger;
   /** As for `createClient`. It also gets the tasks of handlers, in place of their worker's. */
   beforeSend?: CommonClientOptions["beforeSend"];
+  /** As for a `Worker`, for the handlers that were added with `task`. */
+  errors?: WorkerOptions["errors"];
+  /**
+   * After each attempt, replay its handler from each point at which it has saved something, as after a crash there.
+   * Beyond 200 saves, only some points are tried. These replays run the code outside of steps, but no step's function.
+   *
+   * If a replay decides differently, if a child's payload or a checkpoint's value changes, or if a value does not
+   * survive its step, the task fails with REPLAY_DIFFERS, and `idle` and `advance` reject. The message names the call.
+   * Default: false.
+   */
+  checkReplay?: boolean;
 }
 
 const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
   maxPayload: true,
   logger: true,
   beforeSend: true,
+  errors: true,
+  checkReplay: true,
 });
 
 /**
@@ -85,7 +99,7 @@ export class FakeClient extends Client {
     const handlers = new Handlers(
       ledger,
       { blobs, client: () => lent, beforeSend: settings.beforeSend },
-      maxPayload,
+      { maxPayload, checkReplay: !!options.checkReplay },
     );
     const transport = createRouterTransport((router) =>
       router
@@ -102,7 +116,7 @@ export class FakeClient extends Client {
     this.#handlers = handlers;
     this.#relay = new Enqueuer(caller, new Contents(caller, blobs));
     // It never runs. With an address, it reads no variables.
-    this.#worker = new Worker({ balancer: "localhost:9090", logger });
+    this.#worker = new Worker({ balancer: "localhost:9090", logger, errors: options.errors });
     onAbort(caller.closed, () => {
       handlers.close();
       for (const entry of ledger.entries.values()) entry.interrupt("");
@@ -140,7 +154,7 @@ export class FakeClient extends Client {
     await this.#relay.all(Array.from(rows, taskOf), undefined);
   }
 
-  /** Resolves when no handler runs, and none is about to. A task that fails does not make it reject. */
+  /** Resolves when no handler runs, and none is about to. Of failed tasks, only those of `checkReplay` make it reject. */
   idle(): Promise<void> {
     return this.#handlers.idle();
   }

@@ -11,13 +11,18 @@ import { Cancelled } from "../worker/handler.js";
 import { Job, type Host, type Outcome } from "../worker/job.js";
 import type { Sink } from "../worker/output.js";
 import { tooLarge } from "../worker/failure.js";
-import type { SaveRequest } from "../worker/steps/run.js";
+import type { RunHost, SaveRequest } from "../worker/steps/host.js";
 import { Stragglers } from "../worker/stragglers.js";
 import { Watchdog } from "../worker/watchdog.js";
 import type { Worker } from "../worker/worker.js";
+import { DryRun } from "./dry-run.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
+import { ReplayCheck } from "./replay-check.js";
 import { Runs } from "./runs.js";
+
+/** A test should not pay a second for each wait for an answer. */
+export const LINGER_ALONE_MS = 50;
 
 export class Handlers implements Host {
   readonly limits: Host["limits"];
@@ -26,15 +31,20 @@ export class Handlers implements Host {
   readonly #queued = new Set<Entry>();
   /** The jobs whose attempts have not ended. */
   readonly #running = new Map<Job, Entry>();
+  /** With `checkReplay`: the check of each task's running attempt, or of the one that has suspended it. */
+  readonly #checks?: WeakMap<Entry, ReplayCheck>;
+  /** What these have found, and `idle` has not reported. */
+  readonly #problems: string[] = [];
   #onIdle: (() => void)[] = [];
   #starting = false;
 
   constructor(
     private readonly ledger: Ledger,
     private readonly equipment: Omit<Equipment, "offers">,
-    maxPayload: number,
+    { maxPayload, checkReplay }: { maxPayload: number; checkReplay: boolean },
   ) {
-    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true };
+    if (checkReplay) this.#checks = new WeakMap();
+    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true, journals: true };
     this.#runs = new Runs(ledger, maxPayload);
     ledger.listeners.add((entry) => this.#consider(entry));
   }
@@ -49,12 +59,13 @@ export class Handlers implements Host {
     return [...this.#workers].findLast((worker) => worker.offers().has(name));
   }
 
-  /** Resolves when no handler runs, and none is about to. */
-  idle(): Promise<void> {
-    return new Promise((resolve) => {
+  /** Resolves when no handler runs, and none is about to. Rejects with what `checkReplay` has found. */
+  async idle(): Promise<void> {
+    await new Promise<void>((resolve) => {
       this.#onIdle.push(resolve);
       this.#startSoon();
     });
+    if (this.#problems.length > 0) throw new Error(this.#problems.splice(0).join("\n"));
   }
 
   /** Cancels the running tasks, and starts no others. */
@@ -73,13 +84,30 @@ export class Handlers implements Host {
     job.finish(outcome);
     const entry = this.#running.get(job);
     if (!entry) return;
-    if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
-    else if (outcome.suspend) this.#runs.suspend(entry, outcome.suspend);
-    else this.ledger.endAttempt(entry, outcome);
+    const check = job.run && !job.cancelled && this.#checks?.get(entry);
+    if (!outcome.suspend) this.#checks?.delete(entry);
+    if (!check) return this.#end(job, entry, outcome);
+    void check.judge(outcome).then((problem) => {
+      if (!this.#running.has(job)) return;
+      if (!problem) return this.#end(job, entry, outcome);
+      const message = `checkReplay of ${entry.task.function}: ${problem}`;
+      this.#problems.push(message);
+      this.#checks!.delete(entry);
+      this.ledger.endAttempt(entry, {
+        failure: create(FailureSchema, { reason: "REPLAY_DIFFERS", message }),
+      });
+    });
+  }
+
+  runOptions(job: Job): Pick<RunHost, "lingerAloneMs" | "observer"> {
+    return { lingerAloneMs: LINGER_ALONE_MS, observer: this.#checks?.get(this.#running.get(job)!)?.trace };
   }
 
   save(job: Job, request: SaveRequest): Promise<Saved> {
-    return Promise.resolve(this.#runs.save(this.#running.get(job)!, request));
+    const entry = this.#running.get(job)!;
+    const saved = this.#runs.save(entry, request);
+    this.#checks?.get(entry)?.notePoint();
+    return Promise.resolve(saved);
   }
 
   sinkOf(job: Job): Sink {
@@ -99,6 +127,15 @@ export class Handlers implements Host {
       progress: (percent, message) =>
         append({ case: "progress", value: { $typeName: "reparto.v1.TaskProgress", percent, message } }),
     };
+  }
+
+  #end(job: Job, entry: Entry, outcome: Outcome): void {
+    const { failure, suspend } = outcome;
+    if (failure) this.#runs.record(entry, outcome);
+    if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
+    else if (suspend) this.#runs.suspend(entry, suspend);
+    else if (failure && job.run?.suspended && failure.retry) this.ledger.giveBack(entry, failure);
+    else this.ledger.endAttempt(entry, outcome);
   }
 
   #consider(entry: Entry): void {
@@ -126,9 +163,10 @@ export class Handlers implements Host {
     if (timestampMs(entry.task.expireTime!) <= ledger.now) return ledger.expire(entry);
     ledger.beginAttempt(entry);
     const { settings } = worker;
-    const assigned = assignmentOf(entry, this.#runs.savedBy(entry), ledger.now);
-    const job = new Job(assigned, performance.now(), new Stragglers(settings));
+    const assign = () => assignmentOf(entry, this.#runs.savedBy(entry), ledger.now);
+    const job = new Job(assign(), performance.now(), new Stragglers(settings));
     const cancelTimeout = after(job.deadline - performance.now(), () => {
+      if (job.answer) return; // `checkReplay` takes none of the attempt's time
       job.expire();
       if (job.cancelled?.reason !== "ATTEMPT_TIMEOUT") return ledger.expire(entry);
       const failure = create(FailureSchema, {
@@ -149,13 +187,16 @@ export class Handlers implements Host {
     job.state = "running";
     job.span = settings.tracing?.process(job.assigned, settings.id);
     const offers = worker.offers();
-    new Executor(settings, { ...this.equipment, offers }, this, new Watchdog([...offers.keys()])).run(job);
+    const equipment = { ...this.equipment, offers };
+    const newDryRun = () => new DryRun(this.limits, settings, { ...equipment, beforeSend: undefined });
+    this.#checks?.set(entry, new ReplayCheck(entry, assign, newDryRun, this.#checks.get(entry)));
+    new Executor(settings, equipment, this, new Watchdog([...offers.keys()])).run(job);
   }
 }
 
 function assignmentOf(
   { task, spec, dependencies, live }: Entry,
-  saved: Pick<AssignTask, "steps" | "inputs">,
+  saved: Pick<AssignTask, "steps" | "inputs" | "journal">,
   now: number,
 ): AssignTask {
   const { taskId, key, priority } = task;
@@ -172,6 +213,7 @@ function assignmentOf(
     payload: Uint8Array.from(piped?.task.result ?? spec.payload),
     inputs: [...(piped ? [] : inputs), ...saved.inputs],
     steps: saved.steps,
+    journal: saved.journal,
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),
     attemptRemainingMs: BigInt(msOf(spec.attemptTimeout)),
     takesOutput: !live,

@@ -108,6 +108,12 @@ export class Ledger {
     this.#finish(entry, TaskState.FAILED, { ...failure, stack: "" });
   }
 
+  /** Ends an attempt whose handler must run again, which counts as no failure. */
+  giveBack(entry: Entry, failure: Failure): void {
+    Object.assign(entry.task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
+    this.#set(entry, TaskState.QUEUED);
+  }
+
   /** Ends an attempt whose handler waits. The task continues at `resume`, or at the time `until`. */
   suspend(entry: Entry, waits: Suspend[], until: number): void {
     const failure = failureOf("SUSPENDED", "the handler waits");

@@ -15,13 +15,16 @@ import {
 import {
   SavedSchema,
   StepSchema,
+  type AssignTask,
   type Child,
   type Saved,
-  type Step,
   type Suspend,
 } from "../gen/reparto/v1/worker_pb.js";
+import type { LastRecord } from "../worker/steps/journal.js";
+import { digestOf } from "../worker/steps/matching.js";
+import { JOURNAL_BYTES, RECORD_OVERHEAD } from "../worker/steps/records.js";
 import { MAX_NAMES } from "../worker/steps/names.js";
-import type { SaveRequest } from "../worker/steps/run.js";
+import type { SaveRequest } from "../worker/steps/host.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
@@ -36,23 +39,37 @@ export class Runs {
     ledger.listeners.add((entry) => entry.finished && this.#onFinished(entry));
   }
 
-  save(entry: Entry, { steps = [], children = [], wait }: SaveRequest): Saved {
+  save(entry: Entry, { steps = [], children = [], wait, journal }: SaveRequest): Saved {
     const { now } = this.ledger;
     try {
+      if (!append(entry, journal))
+        throw refusal(
+          Code.FailedPrecondition,
+          "JOURNAL_FULL",
+          `a journal has at most ${JOURNAL_BYTES} bytes`,
+        );
       for (const { name, value, replace, durationMs } of steps) {
         const kind = replace ? StepKind.CHECKPOINT : StepKind.STEP;
         this.#store(entry, { name, value, kind }, [now - Number(durationMs), now]);
       }
       const started = children.map((child) => this.#start(entry, child));
-      if (!wait || started.some(({ error }) => error)) return create(SavedSchema, { children: started });
+      const digests = children.map(({ name }) => digestOfChild(entry.children.get(name)));
+      if (!wait || started.some(({ error }) => error))
+        return create(SavedSchema, { children: started, digests });
       if (wait.sleepName && !entry.steps.has(wait.sleepName))
         this.#store(entry, { name: wait.sleepName, kind: StepKind.SLEEP }, [now, now + Number(wait.sleepMs)]);
       const ready = this.#isOver(entry, wait);
       const inputs = ready ? wait.children.map((name) => inputOf(entry.children.get(name)!)) : [];
-      return create(SavedSchema, { children: started, ready, inputs });
+      return create(SavedSchema, { children: started, digests, ready, inputs });
     } catch (error) {
       return create(SavedSchema, { error: frameErrorOf(error) });
     }
+  }
+
+  /** Applies what the result of an attempt that has not succeeded says about the journal. */
+  record(entry: Entry, { journal, replacesJournal }: LastRecord): void {
+    if (replacesJournal) Object.assign(entry, { journal: [], journalBytes: 0 });
+    append(entry, journal);
   }
 
   suspend(entry: Entry, waits: Suspend[]): void {
@@ -62,7 +79,7 @@ export class Runs {
   }
 
   /** Returns what the next assignment gets. */
-  savedBy({ steps, children }: Entry): { steps: Step[]; inputs: Input[] } {
+  savedBy({ steps, children, journal }: Entry): Pick<AssignTask, "steps" | "inputs" | "journal"> {
     const over = [...steps.values()].filter(
       (step) => step.kind !== StepKind.SLEEP || endOf(step) <= this.ledger.now,
     );
@@ -75,7 +92,8 @@ export class Runs {
           slept: kind === StepKind.SLEEP,
         }),
       ),
-      inputs: Array.from(children.values(), inputOf),
+      inputs: Array.from(children.values(), (child) => ({ ...inputOf(child), digest: digestOfChild(child) })),
+      journal: [...journal],
     };
   }
 
@@ -152,6 +170,20 @@ export class Runs {
       if (!child.task.detached) this.ledger.cancel(child, "PARENT_FINISHED");
     if (entry.parent) this.#wake(entry.parent);
   }
+}
+
+/** Returns false if the journal has no room for the record. */
+function append(entry: Entry, record: Uint8Array | undefined): boolean {
+  if (!record?.length) return true;
+  const bytes = entry.journalBytes + record.length + RECORD_OVERHEAD;
+  if (bytes > JOURNAL_BYTES) return false;
+  entry.journal.push(record);
+  entry.journalBytes = bytes;
+  return true;
+}
+
+function digestOfChild(child: Entry | undefined): bigint {
+  return child ? digestOf(child.spec.function, child.spec.payload) : 0n;
 }
 
 function addName(entry: Entry): void {

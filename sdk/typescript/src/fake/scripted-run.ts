@@ -1,8 +1,12 @@
 import { create } from "@bufbuild/protobuf";
 import { InputSchema, TaskState } from "../gen/reparto/v1/task_pb.js";
 import { SavedSchema } from "../gen/reparto/v1/worker_pb.js";
+import { defaultLogger } from "../log.js";
 import { Fail } from "../worker/fail.js";
-import { Run, type SaveRequest } from "../worker/steps/run.js";
+import type { SaveRequest } from "../worker/steps/host.js";
+import { Run } from "../worker/steps/run.js";
+import { ErrorClasses } from "../worker/steps/saved-error.js";
+import { LINGER_ALONE_MS } from "./handlers.js";
 
 /** Returns a run without a balancer. Its sleeps end at once, and only the children in `outcomes` ever end. */
 export function scriptedRun(
@@ -26,5 +30,7 @@ export function scriptedRun(
         ready: !!wait?.sleepName,
       }),
     );
-  return new Run({ assigned: { steps: [], inputs }, signal, save });
+  const assigned = { function: "test", steps: [], inputs, journal: [], attemptRemainingMs: 0n };
+  const errors = new ErrorClasses();
+  return new Run({ assigned, signal, save, errors, logger: defaultLogger, lingerAloneMs: LINGER_ALONE_MS });
 }

@@ -10,7 +10,8 @@ import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
 import type { DurableContext, Steps } from "./steps/api.js";
 import { callsOf } from "./steps/calls.js";
-import type { Run, SaveRequest } from "./steps/run.js";
+import type { RunHost, SaveRequest } from "./steps/host.js";
+import type { Run } from "./steps/run.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
 
@@ -20,6 +21,10 @@ export class Job {
   state: "waiting" | "running" | "finished" | "flushing" | "sent" = "waiting";
   /** Its handler was called, or it was sent to a child process. */
   begun = false;
+  /** A session has ended, and the balancer has not confirmed since that this is its task's current attempt. */
+  doubted = false;
+  /** What its steps await while the pool makes sure of that. */
+  proof?: Promise<void>;
   answer?: TaskResult;
   cancelled?: Cancelled;
   /** Made when the handler first sends something. */
@@ -103,7 +108,7 @@ export type Outcome = Partial<
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {
-  readonly limits: { payload: number; minBlob: number; saves: boolean };
+  readonly limits: { payload: number; minBlob: number; saves: boolean; journals: boolean };
   /** Only the first outcome of a job counts. */
   finish(job: Job, outcome: Outcome): void;
   sinkOf(job: Job): Sink;
@@ -113,6 +118,10 @@ export interface Host {
   readonly stopping?: AbortSignal;
   /** Returns true if no handler may begin now. Then it calls `resume` once one may, or answers the job. */
   hold?(job: Job, resume: () => void): boolean;
+  /** Returns nothing if a step may begin now, and else a promise that resolves once one may. It never rejects. */
+  contact?(job: Job): Promise<void> | undefined;
+  /** Returns what a fake changes about the run of a job. */
+  runOptions?(job: Job): Pick<RunHost, "lingerAloneMs" | "observer">;
 }
 
 /** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */
@@ -128,6 +137,11 @@ export class JobContext implements DurableContext {
     this.#host = host;
     this.#client = client;
     this.#newRun = newRun;
+  }
+
+  /** Returns the run of a handler that has used steps or children. */
+  static runOf(context: WorkerContext): Run | undefined {
+    return #job in context ? context.#job.run : undefined;
   }
 
   get client(): Client {

@@ -9,7 +9,9 @@ import { schemaOf } from "../schema.js";
 import { milliseconds, type Duration } from "../time.js";
 import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext } from "./handler.js";
+import { JobContext } from "./job.js";
 import type { DurableHandler } from "./steps/api.js";
+import type { ErrorClass } from "./steps/saved-error.js";
 
 /**
  * Runs around each handler of a worker. `next` calls the later middleware and the handler. What the middleware
@@ -53,6 +55,8 @@ type AnyHandler = DurableHandler<unknown, unknown>;
 export class Offer {
   /** The handler inside its middleware. */
   handler: AnyHandler;
+  /** The classes that `retryOn` names. */
+  readonly classes: ErrorClass[];
   readonly #bare: AnyHandler;
   readonly #matchers: ((error: unknown) => boolean)[];
   readonly #waitAfter?: (attempt: number) => number;
@@ -67,6 +71,7 @@ export class Offer {
     checkOptions(options);
     this.handler = this.#bare = handler;
     this.#matchers = [options.retryOn ?? []].flat().map(matcherOf);
+    this.classes = [options.retryOn ?? []].flat().filter(isClass);
     this.#waitAfter = options.backoff === undefined ? undefined : waitsOf(options.backoff);
   }
 
@@ -84,13 +89,14 @@ export class Offer {
   /** Converts what the handler has thrown, by the policy. It never throws. */
   failure(thrown: unknown, attempt: number): Failure {
     const failure = failureOf(thrown);
-    failure.retry ||= this.#matchers.length > 0 && isUnexpected(thrown) && this.#matches(thrown);
+    failure.retry ||= this.#matchers.length > 0 && isUnexpected(thrown) && this.retries(thrown);
     if (failure.retry && !failure.retryAfterMs && failure.reason !== "CANCELLED" && this.#waitAfter)
       failure.retryAfterMs = BigInt(this.#waitAfter(attempt));
     return failure;
   }
 
-  #matches(thrown: unknown): boolean {
+  /** Reports whether `retryOn` matches. It never throws. */
+  retries(thrown: unknown): boolean {
     return this.#matchers.some((matches) => {
       try {
         return matches(thrown);
@@ -109,16 +115,20 @@ async function unlessSuspended(
     const result = await handler(task, context);
     return context.suspended ? undefined : result;
   } catch (error) {
+    JobContext.runOf(context)?.thrown(error);
     if (context.suspended) return undefined;
     throw error;
   }
 }
 
+function isClass(matcher: ErrorMatcher): matcher is abstract new (...args: never[]) => Error {
+  return matcher === Error || matcher.prototype instanceof Error;
+}
+
 function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
   if (typeof matcher !== "function")
     throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
-  if (matcher === Error || matcher.prototype instanceof Error)
-    return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
+  if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
   if (matcher.constructor.name === "AsyncFunction")
     throw new TypeError("invalid retryOn: it is async: pass a function that returns a boolean");
   return (thrown) => !!(matcher as (error: unknown) => unknown)(thrown);

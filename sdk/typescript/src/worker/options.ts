@@ -11,6 +11,7 @@ import { milliseconds, type Duration } from "../time.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import type { Task } from "./handler.js";
 import { processSettingsOf, type ProcessOptions } from "./processes/options.js";
+import { ErrorClasses, type ErrorClass } from "./steps/saved-error.js";
 
 const MAX_SLOTS = 65_536;
 const MAX_PROCESSES = 1024;
@@ -84,6 +85,12 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * means that the error asks for another attempt, and that this was not `task.lastAttempt`.
    */
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
+  /**
+   * Your own classes of the errors that steps throw. A replay throws a copy of a step's error, and `instanceof` needs its
+   * class. The copy has the message, the cause and small plain fields; no constructor is called. The classes of
+   * JavaScript, of the SDK and in `retryOn` are known anyway. Default: none.
+   */
+  errors?: readonly ErrorClass[];
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
   /** Middleware for the tasks that handlers send with their `client`, and for their children. */
@@ -139,6 +146,7 @@ export function settingsOf(options: WorkerOptions) {
     captureConsole: !!options.captureConsole,
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
+    errors: new ErrorClasses(options.errors),
     beforeSend: beforeSendOf(options.beforeSend),
     tracing: tracingOf(options.tracing),
   };

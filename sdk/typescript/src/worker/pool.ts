@@ -20,7 +20,7 @@ import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput } from "./output.js";
 import { MAX_NAMES } from "./steps/names.js";
-import type { SaveRequest } from "./steps/run.js";
+import type { SaveRequest } from "./steps/host.js";
 import { hasContent, Saves, sizeOfWait } from "./steps/saves.js";
 import type { Stragglers } from "./stragglers.js";
 
@@ -128,11 +128,28 @@ export class Pool implements Host {
     return true;
   }
 
+  contact(job: Job): Promise<void> | undefined {
+    if (this.mayStart() && !job.doubted) return undefined;
+    return (job.proof ??= this.#prove(job).finally(() => (job.proof = undefined)));
+  }
+
+  /** The balancer cancels a claim only after its `ack`, so a job that has outlived a session asks with an empty save. */
+  async #prove(job: Job): Promise<void> {
+    if (job.doubted) await this.save(job, {});
+    job.doubted = false;
+    if (this.mayStart()) return;
+    await new Promise<void>((resolve) => this.#onHold.set(job, resolve));
+    await this.#prove(job);
+  }
+
   /** Gives back the jobs whose handlers have not begun: the balancer may have assigned them to others. */
   endSession(): void {
     this.mayStart = () => false;
     const cause = new Cancelled("NO_CONNECTION");
-    for (const job of this.#jobs.values()) if (!job.begun && !job.answer) this.#cancel(job, cause);
+    for (const job of this.#jobs.values()) {
+      job.doubted = true;
+      if (!job.begun && !job.answer) this.#cancel(job, cause);
+    }
   }
 
   #beginTurn(now: number): number {
@@ -334,6 +351,7 @@ function limitsOf(ack: Ack | undefined) {
   const limits = ack?.limits;
   return {
     saves: !!ack?.saves,
+    journals: !!ack?.journals,
     payload: Number(limits?.maxPayloadBytes) || 3 << 20,
     message: Number(limits?.maxMessageBytes) || 4 << 20,
     minBlob: Number(limits?.minBlobBytes) || Infinity,

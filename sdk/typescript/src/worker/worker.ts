@@ -131,7 +131,9 @@ export class Worker {
     if (typeof handler !== "function") throw new TypeError(`invalid handler for "${name}": pass a function`);
     if (this.#offers.has(name)) throw new Error(`"${name}" has a handler already`);
     if (this.#running) throw new Error(`can't add "${name}" now: call task() before run()`);
-    this.#offers.set(name, new Offer(this.#offers.size, handler as Offer["handler"], typed, options));
+    const offer = new Offer(this.#offers.size, handler as Offer["handler"], typed, options);
+    for (const each of offer.classes) this.#settings.errors.declare(each);
+    this.#offers.set(name, offer);
     return this;
   }
 

@@ -5,7 +5,7 @@ import { writeSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
 import type { AssignTask, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Host, Outcome } from "../job.js";
-import type { SaveRequest } from "../steps/run.js";
+import type { SaveRequest } from "../steps/host.js";
 
 export const EVENTS_FD = 4;
 /** Closes when the parent dies. The child writes to it before it kills itself for its memory. */
@@ -37,6 +37,8 @@ export type Order =
   /** The oldest call of `emit` may return. */
   | { kind: "emitted" }
   | { kind: "saved"; id: number; saved: Saved }
+  /** The oldest step that has asked may begin. */
+  | { kind: "begin" }
   | { kind: "exit" };
 
 export type Event =
@@ -45,6 +47,8 @@ export type Event =
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }
   | { kind: "save"; id: number; request: SaveRequest }
+  /** A step is about to begin. */
+  | { kind: "ask" }
   /** With `spent`, the process must not run another task. */
   | { kind: "outcome"; outcome: Outcome; spent: boolean };
 

@@ -9,7 +9,7 @@ import type { Hooks } from "../hooks.js";
 import { Job, type Host, type Outcome } from "../job.js";
 import type { Settings } from "../options.js";
 import type { Sink } from "../output.js";
-import type { SaveRequest } from "../steps/run.js";
+import type { SaveRequest } from "../steps/host.js";
 import { Stragglers } from "../stragglers.js";
 import { catchStrays } from "../strays.js";
 import { Watchdog } from "../watchdog.js";
@@ -41,7 +41,7 @@ export async function serveParent(
 
 /** The parent, as a child sees it. It sends one job at a time. */
 class Parent implements Host, Sink {
-  limits = { payload: 0, minBlob: Infinity, saves: false };
+  limits = { payload: 0, minBlob: Infinity, saves: false, journals: false };
   readonly #signalled = new AbortController();
   readonly stopping = this.#signalled.signal;
   readonly #executor: Executor;
@@ -50,6 +50,8 @@ class Parent implements Host, Sink {
   readonly #emits = new Queue<{ resolve(): void; reject(reason: unknown): void }>();
   /** The saves that the parent has not answered. */
   readonly #saves = new Map<number, (saved: Saved) => void>();
+  /** The steps that wait until the parent lets them begin. */
+  readonly #asks = new Queue<() => void>();
   #lastSave = 0;
   #job?: Job;
   #lastProgress = "";
@@ -79,6 +81,7 @@ class Parent implements Host, Sink {
     if (job.answer) return;
     job.finish(outcome);
     this.#saves.clear();
+    this.#asks.clear();
     for (const { resolve } of this.#emits.clear()) resolve(); // the parent has their items
     const { maxMemory } = this.settings.processes!;
     const tooLarge = maxMemory > 0 && process.memoryUsage.rss() > maxMemory;
@@ -90,6 +93,12 @@ class Parent implements Host, Sink {
     const id = ++this.#lastSave;
     writeEvent({ kind: "save", id, request });
     return new Promise((resolve) => this.#saves.set(id, resolve));
+  }
+
+  // Only the parent knows whether it has contact with the balancer.
+  contact(): Promise<void> {
+    writeEvent({ kind: "ask" });
+    return new Promise((resolve) => this.#asks.push(resolve));
   }
 
   sinkOf(): Sink {
@@ -121,6 +130,8 @@ class Parent implements Host, Sink {
         return this.#job?.cancel(new Cancelled(order.reason));
       case "emitted":
         return this.#emits.shift()?.resolve();
+      case "begin":
+        return this.#asks.shift()?.();
       case "saved":
         this.#saves.get(order.id)?.(order.saved);
         return void this.#saves.delete(order.id);

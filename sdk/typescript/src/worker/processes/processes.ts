@@ -173,6 +173,11 @@ export class Processes {
         return void host
           .save(job, event.request)
           .then((saved) => child.send({ kind: "saved", id: event.id, saved }));
+      case "ask":
+        // If the job is cancelled, the child ends the step itself.
+        return void Promise.resolve(host.contact?.(job)).then(() => {
+          if (!job.answer && !job.cancelled) child.send({ kind: "begin" });
+        });
       case "outcome":
         child.spare();
         this.#release(child, event.spent);

@@ -6,14 +6,18 @@ import type { StandardSchema } from "../../schema.js";
 import type { Duration } from "../../time.js";
 import type { Task, WorkerContext } from "../handler.js";
 
-/** The type of a value after JSON: a Date, for example, is a string. */
+/** The type of a value that a step has saved: a Date, for example, is a string. */
 export type Stored<T> = T extends { toJSON(): infer Json }
   ? Json
   : T extends string | number
     ? T
-    : T extends object
-      ? { [K in keyof T]: Stored<T[K]> }
-      : T;
+    : T extends ReadonlyMap<infer Key, infer Value>
+      ? Map<Stored<Key>, Stored<Value>>
+      : T extends ReadonlySet<infer Member>
+        ? Set<Stored<Member>>
+        : T extends object
+          ? { [K in keyof T]: Stored<T[K]> }
+          : T;
 
 /** Checks a saved value, which an earlier version of the handler may have written. It may be an async schema. */
 export type ValueSchema<T> = StandardSchema<T> | ((value: unknown) => T);
@@ -37,16 +41,20 @@ export interface Child<Out = unknown> {
  * the top, and each call returns what is saved under its name. So put all I/O and all changing values into steps.
  *
  * A wait frees the slot: once no step runs beside it, it rejects with `Suspended`. The task then waits even if the
- * handler catches that. The calls may run side by side, as in `Promise.all`. Use `waitAny` and a child's `timeToLive`
- * in place of `Promise.race`, whose winner is not saved.
+ * handler catches that. The calls may run side by side. A replay gets their outcomes in the same order and with the
+ * same errors, so a `catch` takes the same branch, and `Promise.race` has the same winner. To limit a wait, race it
+ * with `sleep`: an ordinary timer ends with the attempt.
  *
  * A name has 1 to 128 bytes, and a task up to 10,000 names. A misuse rejects with a `Fail`, such as
  * STEP_NAME_REUSED, STEP_VALUE_INVALID or NOT_DURABLE, and a passing refusal such as QUEUE_FULL with a `Retry`.
  */
 export interface Steps {
   /**
-   * Calls `action` unless the name has a value, and saves what it returns as JSON. An error is not saved, and
-   * leaves the name free. The action runs again if its worker dies before the value is stored.
+   * Calls `action` unless the name has a value, and saves what it returns as JSON, which here also keeps a Map, a Set,
+   * a bigint and NaN. The action runs again if its worker dies before the value is stored.
+   *
+   * An error leaves the name free for another try. If the handler goes on after it, a replay throws a copy; declare
+   * your classes in the worker's `errors`. If the handler passes it on, the next attempt calls the action again.
    */
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
@@ -59,8 +67,9 @@ export interface Steps {
   /** Waits for a time, which counts from the first call with that name. */
   readonly sleep: (name: string, duration: Duration) => Promise<void>;
   /**
-   * Enqueues a child, or returns the one that has this name, whatever its input. The worker's principal needs the
-   * right to submit it. Its payload does not use the blob store.
+   * Enqueues a child, or returns the one that has this name. Another input is only logged, but that of another child
+   * fails with CHILDREN_REORDERED. The worker's principal needs the right to submit it. Its payload does not use the
+   * blob store.
    */
   readonly start: <In = Data, Out = unknown>(
     name: string,
@@ -68,7 +77,10 @@ export interface Steps {
     input: NoInfer<In>,
     options?: ChildOptions,
   ) => Promise<Child<Out>>;
-  /** Starts a child for each input, named `name/0`, `name/1` and so on. */
+  /**
+   * Starts a child for each input, named `name/0`, `name/1` and so on. If a replay has the inputs in another order,
+   * each still gets its own child.
+   */
   readonly startAll: <In = Data, Out = unknown>(
     name: string,
     fn: string | TypedFunction<In, Out>,

@@ -1,6 +1,7 @@
 import { quote } from "../../check.js";
 import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
 import { Fail } from "../fail.js";
+import type { Call } from "./call.js";
 
 export const MAX_NAMES = 10_000;
 
@@ -8,10 +9,12 @@ type Kind = "step" | "checkpoint" | "sleep" | "child";
 
 /** The names of a task, which its steps, checkpoints, sleeps and children share. */
 export class Names {
-  /** Those of earlier attempts. */
+  /** Those of earlier attempts, and of the failed tries of a step. */
   readonly #saved = new Map<string, Kind>();
   /** Those of this attempt. */
   readonly #used = new Map<string, Kind>();
+  /** Those that the calls inside a step have used. */
+  readonly #inside = new WeakMap<Call, string[]>();
 
   constructor({ steps, inputs }: Pick<AssignTask, "steps" | "inputs">) {
     for (const { name, replace, slept } of steps)
@@ -23,8 +26,16 @@ export class Names {
     return this.#used.get(checkName(name)) ?? this.#saved.get(name);
   }
 
-  /** Takes the names for `action`, and frees them if it fails. Only a checkpoint may take its name again. */
-  async use<T>(kind: Kind, names: readonly string[], action: () => Promise<T>): Promise<T> {
+  /** Reports whether a step with this name has a value from before this call. */
+  isStep(name: string): boolean {
+    return this.#saved.get(name) === "step";
+  }
+
+  /**
+   * Takes the names for `action`. If that fails, it frees them and those of the calls inside it, which another try makes
+   * again. Only a checkpoint may take its name twice.
+   */
+  async use<T>(call: Call, kind: Kind, names: readonly string[], action: () => Promise<T>): Promise<T> {
     for (const name of names) {
       const earlier = this.kindOf(name);
       if (earlier && (earlier !== kind || (kind !== "checkpoint" && this.#used.has(name))))
@@ -33,11 +44,26 @@ export class Names {
     const fresh = names.filter((name) => !this.#used.has(name));
     for (const name of fresh) this.#used.set(name, kind);
     try {
-      return await action();
+      const value = await action();
+      for (const step of call.around()) this.#noteInside(step, fresh);
+      return value;
     } catch (error) {
       for (const name of fresh) this.#used.delete(name);
+      for (const name of this.#inside.get(call) ?? []) this.#free(name);
       throw error;
     }
+  }
+
+  #noteInside(step: Call, names: readonly string[]): void {
+    const all = this.#inside.get(step) ?? [];
+    for (const name of names) all.push(name);
+    this.#inside.set(step, all);
+  }
+
+  #free(name: string): void {
+    const kind = this.#used.get(name);
+    if (kind) this.#saved.set(name, kind);
+    this.#used.delete(name);
   }
 }
 

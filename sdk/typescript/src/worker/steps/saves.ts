@@ -17,7 +17,7 @@ import { Cancelled } from "../handler.js";
 import type { Job } from "../job.js";
 import { tooOld } from "./errors.js";
 import { MAX_NAMES } from "./names.js";
-import type { SaveRequest } from "./run.js";
+import type { SaveRequest } from "./host.js";
 
 const FRAME_SAVES = 256;
 const FRAME_CHILDREN = 1000;

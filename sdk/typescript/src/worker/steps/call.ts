@@ -1,0 +1,86 @@
+import { createHash } from "node:crypto";
+
+/** The calls whose failures the journal keeps. */
+type Journaled = "step" | "sleep" | "start" | "startAll" | "call" | "result" | "waitAll" | "waitAny";
+
+export type CallKind = Journaled | "checkpoint" | "saved";
+
+/** What the members of one `Promise.race` or `Promise.any` share. */
+export interface Race {
+  decided: boolean;
+}
+
+/** One call of a handler, from when it is made until the handler has its outcome. */
+export class Call {
+  /** The same for all tries of a name. */
+  readonly key: string;
+  /** The number of earlier calls with this key, by the same step or by the handler. */
+  nth = 0;
+  /** Of a step: its function has not ended. */
+  open = true;
+  /** The number of waits that are not over: its own, and those of the calls inside it. */
+  waits = 0;
+  /** A call inside this step has rejected with `Suspended`, so the step has no outcome. */
+  unwound = false;
+  /** The handler has passed its promise to `Promise.race` or the like. */
+  combined = false;
+  /** The latest race that it may be part of. */
+  race?: Race;
+  /** Of a step: its function has received an outcome since its last call, and so may be working. */
+  resumed = false;
+  #stem?: string;
+
+  /**
+   * `outer` is the step whose function has made the call. `madeAt` orders the calls and failures of a pass. The name is
+   * as the handler has passed it, and may be invalid.
+   */
+  constructor(
+    readonly kind: CallKind,
+    readonly name: string,
+    readonly outer: Call | undefined,
+    readonly madeAt: number,
+  ) {
+    this.key = `${kind} ${String(name)}`;
+  }
+
+  /** Identifies the call in each pass. The IDs of the calls inside a step begin with its ID and a slash. */
+  get id(): string {
+    return this.idOf(this.nth);
+  }
+
+  /** Returns the ID of another try of this call. A hash, so that its size does not depend on the name. */
+  idOf(nth: number): string {
+    this.#stem ??= (this.outer ? `${this.outer.id}/` : "") + shortHash(this.key);
+    return nth === 0 ? this.#stem : `${this.#stem}.${nth}`;
+  }
+
+  get journaled(): boolean {
+    return this.kind !== "checkpoint" && this.kind !== "saved";
+  }
+
+  /** Its outcome keeps its place among the others. Not so the later calls of a checkpoint, which have no limit. */
+  get ordered(): boolean {
+    return this.journaled || (this.kind === "checkpoint" && this.nth === 0);
+  }
+
+  /** It may have an effect outside of its task. */
+  get acts(): boolean {
+    return this.kind === "step" || this.kind === "start" || this.kind === "startAll" || this.kind === "call";
+  }
+
+  /** Another call has won a race against it. */
+  get lost(): boolean {
+    return !!this.race?.decided;
+  }
+
+  /** Returns the steps around it that have not ended, the nearest first. */
+  around(): Call[] {
+    const steps: Call[] = [];
+    for (let step = this.outer; step; step = step.outer) if (step.open) steps.push(step);
+    return steps;
+  }
+}
+
+export function shortHash(data: string | Uint8Array): string {
+  return createHash("sha256").update(data).digest("base64url").slice(0, 11);
+}

@@ -1,0 +1,44 @@
+// What a run needs of the worker around it.
+
+import type { BeforeSend } from "../../client/before-send.js";
+import type { Source } from "../../content.js";
+import type { Download } from "../../gen/reparto/v1/payload_pb.js";
+import type { AssignTask, Save, Saved } from "../../gen/reparto/v1/worker_pb.js";
+import type { Logger } from "../../log.js";
+import type { Call } from "./call.js";
+import type { ErrorClasses } from "./saved-error.js";
+
+export type SaveRequest = Partial<Pick<Save, "steps" | "children" | "wait" | "journal">>;
+
+export interface RunHost {
+  assigned: Pick<AssignTask, "function" | "steps" | "inputs" | "journal" | "attemptRemainingMs">;
+  signal: AbortSignal;
+  logger: Logger;
+  errors: ErrorClasses;
+  /** Why the task can't save anything. */
+  unable?: Error;
+  /** The balancer stores a journal. */
+  journals?: boolean;
+  /** It need not settle once the signal has aborted. */
+  save(request: SaveRequest): Promise<Saved>;
+  /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */
+  contact?(): Promise<void> | undefined;
+  /** Reports whether an error of the handler asks for another attempt. */
+  retries?(thrown: unknown): boolean;
+  download?(from: Download): Promise<Source>;
+  beforeSend?: BeforeSend;
+  /** Replaces the second for which a wait for an answer lingers, if there is no sign of another branch. */
+  lingerAloneMs?: number;
+  observer?: RunObserver;
+}
+
+/** Sees what a handler does, to compare its passes. */
+export interface RunObserver {
+  made(call: Call): void;
+  /** The call passes on something that the handler has computed: a child, or the value of a checkpoint. */
+  passes(call: Call, content: string): void;
+  /** `saved` has found a checkpoint. */
+  resumed(name: string): void;
+  /** The value of a step or a checkpoint does not come back as it was. */
+  changed(problem: string): void;
+}

@@ -1,0 +1,215 @@
+import { isError, messageOf, unwrap } from "../../causes.js";
+import type { Call } from "./call.js";
+import { Suspended } from "./errors.js";
+import type { Failures } from "./failures.js";
+import type { StoredFailure } from "./records.js";
+import type { Copy } from "./saved-error.js";
+
+/** So many calls after a failure are noted, to see whether a replay goes the same way. */
+const NEXT_CALLS = 3;
+
+/** A failure that the handler has received in this pass. */
+export interface Received {
+  call: Call;
+  thrown: unknown;
+  /** As `Call.madeAt`, and on the clock of `performance.now`. */
+  at: number;
+  time: number;
+  /** Absent if the journal does not keep it, as that of a child. */
+  failure?: StoredFailure;
+  /** How well the journal can make its error again. */
+  copy?: Copy;
+  /** It is of an earlier pass, which has or has not acted on it. */
+  replayed?: "acted" | "idle";
+}
+
+/**
+ * The failures that a handler, or the function of one step, has received in this pass, and what it has done after
+ * them. That decides which of them the next pass repeats.
+ */
+export class Trail {
+  readonly #received: Received[] = [];
+  /** Those whose `next` is not complete. */
+  readonly #unfollowed = new Set<Received>();
+  /** Those on which the code has not acted, by the keys of their calls. */
+  readonly #unacted = new Map<string, Received[]>();
+  /** The latest of each key, until that call is made again. */
+  readonly #latest = new Map<string, Received>();
+  /** Replayed failures that may not apply, each with those of its `next` calls that are still to come. */
+  readonly #doubts = new Map<Received, Set<string>>();
+  /** When the latest call was made that began something, that has succeeded or started something, and that waits. */
+  #begunAt = 0;
+  #fruitAt = 0;
+  #waitAt = 0;
+
+  constructor(private readonly failures: Failures) {}
+
+  /** The replayed failures after which the code has not yet done what it did the first time. */
+  get doubts(): Received[] {
+    return [...this.#doubts.keys()];
+  }
+
+  add(received: Received): void {
+    this.#received.push(received);
+    const { call, failure, copy, replayed } = received;
+    if (!failure) return;
+    this.#latest.set(call.key, received);
+    if (!failure.acted) {
+      const tries = this.#unacted.get(call.key) ?? [];
+      tries.push(received);
+      this.#unacted.set(call.key, tries);
+    }
+    // An exact error that the code has acted on stays, whatever a deploy has changed.
+    if (failure.acted && copy?.exact) return;
+    this.#unfollowed.add(received);
+    if (replayed && failure.next) this.#doubts.set(received, new Set(failure.next));
+    // A failure that nothing rests on can occur again, which is better than an error of the wrong class.
+    if (!replayed && !copy?.unknown) this.failures.put(call, failure);
+  }
+
+  /** Notes a call that the code has made. `id` tells it from those that the code might have made instead. */
+  follow(call: Call, id: string, inTurn: boolean): void {
+    if (call.acts || call.kind === "sleep" || call.kind === "checkpoint") this.#begunAt = call.madeAt;
+    if (call.kind !== "step" && this.#begunAt === call.madeAt) this.#fruitAt = call.madeAt;
+    this.#noteRetry(call, inTurn);
+    if (call.acts) this.#noteAction(call);
+    for (const received of this.#unfollowed) {
+      const failure = received.failure!;
+      const next = failure.next ?? [];
+      if (this.#doubts.has(received) || next.includes(id)) continue;
+      if (next.length === NEXT_CALLS || (failure.acted && received.copy?.exact))
+        this.#unfollowed.delete(received);
+      else if (call.journaled || !failure.acted) this.#change(received, { next: [...next, id] });
+    }
+  }
+
+  /** Notes that the code has made a call, or need not make it. */
+  confirm(id: string): void {
+    for (const [received, pending] of this.#doubts) {
+      pending.delete(id);
+      if (pending.size === 0) this.#doubts.delete(received);
+    }
+  }
+
+  /** Ends the doubts that expect a call which now begins anew: earlier passes have not got beyond it. */
+  settle(id: string): void {
+    for (const received of this.#doubts.keys())
+      if (received.failure!.next!.includes(id)) this.#doubts.delete(received);
+  }
+
+  succeeded({ madeAt }: Call): void {
+    this.#fruitAt = Math.max(this.#fruitAt, madeAt);
+  }
+
+  unwound({ madeAt }: Call): void {
+    this.#waitAt = Math.max(this.#waitAt, madeAt);
+  }
+
+  /**
+   * Reports whether the code has passed on a failure, and so must fail although a wait has unwound it. A wait that it
+   * has made after the failure may be its way to undo something, and comes first.
+   */
+  beatsSuspension(thrown: unknown): boolean {
+    return !lacksWinner(thrown) && this.#nearestIn(thrown).some(({ at }) => at > this.#waitAt);
+  }
+
+  /**
+   * Forgets the failures whose calls must run again after the code has thrown. `isVerdict` means that it has decided
+   * about its task itself.
+   */
+  forget(thrown: unknown, isVerdict: boolean): void {
+    const nearest = this.#nearestIn(thrown);
+    const escaped = nearest.length > 0 || isVerdict ? nearest : this.#quotedIn(thrown);
+    const goes = escaped.length === 0 && isVerdict ? () => true : this.#ruleFor(escaped);
+    const gone = this.#received.filter(goes);
+    const kept = escaped.some(({ failure }) => failure?.kept) ? 2 : 1;
+    const goneIds = new Set(gone.map(({ call }) => call.id));
+    for (const received of this.#received) {
+      const { call, failure } = received;
+      if (!failure || this.failures.of(call) !== failure) continue;
+      // What follows a call that runs again may change.
+      const end = failure.next?.findIndex((id) => goneIds.has(id)) ?? -1;
+      if (end >= 0) this.#change(received, { next: failure.next!.slice(0, end + 1) });
+      if (escaped.length > 0 && (failure.kept ?? 0) < kept) this.#change(received, { kept });
+    }
+    for (const { call } of gone) this.failures.forget(call);
+  }
+
+  /** Returns a function that selects the failures to forget together with those that have escaped. */
+  #ruleFor(escaped: Received[]): (received: Received) => boolean {
+    const keys = new Set(escaped.map(({ call }) => call.key));
+    const stems = new Set(escaped.map(({ call }) => stemOf(call)));
+    const first = escaped[0]?.at ?? Infinity;
+    // The third attempt in a row ends with a failure of the first, so the code collects them.
+    const collects = escaped.some(({ failure }) => failure?.kept === 2);
+    return ({ call, at, failure }) => {
+      if (keys.has(call.key) || at > this.#begunAt || (collects && failure?.kept)) return true;
+      // An earlier failure may have led to the one that has escaped. A later one can't.
+      const stem = stemOf(call);
+      return at > first && (at > this.#fruitAt || (!!stem && stems.has(stem)));
+    };
+  }
+
+  /** Returns the failures that an error is, wraps or groups, without their own causes, oldest first. */
+  #nearestIn(thrown: unknown): Received[] {
+    try {
+      // Several steps may throw the same string or object. It then stands for the latest of them.
+      const known = new Map(this.#received.map((received) => [received.thrown, received]));
+      const inside = [...unwrap(thrown, (error) => known.has(error))];
+      return inside.flatMap((error) => known.get(error) ?? []).sort((a, b) => a.at - b.at);
+    } catch {
+      return []; // a getter or a proxy has thrown
+    }
+  }
+
+  /** Returns the failures whose messages an error repeats, as a wrapper without a `cause` does. */
+  #quotedIn(thrown: unknown): Received[] {
+    const message = messageOf(thrown);
+    const isQuoted = (text: string) => text.length >= 4 && message.includes(text);
+    return this.#received
+      .filter((received) => isQuoted(messageOf(received.thrown).split(": ")[0]!))
+      .slice(-1);
+  }
+
+  #noteRetry(call: Call, inTurn: boolean): void {
+    const received = this.#latest.get(call.key);
+    this.#latest.delete(call.key);
+    if (!received || received.failure!.again !== undefined) return;
+    const paused = !inTurn && !received.failure!.next;
+    this.#change(received, { again: paused ? Math.ceil(performance.now() - received.time) : 0 });
+  }
+
+  #noteAction(call: Call): void {
+    for (const [key, tries] of this.#unacted) {
+      if (key === call.key) continue;
+      this.#unacted.delete(key);
+      for (const received of tries) {
+        // The value of a checkpoint may change, which must not undo a decision.
+        const next = received.failure!.next?.filter((id) => !id.includes("="));
+        this.#change(received, { acted: true, next: next?.length ? next : undefined });
+      }
+    }
+  }
+
+  #change({ call, failure }: Received, note: Partial<StoredFailure>): void {
+    this.failures.put(call, Object.assign(failure!, note));
+  }
+}
+
+/** Reports whether `Promise.any` has given up because one of its members was unwound. */
+function lacksWinner(thrown: unknown): boolean {
+  const isUnwoundAny = (error: unknown) =>
+    isError(error) &&
+    error.message === "All promises were rejected" &&
+    [...unwrap(error)].some((member) => member instanceof Suspended);
+  try {
+    return [...unwrap(thrown)].some(isUnwoundAny);
+  } catch {
+    return false; // a getter or a proxy has thrown
+  }
+}
+
+/** Returns what the names of a loop have in common, such as "mail" for "mail/7". */
+function stemOf({ name }: Call): string | undefined {
+  return /^(\D+)[/:][^/:]+$/.exec(String(name))?.[1] ?? /^(\D+)[-_ .]\d+$/.exec(String(name))?.[1];
+}

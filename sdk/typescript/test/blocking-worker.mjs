@@ -9,6 +9,8 @@ import { ProcessDied, Worker } from "@reparto/sdk/node";
 const { processes, broken, hangs, traced, ...options } = JSON.parse(process.argv[2]);
 if (process.send && broken && existsSync(broken)) throw new Error("the module is broken");
 
+class Declined extends Error {}
+
 const say = (text) => writeSync(1, `${text}\n`);
 const leaked = [];
 const events = new EventEmitter();
@@ -61,6 +63,7 @@ const endings = {
 
 await new Worker({
   ...options,
+  errors: [Declined],
   tracing: traced && (await tracing()),
   processes: { module: import.meta.url, ...processes },
   onError: (error, task) => say(`onError ${task.function} ${error.reason}`),
@@ -94,6 +97,19 @@ await new Worker({
     },
     { retryOn: ProcessDied },
   )
+  .task("saga", async (task, { step, sleep }) => {
+    const charge = () => (task.attempt === 1 ? Promise.reject(new Declined()) : "charged");
+    const declined = await step("charge", charge).catch((error) => error instanceof Declined);
+    await sleep("nap", 50);
+    return `${declined}`;
+  })
+  .task("gate", async (task, { step }) => {
+    say(`${task.id} runs in ${process.pid}.`);
+    blockUntil(task.text());
+    const charged = step("charge", () => say(`${task.id} is charged`));
+    say(`${task.id} has called`);
+    await charged;
+  })
   .task("spin", (task) => {
     const helper = spawn("sleep", ["600"], { stdio: "ignore" });
     say(`${task.id} runs in ${process.pid} ${helper.pid}.`);

@@ -1,0 +1,315 @@
+// Generates handlers from the idioms of JavaScript, and judges their runs.
+
+import { createHash } from "node:crypto";
+import { Retry } from "../src/worker/fail.js";
+import type { DurableContext } from "../src/worker/steps/api.js";
+import { ChildFailed, Suspended } from "../src/worker/steps/errors.js";
+import { SimulatedRun, type Point } from "./simulated-run.js";
+import { pause } from "./virtual-time.js";
+
+const LEAVES = ["step", "step", "step", "step", "call", "start", "any child", "sleep", "again", "checkpoint"];
+const BRANCHES = ["try", "try", "try", "finally", "rethrow", "nest", "sequence", "for await", "all", "race"];
+const RARE_BRANCHES = ["race", "any", "allSettled", "limiter", "later"];
+
+interface Node {
+  kind: string;
+  id: string;
+  parts: Node[];
+  /** An ordinary await before it. */
+  gapMs: number;
+  /** How many of its first runs fail. */
+  failures: number;
+  /** Which of `ERRORS` it throws. */
+  error: number;
+}
+
+/** Which way each `try` or race has gone, by its ID. */
+type Decisions = Record<string, string>;
+
+class Declined extends Error {
+  readonly code = "DECLINED";
+}
+
+/** A replay has only a stand-in for it. */
+class Undeclared extends Error {}
+
+const ERRORS = [
+  () => new Undeclared("unknown"),
+  () => new Retry("down", { after: 1 }),
+  () => new Declined("no"),
+  () => new TypeError("fetch failed", { cause: Object.assign(new Error("reset"), { code: "ECONNRESET" }) }),
+  () => new DOMException("too slow", "TimeoutError"),
+  () => "a string",
+  () => ({ status: 503 }),
+];
+
+/** What a handler's `catch` can tell about an error. */
+function nameOf(error: unknown): string {
+  if (error instanceof AggregateError) return "several";
+  if (error instanceof Declined || error instanceof ChildFailed) return error.constructor.name;
+  if (!(error instanceof Error)) return JSON.stringify(error);
+  return `${error.name} ${error.message} ${(error.cause as { code?: string })?.code}`;
+}
+
+function randomOf(seed: number): (below: number) => number {
+  let state = createHash("sha256").update(`${seed}`).digest().readUInt32BE();
+  return (below) => {
+    state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
+    return Math.floor((state / 2 ** 32) * below);
+  };
+}
+
+function generate(seed: number): Node {
+  const random = randomOf(seed);
+  const pick = <T>(items: T[]) => items[random(items.length)]!;
+  let count = 0;
+  const node = (kind: string, parts: Node[]): Node => ({
+    kind,
+    id: `n${count++}`,
+    parts,
+    gapMs: pick([0, 0, 0, 0, 0, 0, 3, 20]),
+    failures: pick([0, 0, 0, 0, 0, 0, 1, 1, 1, 2, Infinity]),
+    error: random(ERRORS.length),
+  });
+  const tree = (depth: number): Node => {
+    if (depth === 0 || random(4) === 0) return node(pick(LEAVES), []);
+    const parts = Array.from({ length: 2 + random(2) }, () => tree(depth - 1));
+    return node(pick([...BRANCHES, ...RARE_BRANCHES]), parts);
+  };
+  const first = node(pick(["approval", "timeout", "step", "step"]), []);
+  return node("sequence", [first, tree(3), tree(2), node("step", [])]);
+}
+
+export const MODES = ["waits", "after saves", "everywhere"] as const;
+
+export interface Verdict {
+  fault?: string;
+  /** The number of times that an effect rested on a decision which an earlier attempt had acted on. */
+  judged: number;
+  /** The number of decisions that were allowed to change, because their failure had ended an attempt. */
+  excused: number;
+}
+
+/** Runs the handler of a seed. `mode` says where it is interrupted, besides its own waits. */
+export function judge(seed: number, mode: (typeof MODES)[number]): Promise<Verdict> {
+  return new Trial(seed, mode).run();
+}
+
+class Trial {
+  readonly #verdict: Verdict = { judged: 0, excused: 0 };
+  readonly #random: (below: number) => number;
+  readonly #simulation: SimulatedRun;
+  readonly #acted = new Map<string, { choice: string; pass: number }>();
+  readonly #runs = new Map<string, number>();
+  readonly #killed = new Set<string>();
+  /** The steps whose functions have returned in an attempt that was not killed afterwards. */
+  readonly #finished = new Set<string>();
+  /** The decisions of this attempt that rest on an error. */
+  #caught: { id: string; error: unknown }[] = [];
+  #thrown: unknown;
+
+  constructor(
+    seed: number,
+    private readonly mode: (typeof MODES)[number],
+  ) {
+    const program = generate(seed);
+    this.#random = randomOf(~seed);
+    const handler = (_: unknown, context: DurableContext) => {
+      this.#caught = [];
+      return this.#perform(program, {}, context).then(JSON.stringify, (error: unknown) => {
+        if (!context.signal.aborted) this.#thrown = error;
+        throw error;
+      });
+    };
+    this.#simulation = new SimulatedRun(handler, {
+      errors: [Declined],
+      retryOn: () => true,
+      maxAttempts: 4,
+      latency: () => this.#random(3),
+      kills: (point, what) => this.#kills(point, what),
+      onFailure: () => this.#excuse(),
+      onChild: (name, payload) => {
+        const { seen, fails } = JSON.parse(payload) as { seen: Decisions; fails: boolean };
+        this.#rely(seen);
+        return { ms: name.endsWith("ask") ? Infinity : this.#random(60), fails };
+      },
+    });
+  }
+
+  async run(): Promise<Verdict> {
+    const end = await this.#simulation.run().catch(String);
+    if (end.startsWith("{")) this.#rely(JSON.parse(end) as Decisions);
+    else if (!/^failed: (HANDLER_ERROR|DEPENDENCY_FAILED)$/.test(end)) this.#verdict.fault ??= `end: ${end}`;
+    return this.#verdict;
+  }
+
+  /** Kills the attempt once at each point of the mode. */
+  #kills(point: Point, what: string): boolean {
+    if (this.mode === "waits" || (this.mode === "after saves" && point !== "after a save")) return false;
+    if (this.#killed.has(`${point} ${what}`) || this.#killed.size > 300) return false;
+    this.#killed.add(`${point} ${what}`);
+    this.#finished.clear();
+    return true;
+  }
+
+  /** A failure that has ended an attempt is tried again, so what followed from it may change. */
+  #excuse(): void {
+    const membersOf = (error: unknown): unknown[] =>
+      error instanceof AggregateError ? error.errors.flatMap(membersOf) : [error];
+    const escaped = membersOf(this.#thrown);
+    for (const { id, error } of this.#caught)
+      if (membersOf(error).some((each) => escaped.includes(each)) && this.#acted.delete(id))
+        this.#verdict.excused++;
+  }
+
+  #rely(decisions: Decisions): void {
+    const pass = this.#simulation.passes;
+    for (const [id, choice] of Object.entries(decisions)) {
+      const earlier = this.#acted.get(id);
+      if (!earlier) this.#acted.set(id, { choice, pass });
+      else if (earlier.choice !== choice)
+        this.#verdict.fault ??= `decision: ${id}: ${earlier.choice}, ${choice}`;
+      else if (earlier.pass < pass) this.#verdict.judged++;
+    }
+  }
+
+  #step({ id, failures, error }: Node, seen: Decisions, { step, signal }: DurableContext, ms = 40) {
+    return step(id, async () => {
+      this.#rely(seen);
+      if (this.#simulation.steps.has(id) || this.#finished.has(id)) this.#verdict.fault ??= `repeat: ${id}`;
+      const run = (this.#runs.get(id) ?? 0) + 1;
+      this.#runs.set(id, run);
+      await pause(this.#random(ms));
+      if (run <= failures) throw ERRORS[error]!();
+      if (!signal.aborted) this.#finished.add(id);
+    });
+  }
+
+  /** Returns the decisions on which the code after the node rests. */
+  async #perform(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions> {
+    if (node.gapMs) await pause(node.gapMs);
+    const made = node.parts.length > 0 ? this.#branch(node, seen, context) : this.#leaf(node, seen, context);
+    return { ...seen, ...(await made) };
+  }
+
+  async #leaf(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions | void> {
+    const { id } = node;
+    const payload = JSON.stringify({ id, seen, fails: node.failures === Infinity });
+    switch (node.kind) {
+      case "step":
+        return this.#step(node, seen, context);
+      case "sleep":
+        return context.sleep(id, this.#random(60));
+      case "checkpoint":
+        return context.checkpoint(id, 1);
+      case "call":
+        return void (await context.call(id, "child", payload));
+      case "start":
+        return void (await context.waitAll(await context.startAll(id, "child", [payload, payload])));
+      case "any child": {
+        const children = await context.startAll(id, "child", [payload, payload]);
+        return { [id]: (await context.waitAny(id, children)).name };
+      }
+      case "again":
+        for (let i = 0; ; i++) {
+          try {
+            await this.#step(node, seen, context);
+            return { [id]: `try ${i}` };
+          } catch (error) {
+            if (error instanceof Suspended || i === 2) throw error;
+            await (node.error % 2 ? context.sleep(`${id}/${i}`, 10) : pause(10));
+          }
+        }
+      case "timeout": {
+        const work = this.#step({ ...node, failures: 0 }, seen, context, 4000).then(() => "work");
+        const made = { [id]: await Promise.race([work, pause(2000).then(() => "timer")]) };
+        await this.#step({ ...node, id: `${id} then` }, made, context);
+        return made;
+      }
+      default: {
+        // Only the mail brings the answer.
+        const ask = await context.start(`${id} ask`, "approve", payload, { manual: true });
+        const mail = async () => {
+          await pause(300);
+          await this.#step(node, seen, context);
+          this.#simulation.children.set(ask.name, { endsAt: 0 });
+        };
+        await Promise.all([mail(), ask.result()]).finally(() => pause(5));
+      }
+    }
+  }
+
+  async #branch(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions> {
+    const { id, parts } = node;
+    const [first, second] = parts as [Node, Node];
+    const perform = (part: Node, more: Decisions = {}) => this.#perform(part, { ...seen, ...more }, context);
+    const tagged = () => parts.map(async (part, i) => ({ ...(await perform(part)), [id]: `winner ${i}` }));
+    const join = (all: Decisions[]) => Object.assign({}, ...all) as Decisions;
+    const caught = (error: unknown) => {
+      if (context.suspended || error instanceof Suspended) throw error;
+      this.#caught.push({ id, error });
+      return nameOf(error);
+    };
+    switch (node.kind) {
+      case "try":
+        return perform(first).then(
+          (made) => ({ ...made, [id]: "ok" }),
+          (error: unknown) => perform(second, { [id]: caught(error) }),
+        );
+      case "rethrow":
+        try {
+          return await perform(first);
+        } catch (error) {
+          await perform(second, { [id]: caught(error) });
+          throw error;
+        }
+      case "finally":
+        try {
+          return await perform(first);
+        } finally {
+          await perform(second);
+        }
+      case "nest":
+        return context.step(id, () => perform(first));
+      case "all":
+        return join(await Promise.all(parts.map((part) => perform(part))));
+      case "race":
+        return Promise.race(tagged());
+      case "any":
+        return Promise.any(tagged());
+      case "allSettled": {
+        const results = await Promise.allSettled(parts.map((part) => perform(part)));
+        const states = results.map((result) =>
+          result.status === "fulfilled" ? "ok" : caught(result.reason),
+        );
+        return { [id]: states.join() };
+      }
+      case "limiter": {
+        const queue = parts.values();
+        const lane = async (made: Decisions = {}) => {
+          for (const part of queue) Object.assign(made, await perform(part));
+          return made;
+        };
+        return join(await Promise.all([lane(), lane()]));
+      }
+      case "later": {
+        const early = perform(first);
+        early.catch(() => {});
+        return join([await perform(second), await early]);
+      }
+      case "for await": {
+        async function* each() {
+          for (const part of parts) yield perform(part);
+        }
+        const made: Decisions[] = [];
+        for await (const decisions of each()) made.push(decisions);
+        return join(made);
+      }
+      default: {
+        let made: Decisions = {};
+        for (const part of parts) made = await perform(part, made);
+        return made;
+      }
+    }
+  }
+}

@@ -1,0 +1,240 @@
+// One enqueued task on the real executor, with a small balancer that can interrupt it at each point.
+
+import { create } from "@bufbuild/protobuf";
+import { TaskState } from "../src/gen/reparto/v1/task_pb.js";
+import {
+  AssignTaskSchema,
+  SavedSchema,
+  type Child,
+  type Saved,
+  type Step,
+  type Suspend,
+} from "../src/gen/reparto/v1/worker_pb.js";
+import { Executor, type Equipment } from "../src/worker/executor.js";
+import { Cancelled, type Task } from "../src/worker/handler.js";
+import { Job, type Host, type Outcome } from "../src/worker/job.js";
+import type { HandlerOptions } from "../src/worker/offer.js";
+import type { WorkerOptions } from "../src/worker/options.js";
+import type { DurableContext, DurableHandler } from "../src/worker/steps/api.js";
+import type { SaveRequest } from "../src/worker/steps/host.js";
+import { Stragglers } from "../src/worker/stragglers.js";
+import { Watchdog } from "../src/worker/watchdog.js";
+import { Worker } from "../src/worker/worker.js";
+import { inVirtualTime, pause } from "./virtual-time.js";
+
+export type Point = "before a save" | "after a save" | "before a result";
+
+export interface Scenario extends HandlerOptions, Pick<WorkerOptions, "errors"> {
+  /** Returns true to kill the attempt. `what` tells this save from the others of the run. */
+  kills?(point: Point, what: string): boolean;
+  /** Returns the reason with which a save is refused. A refused record is stored all the same. */
+  refuses?(request: SaveRequest): string | undefined;
+  /** Is called when a child is stored. By default it succeeds after 50 ms. */
+  onChild?(name: string, payload: string): { ms: number; fails?: boolean };
+  onFailure?(outcome: Outcome): void;
+  latency?(): number;
+  /** Each attempt reaches a worker that has just started. Default: true. */
+  restarts?: boolean;
+  journals?: boolean;
+  journal?: Uint8Array[];
+  maxAttempts?: number;
+  attemptTimeout?: number;
+}
+
+const JOURNAL_BYTES = 768 << 10;
+const MAX_PASSES = 1000;
+
+/** Returns a run of a handler that takes its context first. */
+export function simulate(
+  handler: (context: DurableContext, task: Task) => unknown,
+  scenario?: Scenario,
+): SimulatedRun {
+  return new SimulatedRun((task, context) => handler(context, task), scenario);
+}
+
+/** Makes functions for steps, and lists their calls. */
+export class Effects {
+  readonly done: string[] = [];
+  readonly #counts = new Map<string, number>();
+
+  /** The first `failures` calls with that name throw. */
+  of(name: string, error?: () => unknown, failures = 1): () => void {
+    return () => {
+      const count = (this.#counts.get(name) ?? 0) + 1;
+      this.#counts.set(name, count);
+      this.done.push(name);
+      if (error && count <= failures) throw error();
+    };
+  }
+}
+
+export class SimulatedRun {
+  readonly steps = new Map<string, Step>();
+  readonly children = new Map<string, { endsAt: number; fails?: boolean }>();
+  readonly saves: SaveRequest[] = [];
+  readonly outcomes: Outcome[] = [];
+  readonly warnings: string[] = [];
+  journal: Uint8Array[];
+  passes = 0;
+  /** The virtual time for which the handler has had a slot. */
+  slotMs = 0;
+  readonly #sleeps = new Map<string, number>();
+  #failures = 0;
+  #worker?: Worker;
+
+  constructor(
+    private readonly handler: DurableHandler<unknown, unknown>,
+    private readonly scenario: Scenario = {},
+  ) {
+    this.journal = scenario.journal ?? [];
+  }
+
+  /** Returns the result, "failed: REASON", or "stuck". Another call is like a retry by hand. */
+  run(): Promise<string> {
+    this.#failures = 0;
+    return inVirtualTime(async () => {
+      while (this.passes < MAX_PASSES) {
+        const began = performance.now();
+        const outcome = await this.#attempt();
+        this.slotMs += performance.now() - began;
+        const end = outcome && (await this.#after(outcome));
+        if (end !== undefined) return end;
+      }
+      return "stuck";
+    });
+  }
+
+  async #after(outcome: Outcome): Promise<string | undefined> {
+    const { result, failure, suspend, journal, replacesJournal } = outcome;
+    this.outcomes.push(outcome);
+    if (!failure) return Buffer.from(result!).toString();
+    if (replacesJournal) this.journal = [];
+    this.#append(journal);
+    if (suspend) {
+      const ms = Math.min(...suspend.map((wait) => this.#endOf(wait))) - performance.now();
+      return ms === Infinity ? "stuck" : void (await pause(Math.max(ms, 0)));
+    }
+    this.scenario.onFailure?.(outcome);
+    if (failure.reason !== "CANCELLED") this.#failures++;
+    if (!failure.retry || this.#failures >= (this.scenario.maxAttempts ?? 3))
+      return `failed: ${failure.reason}`;
+    await pause(Number(failure.retryAfterMs));
+    return undefined;
+  }
+
+  /** Resolves with nothing if the attempt was killed. */
+  #attempt(): Promise<Outcome | undefined> {
+    const { kills, latency = () => 1, journals = true } = this.scenario;
+    const worker = (this.#worker = (this.scenario.restarts === false && this.#worker) || this.#newWorker());
+    const job = new Job(this.#assignment(), performance.now(), new Stragglers(worker.settings));
+    return new Promise((resolve) => {
+      const killed = (point: Point, what: string) => {
+        if (!job.cancelled && kills?.(point, what)) {
+          job.cancel(new Cancelled("WORKER_STOPPING"));
+          resolve(undefined);
+        }
+        return !!job.cancelled;
+      };
+      let applied: Promise<unknown> = Promise.resolve();
+      const host: Host = {
+        limits: { payload: 1 << 20, minBlob: Infinity, saves: true, journals },
+        sinkOf: () => ({ emit: async () => {}, log() {}, progress() {} }),
+        finish: (_, outcome) => {
+          if (job.answer) return;
+          job.finish(outcome);
+          // The balancer has ended an attempt that timed out before its result arrives.
+          if (killed("before a result", describe(outcome))) resolve({ failure: outcome.failure });
+          else resolve(outcome);
+        },
+        save: async (_, request) => {
+          const what = describe(request);
+          const stored = Promise.all([applied, pause(latency())]).then(() =>
+            killed("before a save", what) ? undefined : this.#save(request),
+          );
+          applied = stored;
+          const saved = await stored;
+          await pause(latency());
+          return killed("after a save", what) ? new Promise(() => {}) : saved!;
+        },
+      };
+      const equipment = { offers: worker.offers() } as Equipment;
+      new Executor(worker.settings, equipment, host, new Watchdog(["main"])).run(job);
+    });
+  }
+
+  #newWorker(): Worker {
+    const { errors, retryOn } = this.scenario;
+    const logger = { info() {}, warn: (line: string) => this.warnings.push(line) };
+    return new Worker({ balancer: "127.0.0.1:2", logger, catchRejections: false, errors })
+      .use((_task, _context, next) => next())
+      .task("main", this.handler as DurableHandler, { retryOn });
+  }
+
+  #assignment() {
+    const slept = [...this.#sleeps].filter(([, end]) => end <= performance.now());
+    return create(AssignTaskSchema, {
+      taskId: "t",
+      function: "main",
+      attempt: ++this.passes,
+      takesSaves: true,
+      timeRemainingMs: 86_400_000n,
+      attemptRemainingMs: BigInt(this.scenario.attemptTimeout ?? 0),
+      steps: [...this.steps.values(), ...slept.map(([name]) => ({ name, slept: true }))],
+      inputs: [...this.children.keys()].map((name) => this.#inputOf(name)),
+      journal: [...this.journal],
+    });
+  }
+
+  #save(request: SaveRequest): Saved {
+    const { steps = [], children = [], wait, journal } = request;
+    this.saves.push(request);
+    const reason = this.#append(journal) ? this.scenario.refuses?.(request) : "JOURNAL_FULL";
+    if (reason) return create(SavedSchema, { error: { reason, retryAfterMs: 1n } });
+    for (const step of steps) {
+      if (!this.steps.has(step.name)) this.#failures = 0;
+      if (step.replace || !this.steps.has(step.name)) this.steps.set(step.name, step);
+    }
+    for (const child of children) this.#start(child);
+    if (wait?.sleepName && !this.#sleeps.has(wait.sleepName))
+      this.#sleeps.set(wait.sleepName, performance.now() + Number(wait.sleepMs));
+    const ready = !!wait && this.#endOf(wait) <= performance.now();
+    return create(SavedSchema, {
+      children: children.map(({ name }) => ({ taskId: name })),
+      ready,
+      inputs: ready ? wait.children.map((name) => this.#inputOf(name)) : [],
+    });
+  }
+
+  #append(record: Uint8Array | undefined): boolean {
+    if (!record?.length) return true;
+    const fits = [...this.journal, record].reduce((sum, { length }) => sum + length + 8, 0) <= JOURNAL_BYTES;
+    if (fits) this.journal.push(record);
+    return fits;
+  }
+
+  #start({ name, task }: Child): void {
+    if (this.children.has(name)) return;
+    const { ms, fails } = this.scenario.onChild?.(name, Buffer.from(task!.payload).toString()) ?? { ms: 50 };
+    this.children.set(name, { endsAt: performance.now() + ms, fails });
+    this.#failures = 0;
+  }
+
+  #endOf({ sleepName, children, any }: Suspend): number {
+    if (sleepName) return this.#sleeps.get(sleepName)!;
+    return (any ? Math.min : Math.max)(...children.map((name) => this.children.get(name)!.endsAt));
+  }
+
+  #inputOf(name: string) {
+    const { endsAt, fails } = this.children.get(name)!;
+    const outcome = fails ? TaskState.FAILED : TaskState.SUCCEEDED;
+    return { name, taskId: name, state: endsAt <= performance.now() ? outcome : TaskState.UNSPECIFIED };
+  }
+}
+
+function describe({ steps = [], children = [], wait, suspend, journal }: SaveRequest & Outcome): string {
+  const waits = (wait ? [wait] : (suspend ?? [])).map(
+    ({ sleepName, children }) => `wait ${sleepName}${children}`,
+  );
+  const record = journal?.length ? [`record ${journal.length}`] : [];
+  return [...[...steps, ...children].map(({ name }) => name), ...waits, ...record].join(" ");
+}

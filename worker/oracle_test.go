@@ -51,8 +51,11 @@ type trial struct {
 type pass struct {
 	trial  *trial
 	number int
-	dead   bool // guarded by trial.mu
-	over   bool // likewise: the handler has returned
+	token  uint64
+	// trial.mu guards the rest.
+	dead   bool
+	over   bool              // the handler has returned
+	saving map[uint32]string // the names of steps, by the numbers of their saves
 }
 
 func (t *trial) locked(f func()) {
@@ -174,7 +177,7 @@ func (s mortalStream) SendMsg(m any) error {
 			t.log("save %v %v %v, and a record of %d bytes",
 				save.GetSteps(), save.GetChildren(), save.GetWait(), len(save.GetJournal()))
 			for _, step := range save.GetSteps() {
-				t.stored[step.GetName()] = true
+				t.current.saving[save.GetNumber()] = step.GetName()
 			}
 		}
 		for i, r := range frame.GetTaskResults() {
@@ -194,12 +197,15 @@ func (s mortalStream) RecvMsg(m any) error {
 	t, frame := s.trial, m.(*pb.WorkResponse)
 	t.locked(func() {
 		for _, answer := range frame.GetSaved() {
+			if answer.GetToken() == t.current.token && answer.GetError() == nil {
+				t.stored[t.current.saving[answer.GetNumber()]] = true
+			}
 			if !t.current.survives() {
 				answer.Error = &pb.Error{Reason: "STALE_ASSIGNMENT"}
 			}
 		}
 		for _, task := range frame.GetAssignTasks() {
-			t.current = &pass{trial: t, number: int(task.GetAttempt())}
+			t.current = &pass{trial: t, number: int(task.GetAttempt()), token: task.GetToken(), saving: map[uint32]string{}}
 		}
 	})
 	return nil

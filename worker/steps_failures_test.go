@@ -220,6 +220,26 @@ func TestStep_TwoCopiesAreNotRecognized_TheRunEnds(t *testing.T) {
 	})
 }
 
+func TestStep_SiblingsCallComesEarlierInTheReplay_KeepsTheFailure(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		delays := []time.Duration{0, 100 * time.Millisecond}
+		if s.effect("pass") > 1 {
+			slices.Reverse(delays)
+		}
+		return together(ctx, func(ctx context.Context) error {
+			time.Sleep(delays[0])
+			_ = s.step(ctx, "optional", errDeclined)
+			return nil
+		}, func(ctx context.Context) error {
+			time.Sleep(delays[1])
+			return nap(ctx)
+		})
+	}, func(at *site, s *shop) {
+		at.wantResult("ok")
+		s.want(at, "pass optional pass")
+	})
+}
+
 func TestStep_DeployAddsACallAfterACaughtFailure_KeepsTheFailure(t *testing.T) {
 	atSite(t, func(at *site) {
 		s := &shop{}
@@ -285,8 +305,12 @@ func TestStep_FailuresAreCollected_OneRetryRepeatsAll(t *testing.T) {
 			atSite(t, func(at *site) {
 				s := &shop{}
 				s.open(at, func(ctx context.Context) error { return handler(ctx, s) })
-				at.ok(errorOf(at.Enqueue(at.Context(), client.DurableTask{Function: "run", ID: "run", MaxAttempts: 2})))
+				began, backoff := time.Now(), client.Backoff{Initial: time.Minute, Multiplier: 1, Jitter: 0.01}
+				at.ok(errorOf(at.Enqueue(at.Context(), client.DurableTask{Function: "run", ID: "run", Backoff: backoff})))
 				at.wantResult("ok")
+				if retries := time.Since(began).Round(time.Minute).Minutes(); retries != 1 {
+					at.Errorf("the run has needed %v retries", retries)
+				}
 			})
 		})
 	}

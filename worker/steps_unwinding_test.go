@@ -150,7 +150,10 @@ func TestSleep_WinsARaceWithAStep_WinsItInEachPass(t *testing.T) {
 	atShop(t, func(ctx context.Context, s *shop) error {
 		paid, late := make(chan error, 1), make(chan error, 1)
 		go func() { paid <- s.slowStep(ctx, "pay", 3*time.Second) }()
-		go func() { late <- worker.Sleep(ctx, "limit", 2*time.Second) }()
+		go func() {
+			time.Sleep(10 * time.Millisecond) // so that a replay without an order gives the step the lead
+			late <- worker.Sleep(ctx, "limit", 2*time.Second)
+		}()
 		select {
 		case err := <-paid:
 			return errors.Join(err, s.step(ctx, "ship"))

@@ -30,6 +30,8 @@ type Order struct {
 	called map[ID]int   // indices in past
 	gotten map[ID]int   // likewise, of the outcomes
 	within map[ID][]int // likewise, of the events inside each step
+	// followers has each Failure.Then of earlier passes, and whether this pass has made that call.
+	followers map[ID]bool
 	// cursor is the first event that has not happened again. A stall moves it beyond missing ones.
 	cursor int
 	// happened has the events of this pass, if past is not empty.
@@ -47,8 +49,8 @@ type Order struct {
 	handing bool
 	// notBefore is the end of the head start of the last outcome.
 	notBefore time.Time
-	// alone means that no other call was open then, so the next call shows that the outcome has arrived.
-	alone      bool
+	// own means that the handler's own goroutine has got it, whose next call ends the head start.
+	own        bool
 	headStarts map[bool]int // by whether they have delayed a new outcome
 }
 
@@ -66,6 +68,10 @@ func NewOrder(mu *sync.Mutex, j *Journal) *Order {
 	o.called = make(map[ID]int, len(j.events)/2)
 	o.gotten = make(map[ID]int, len(j.events)/2)
 	o.within = map[ID][]int{}
+	o.followers = make(map[ID]bool, len(j.failures))
+	for _, f := range j.failures {
+		o.followers[f.Then] = false
+	}
 	for i, event := range j.events {
 		switch event.op {
 		case opCalled:
@@ -82,10 +88,14 @@ func NewOrder(mu *sync.Mutex, j *Journal) *Order {
 	return o
 }
 
-// Call notes that the handler makes a call inside these steps, and reports whether an earlier pass has, too.
-func (o *Order) Call(call ID, inside []ID) (known bool) {
-	if o.alone {
+// Call notes that the handler makes a call inside these steps, and reports whether an earlier pass has, too. own
+// means that the call comes from the handler's own goroutine.
+func (o *Order) Call(call ID, inside []ID, own bool) (known bool) {
+	if o.own && own {
 		o.notBefore = time.Time{}
+	}
+	if _, follows := o.followers[call]; follows {
+		o.followers[call] = true
 	}
 	at, known := o.called[call]
 	if known && at < o.cursor && o.stalls < maxStalls {
@@ -107,11 +117,8 @@ func (o *Order) happen(event item, at int, known bool) {
 	}
 }
 
-// MadeAgain reports whether this pass has made a call that the journal has from an earlier one.
-func (o *Order) MadeAgain(call ID) bool {
-	at, known := o.called[call]
-	return known && o.past[at].passed
-}
+// MadeAgain reports whether this pass has made the Failure.Then of an earlier one.
+func (o *Order) MadeAgain(then ID) bool { return o.followers[then] }
 
 // Replay notes that a call has its outcome from an earlier pass. Later outcomes wait for that without a limit.
 func (o *Order) Replay(call ID) {
@@ -155,8 +162,8 @@ func (o *Order) void(at int) {
 	o.journal.void(at)
 }
 
-// Receive blocks until it is the turn of a call's outcome. alone reports whether no other call is open.
-func (o *Order) Receive(call ID, inside []ID, alone func() bool) {
+// Receive blocks until it is the turn of a call's outcome. The arguments are as for Call.
+func (o *Order) Receive(call ID, inside []ID, own bool) {
 	if at, known := o.gotten[call]; known {
 		o.past[at].redone = false
 	}
@@ -167,8 +174,8 @@ func (o *Order) Receive(call ID, inside []ID, alone func() bool) {
 	}
 	at, known := o.gotten[call]
 	o.happen(item{op: opReceived, call: call, inside: inside}, at, known)
-	if o.journal.parallel {
-		o.notBefore, o.alone = time.Now().Add(headStart), alone()
+	if o.journal.parallel || !own {
+		o.notBefore, o.own = time.Now().Add(headStart), own
 	}
 	o.advance()
 }

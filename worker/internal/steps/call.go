@@ -142,7 +142,7 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	if c.id == 0 {
 		return nil, false, nil
 	}
-	c.known = r.order.Call(c.id, c.inside)
+	c.known = r.order.Call(c.id, c.inside, c.origin.own())
 	failure := r.journal.Failure(c.id)
 	if failure != nil && failure.Mode == journal.RunAgain {
 		failure = nil
@@ -239,7 +239,7 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 	}
 	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil }
 	if c.id != 0 && counts() {
-		r.order.Receive(c.id, c.inside, func() bool { return r.open == c.depth()+1 })
+		r.order.Receive(c.id, c.inside, c.origin.own())
 	}
 	if o.err != nil && counts() {
 		r.fail(ctx, c, o, savedError)

@@ -4,153 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 
 	"reparto/client"
-	pb "reparto/gen/reparto/v1"
 	"reparto/worker"
 )
-
-// shop records the effects of a handler, and what its worker logs and sends.
-type shop struct {
-	mu      sync.Mutex
-	effects []string
-	log     strings.Builder
-	saves   []*pb.Save
-	records int // in saves and results
-	// edit, if not nil, changes the balancer's frames.
-	edit func(*pb.WorkResponse)
-}
-
-// effect records an effect, and returns how often it has happened.
-func (s *shop) effect(name string) (count int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.effects = append(s.effects, name)
-	for _, each := range s.effects {
-		if each == name {
-			count++
-		}
-	}
-	return count
-}
-
-// step is a step whose function returns these errors in its first calls.
-func (s *shop) step(ctx context.Context, name string, errs ...error) error {
-	return errorOf(worker.Step(ctx, name, func(context.Context) (int, error) {
-		if count := s.effect(name); count <= len(errs) {
-			return 0, errs[count-1]
-		}
-		return 1, nil
-	}))
-}
-
-// slowStep has its effect after a time, unless its context ends first.
-func (s *shop) slowStep(ctx context.Context, name string, d time.Duration) error {
-	return errorOf(worker.Step(ctx, name, func(ctx context.Context) (int, error) {
-		select {
-		case <-time.After(d):
-			return s.effect(name), nil
-		case <-ctx.Done():
-			return s.effect(name + "-aborted"), ctx.Err()
-		}
-	}))
-}
-
-func (s *shop) want(t *site, effects string) {
-	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if got := strings.Join(s.effects, " "); got != effects {
-		t.Errorf("got the effects %q, want %q", got, effects)
-	}
-}
-
-func (s *shop) wantWarnings(t *site, text string, count int) {
-	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if got := strings.Count(s.log.String(), text); got != count {
-		t.Errorf("the log has %q %d times, want %d:\n%s", text, got, count, &s.log)
-	}
-}
-
-func (s *shop) Write(line []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.log.Write(line)
-}
-
-type shopStream struct {
-	grpc.ClientStream
-	shop *shop
-}
-
-func (s shopStream) SendMsg(m any) error {
-	frame := m.(*pb.WorkRequest)
-	s.shop.mu.Lock()
-	s.shop.saves = append(s.shop.saves, frame.GetSaves()...)
-	for _, save := range frame.GetSaves() {
-		s.shop.records += min(len(save.GetJournal()), 1)
-	}
-	for _, result := range frame.GetTaskResults() {
-		if len(result.GetJournal()) > 0 || result.GetReplacesJournal() {
-			s.shop.records++
-		}
-	}
-	s.shop.mu.Unlock()
-	return s.ClientStream.SendMsg(m)
-}
-
-func (s shopStream) RecvMsg(m any) error {
-	err := s.ClientStream.RecvMsg(m)
-	if err == nil && s.shop.edit != nil {
-		s.shop.edit(m.(*pb.WorkResponse))
-	}
-	return err
-}
-
-// open starts a worker that runs f as the function "run".
-func (s *shop) open(at *site, f func(context.Context) error) siteWorker {
-	log := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return at.work(runs(f), worker.Options{Log: log}, intercept(func(inner grpc.ClientStream) grpc.ClientStream {
-		return shopStream{inner, s}
-	}))
-}
-
-func intercept(wrap func(grpc.ClientStream) grpc.ClientStream) grpc.DialOption {
-	return grpc.WithStreamInterceptor(func(
-		ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption,
-	) (grpc.ClientStream, error) {
-		stream, err := open(ctx, d, cc, method, o...)
-		return wrap(stream), err
-	})
-}
-
-// atShop runs a handler as the task "run", and then the test.
-func atShop(t *testing.T, handler func(context.Context, *shop) error, test func(*site, *shop)) {
-	atSite(t, func(at *site) {
-		s := &shop{}
-		s.open(at, func(ctx context.Context) error { return handler(ctx, s) })
-		at.begin("")
-		test(at, s)
-	})
-}
-
-var (
-	errDeclined = errors.New("the card is declined")
-	errBusy     = worker.Retry(errors.New("busy"), 0)
-)
-
-func nap(ctx context.Context) error { return worker.Sleep(ctx, "nap", 10*time.Second) }
 
 // saga releases the stock and waits if declined accepts the error of its charge.
 func saga(ctx context.Context, s *shop, declined func(error) bool, errs ...error) error {
@@ -304,12 +168,12 @@ func TestStep_FailuresAreCollected_OneRetryRepeatsAll(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			atSite(t, func(at *site) {
 				s := &shop{}
-				s.open(at, func(ctx context.Context) error { return handler(ctx, s) })
-				began, backoff := time.Now(), client.Backoff{Initial: time.Minute, Multiplier: 1, Jitter: 0.01}
-				at.ok(errorOf(at.Enqueue(at.Context(), client.DurableTask{Function: "run", ID: "run", Backoff: backoff})))
-				at.wantResult("ok")
-				if retries := time.Since(began).Round(time.Minute).Minutes(); retries != 1 {
-					at.Errorf("the run has needed %v retries", retries)
+				var failed atomic.Int32
+				count := func(context.Context, worker.Task, error) { failed.Add(1) }
+				at.work(runs(func(ctx context.Context) error { return handler(ctx, s) }), worker.Options{OnError: count})
+				at.begin("")
+				if at.wantResult("ok"); failed.Load() != 1 {
+					at.Errorf("%d attempts have failed", failed.Load())
 				}
 			})
 		})
@@ -513,71 +377,5 @@ func TestStep_RecoveredPanic_IsReplayed(t *testing.T) {
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.want(at, "charge release")
-	})
-}
-
-func TestJournal_SequentialHandler_SendsOnlyItsCalls(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
-		nested := func(ctx context.Context) (int, error) { return 1, s.step(ctx, "inner") }
-		if err := errors.Join(errorOf(worker.Step(ctx, "outer", nested)), nap(ctx)); err != nil {
-			return err
-		}
-		children, err := worker.StartAll(ctx, "part", []worker.ChildTask{{Function: "echo"}, {Function: "echo"}})
-		if err != nil {
-			return err
-		}
-		return errors.Join(errorOf(worker.WaitAll(ctx, children...)), s.step(ctx, "last", errBusy))
-	}, func(at *site, s *shop) {
-		at.wantResult("ok")
-		if len(s.saves) != 6 || s.records != 0 {
-			at.Errorf("got %d records and the saves %v", s.records, s.saves)
-		}
-	})
-}
-
-func TestJournal_OlderBalancer_GetsNone(t *testing.T) {
-	atSite(t, func(at *site) {
-		s := &shop{edit: func(f *pb.WorkResponse) {
-			if f.GetAck() != nil {
-				f.Ack.Journals = false
-			}
-		}}
-		s.open(at, func(ctx context.Context) error { return saga(ctx, s, isDeclined, errDeclined, errDeclined) })
-		at.begin("")
-		at.wantResult("ok")
-		if s.want(at, "charge release charge"); s.records != 0 {
-			at.Errorf("the worker has sent %d records", s.records)
-		}
-	})
-}
-
-func TestJournal_OfAnotherSDK_IsIgnoredWithOneWarning(t *testing.T) {
-	atSite(t, func(at *site) {
-		s := &shop{edit: func(f *pb.WorkResponse) {
-			for _, task := range f.GetAssignTasks() {
-				task.Journal = append([][]byte{[]byte("P\x01[]")}, task.GetJournal()...)
-			}
-		}}
-		s.open(at, func(ctx context.Context) error { return saga(ctx, s, isDeclined, errDeclined) })
-		at.begin("")
-		at.wantResult("ok")
-		s.want(at, "charge release")
-		s.wantWarnings(at, "another SDK", 1)
-	})
-}
-
-func TestJournal_Full_WarnsOnceAndContinues(t *testing.T) {
-	long := slices.Repeat([]error{errors.New(strings.Repeat("x", 2000))}, 3)
-	atShop(t, func(ctx context.Context, s *shop) error {
-		for i := range 800 {
-			_ = s.step(ctx, fmt.Sprint(i), long...)
-		}
-		return nap(ctx)
-	}, func(at *site, s *shop) {
-		at.wantResult("ok")
-		s.wantWarnings(at, "journal is full", 1)
-		if again := len(s.effects) - 800; again == 0 || again > 200 {
-			at.Errorf("%d steps ran again", again)
-		}
 	})
 }

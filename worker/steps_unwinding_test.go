@@ -3,7 +3,6 @@ package worker_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"reparto/client"
-	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -164,56 +162,6 @@ func TestSleep_WinsARaceWithAStep_WinsItInEachPass(t *testing.T) {
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.want(at, "refund pay")
-	})
-}
-
-func TestJournal_DeployRemovesOverlappingCalls_DelaysOnePass(t *testing.T) {
-	atSite(t, func(at *site) {
-		s := &shop{}
-		step := func(name string) func(context.Context) error {
-			return func(ctx context.Context) error { return s.slowStep(ctx, name, time.Millisecond) }
-		}
-		naps := func(ctx context.Context) (err error) {
-			for i := 0; i < 5 && err == nil; i++ {
-				err = worker.Sleep(ctx, fmt.Sprint(i), 10*time.Second)
-			}
-			return err
-		}
-		before := s.open(at, func(ctx context.Context) error {
-			return errors.Join(together(ctx, step("a"), step("b")), naps(ctx))
-		})
-		began := time.Now()
-		at.begin("")
-		time.Sleep(time.Second)
-		before.stop()
-		s.open(at, naps)
-		at.wantResult("ok")
-		if took := time.Since(began).Truncate(time.Second); took != 51*time.Second {
-			at.Errorf("the run took %v", took)
-		}
-	})
-}
-
-func TestJournal_ManyOverlappingCalls_FitInProportion(t *testing.T) {
-	calls := testkit.Scale(500, 9999)
-	atShop(t, func(ctx context.Context, _ *shop) error {
-		var g errgroup.Group
-		g.SetLimit(4)
-		for i := range calls {
-			g.Go(func() error { return save(ctx, fmt.Sprint("an-item-with-a-rather-long-name/", i), i) })
-		}
-		return errors.Join(g.Wait(), nap(ctx))
-	}, func(at *site, s *shop) {
-		at.wantResult("ok")
-		size := 0
-		for _, save := range s.saves {
-			if record := save.GetJournal(); len(record) > 0 {
-				size += len(record) + 8
-			}
-		}
-		if size == 0 || size*10_000/calls > 768<<10 {
-			at.Errorf("%d calls have a journal of %d bytes", calls, size)
-		}
 	})
 }
 

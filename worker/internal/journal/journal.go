@@ -98,7 +98,7 @@ type Journal struct {
 	failures map[ID]*Failure
 	// events are the items opCalled and opReceived, in their order. A voided one has the op 0.
 	events []item
-	// parallel means that calls have overlapped. Until then, no record has events.
+	// parallel means that calls have come from several goroutines. Until then, no record has events.
 	parallel bool
 	// received means that an event opReceived is queued or stored. Until then, no decision depends on the order.
 	received bool
@@ -169,7 +169,7 @@ func (j *Journal) apply(items []item) {
 // Unreadable reports whether Load has ignored records.
 func (j *Journal) Unreadable() bool { return j.unreadable }
 
-// Parallel reports whether calls have overlapped, in this pass or an earlier one.
+// Parallel reports whether calls have come from several goroutines, in this pass or an earlier one.
 func (j *Journal) Parallel() bool { return j.parallel }
 
 // SetParallel makes the records have all events, also those that are past.

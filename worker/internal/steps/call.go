@@ -38,7 +38,7 @@ type call struct {
 	ended     time.Time // only after a failure
 	// retries is the result of triesAgainLater.
 	retries bool
-	// known means that an earlier pass with overlapping calls has made it.
+	// known means that the journal's order has it from an earlier pass.
 	known bool
 	open  bool
 	// saving means that it counts in Run.saving.

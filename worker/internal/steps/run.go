@@ -189,8 +189,7 @@ func (r *Run) Names() int {
 	return len(r.saved)
 }
 
-// Parallel reports whether calls of the handler have overlapped or have come from different goroutines, in this pass
-// or an earlier one.
+// Parallel reports whether calls have come from several goroutines, in this pass or an earlier one.
 func (r *Run) Parallel() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

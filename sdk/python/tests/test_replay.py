@@ -443,6 +443,15 @@ async def test_payload_that_merely_differs_is_logged_once(app, caplog, monkeypat
     assert "the child 'all/0' keeps the payload" in warning
 
 
+async def test_new_child_may_share_a_changing_payload_with_an_older_one(app):
+    async def main(ctx: Context) -> None:
+        if ctx.attempt == 2:
+            await ctx.start("new", pay, ctx.attempt)
+        await ctx.call("old", pay, ctx.attempt)
+
+    assert await app.run(main) is None and len(await app.children()) == 2
+
+
 async def test_failure_ends_the_attempt_although_the_balancer_holds_a_wait(app):
     async def main(ctx: Context) -> None:
         asks = await ctx.start_all("ask", "approve", range(200), manual=True)

@@ -24,12 +24,13 @@ class Contents:
     def __init__(self, on_change: Callable[[str], object]) -> None:
         self._on_change = on_change
         self._digests: dict[str, int] = {}  # of the children that exist
-        self._names: dict[int, str] = {}  # of one child with each digest
+        self._names: dict[int, str] = {}  # of one child of earlier attempts with each digest
         self._displaced: dict[int, str] = {}  # those whose names have met other content
 
-    def add(self, name: str, digest: int) -> None:
+    def add(self, name: str, digest: int, is_new: bool = False) -> None:
+        """A new child proves no swap: it may share a timestamp with the calls of older ones."""
         self._digests[name] = digest
-        if digest:
+        if digest and not is_new:
             self._names.setdefault(digest, name)
 
     def check(self, name: str, digest: int) -> None:

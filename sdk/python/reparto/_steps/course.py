@@ -55,7 +55,7 @@ class Course:
         self.last_record = LastRecord()
         #: The steps whose `interrupt` the end of the attempt must call.
         self.on_cancel: set[Call] = set()
-        self._task, self._host, self._saved = task, host, saved
+        self._host, self._saved = host, saved
         self._journal = Journal(task, host.send if host.knows_journals else None)
         began = now() - (time.monotonic() - host.began)
         self._pass = Pass(self._journal, self.activity, others, began, host.remaining)

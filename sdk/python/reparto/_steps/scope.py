@@ -21,6 +21,8 @@ from .records import Entry, Event
 
 T = TypeVar("T")
 
+_CANCELLATION_TURNS = 3  # of the loop, until a cancellation has reached a call
+
 
 @dataclass(frozen=True)
 class Pass:
@@ -155,10 +157,9 @@ class Scope:
 
     async def settle(self) -> None:
         """Let the calls that the handler has just cancelled record that."""
-        for _ in range(
-            3 if self._open > 1 and self.order.loop is asyncio._get_running_loop() else 0
-        ):
-            await asyncio.sleep(0)
+        if self._open > 1 and self.order.loop is asyncio._get_running_loop():
+            for _ in range(_CANCELLATION_TURNS):
+                await asyncio.sleep(0)
 
     def _enter(self, key: str, name: str) -> Ticket:
         loop, branch = asyncio._get_running_loop(), branches.current()

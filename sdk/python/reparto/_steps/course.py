@@ -27,6 +27,7 @@ from .scope import Pass, Scope, Ticket
 T = TypeVar("T")
 
 _AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
+_MOST_REORDERS = 8  # before the end of one pass: each may rewrite the whole journal
 
 
 @dataclass(eq=False)
@@ -63,6 +64,7 @@ class Course:
             self._forget_open_loops()
         self._top = Scope(self._pass, "", host.main)
         self._body = _Body(self, "", host.main, self._top)
+        self._reorders_left = _MOST_REORDERS
         if host.observer:
             self.activity.on_suspend = host.observer.suspends
 
@@ -217,11 +219,11 @@ class Course:
             self.settle(error)
             if error is not None:
                 self._journal.drop_unsent()
-                self._keep_present_order()
+                self._tidy_journal()
                 self._plan(self._top, error).apply(self._journal)
         finally:
             if suspended := bool(self.activity.suspension):
-                self._keep_present_order()
+                self._tidy_journal()
             if error is not None or suspended or self.activity.verdict:
                 self.last_record = self._journal.last_record(self._finished_steps, suspended)
 
@@ -245,6 +247,9 @@ class Course:
     async def _commit(self, kind: Kind, name: str) -> None:
         scope = self._scope()
         await scope.settle()
+        if self._top.order.disturbed and self._reorders_left > 0:
+            self._reorders_left -= 1
+            self._store_present_order()
         check_answer(name, await self._journal.commit())
         if self._host.observer and scope is self._top:
             self._host.observer.begins(kind, name)
@@ -308,20 +313,25 @@ class Course:
     def _finished_steps(self) -> set[str]:
         return {key_of(Kind.STEP, name) for name in list(self._saved)}
 
-    def _keep_present_order(self) -> None:
+    def _tidy_journal(self) -> None:
         """After a deploy or a retry, spare later passes the wait for calls that have moved."""
         for entry in self._top.passed:
             if entry.follows_change and not entry.failed:  # it has come again
                 self._journal.update(entry, follows_change=False)
-        if not self._top.order.disturbed:
-            return
-        passed = dict.fromkeys(self._top.passed)
-        missing = [entry for entry in self._journal.entries("") if entry not in passed]
         if self._top.order.has_given_up and self.activity.suspension:
-            missing = [entry for entry in missing if entry.failed]  # a deploy may be rolled back
+            missing = set(self._journal.entries("")).difference(self._top.passed)
             for entry in missing:
-                entry.raced = False
-        self._journal.reorder("", [*passed, *missing])
+                self._journal.update(entry, raced=False)
+            self._journal.drop(e for e in missing if not e.failed)  # a deploy may be rolled back
+        if self._top.order.disturbed:
+            self._store_present_order()
+
+    def _store_present_order(self) -> None:
+        with self._journal.lock:
+            self._top.order.disturbed = False
+            passed = dict.fromkeys(self._top.passed)
+            missing = [entry for entry in self._journal.entries("") if entry not in passed]
+            self._journal.reorder("", [*passed, *missing])
 
     def _forget_open_loops(self) -> None:
         """Begin a loop over one name anew: to replay its pauses may use up each attempt's time."""

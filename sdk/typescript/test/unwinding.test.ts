@@ -115,6 +115,18 @@ test("a step that works beside the loser of its race is saved", async () => {
   expect([await run.run(), run.passes, fx.done]).toEqual(["", 1, ["effect"]]);
 });
 
+test("a step that awaits the loser of its race is suspended", async () => {
+  const run = simulate(({ step, sleep }) =>
+    step("outer", async () => {
+      const late = sleep("limit", "1h");
+      await Promise.race([late, step("inner", () => {})]);
+      await late;
+    }),
+  );
+  expect([await run.run(), run.passes]).toEqual(["", 2]);
+  expect(run.slotMs).toBeLessThan(5000);
+});
+
 test("the loser of a race does not suspend a handler that is between two calls", async () => {
   const run = simulate(async ({ step, sleep }) => {
     await Promise.race([sleep("limit", "30s"), step("fast", () => pause(10))]);
@@ -124,13 +136,16 @@ test("the loser of a race does not suspend a handler that is between two calls",
   expect([await run.run(), run.passes]).toEqual(["", 1]);
 });
 
-test("failed children that are awaited one after the other are no unhandled rejections", async () => {
+test("failed children that are awaited later are no unhandled rejections", async () => {
   const run = simulate(
     async ({ startAll, waitAny }) => {
       const children = await startAll("child", "f", ["a", "b"]);
       await waitAny("any", children);
       const results = children.map(async (child) => void (await child.result()));
       for (const result of results) await result.catch(() => {});
+      const again = children[0]!.result();
+      await pause(10);
+      await again.catch(() => {});
     },
     { onChild: () => ({ ms: 10, fails: true }) },
   );

@@ -154,7 +154,7 @@ export class FakeClient extends Client {
     await this.#relay.all(Array.from(rows, taskOf), undefined);
   }
 
-  /** Resolves when no handler runs, and none is about to. Of failed tasks, only those of `checkReplay` make it reject. */
+  /** Resolves when no handler runs, and none is about to. It rejects only for what `checkReplay` has found. */
   idle(): Promise<void> {
     return this.#handlers.idle();
   }

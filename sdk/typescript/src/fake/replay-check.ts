@@ -24,7 +24,7 @@ export class ReplayCheck {
   #saves = 0;
   #nextPoint = 1;
 
-  /** `assign` returns an assignment with all that is stored. `earlier` has checked the attempt before, if that waited. */
+  /** `assign` returns an assignment with all that is stored. `earlier` is of the attempt before, if that waited. */
   constructor(
     private readonly entry: Entry,
     private readonly assign: () => AssignTask,

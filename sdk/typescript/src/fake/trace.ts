@@ -43,7 +43,7 @@ export class Trace implements RunObserver {
     return calls.filter((call) => !call.outer && isStored(call));
   }
 
-  /** Returns those of the calls that this pass lacks. What came before a checkpoint that it has read may be left out. */
+  /** Returns the calls that this pass lacks. What came before a checkpoint that it has read may be left out. */
   missing(calls: readonly Call[]): Call[] {
     const start = calls.findLastIndex(
       ({ kind, name }) => kind === "checkpoint" && this.resumedFrom.has(name),

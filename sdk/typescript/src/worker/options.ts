@@ -86,7 +86,7 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    */
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
   /**
-   * Your own classes of the errors that steps throw. A replay throws a copy of a step's error, and `instanceof` needs its
+   * Your classes of the errors that steps throw. A replay throws a copy of a step's error, and `instanceof` needs its
    * class. The copy has the message, the cause and small plain fields; no constructor is called. The classes of
    * JavaScript, of the SDK and in `retryOn` are known anyway. Default: none.
    */

@@ -133,7 +133,7 @@ export class Pool implements Host {
     return (job.proof ??= this.#prove(job).finally(() => (job.proof = undefined)));
   }
 
-  /** The balancer cancels a claim only after its `ack`, so a job that has outlived a session asks with an empty save. */
+  /** The balancer cancels a claim only after its `ack`, so a job of an earlier session asks with an empty save. */
   async #prove(job: Job): Promise<void> {
     if (job.doubted) await this.save(job, {});
     job.doubted = false;

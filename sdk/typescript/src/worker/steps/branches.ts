@@ -10,16 +10,23 @@ const races = new WeakMap<object, Race>();
 /** Sets `combined` and `race` of a call when something other than `await` takes its promise, or one derived from it. */
 export function watchCombining(call: Call, promise: Promise<unknown>): void {
   const then: Promise<unknown>["then"] = (onValue, onError) => {
+    const derived = Promise.prototype.then.call(promise, onValue, onError);
     call.combined ||= !!onValue;
     if (isResolver(onValue)) {
       call.race = races.get(onValue) ?? { decided: false };
       races.set(onValue, call.race);
     }
-    const derived = Promise.prototype.then.call(promise, onValue, onError);
     watchCombining(call, derived);
     return derived as never;
   };
   void Object.defineProperty(promise, "then", { value: then, configurable: true, writable: true });
+  if (!call.outer) return;
+  // `await` reads this. A step that awaits the loser of its race must be able to unwind.
+  const get = () => {
+    if (call.lost) call.race = undefined;
+    return Promise;
+  };
+  void Object.defineProperty(promise, "constructor", { get, configurable: true });
 }
 
 /** Reports whether a function is one with which the engine resolves a promise. */

@@ -32,8 +32,8 @@ export class Names {
   }
 
   /**
-   * Takes the names for `action`. If that fails, it frees them and those of the calls inside it, which another try makes
-   * again. Only a checkpoint may take its name twice.
+   * Takes the names for `action`. If that fails, it frees them and those of the calls inside it, which another try
+   * makes again. Only a checkpoint may take its name twice.
    */
   async use<T>(call: Call, kind: Kind, names: readonly string[], action: () => Promise<T>): Promise<T> {
     for (const name of names) {

@@ -74,6 +74,16 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     expect(warnings).toEqual([expect.stringContaining('"item/0" was started with another')]);
   });
 
+  test("names count towards the size of a run", async () => {
+    const { c } = await serve(async (_, { step }) => {
+      await step("large", () => "x".repeat((3 << 20) - 1000));
+      let count = 0;
+      while (await step(`${count}`.padStart(100), () => true).catch(() => false)) count++;
+      return `${count}`;
+    });
+    expect((await c.run("main", "")).text()).toBe("7");
+  });
+
   test("a step keeps what JSON has no form for, and warns of what it changes", async () => {
     const value = { ids: new Set([2n ** 70n]), rates: new Map([[1, [NaN, -Infinity]]]), raw: { $js: "Map" } };
     const seen: unknown[] = [];

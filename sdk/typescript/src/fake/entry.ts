@@ -28,6 +28,8 @@ export class Entry {
   /** By name, as its children. */
   readonly steps = new Map<string, TaskStep>();
   readonly children = new Map<string, Entry>();
+  /** What a balancer counts for its steps and children, without the results of those. */
+  namedBytes = 0;
   parent?: Entry;
   /** The records that its handler has left, and their size as a balancer counts it. */
   journal: Uint8Array[] = [];
@@ -81,8 +83,7 @@ export class Entry {
 
   /** The size of its payload, its steps and the results of its children. */
   get bytes(): number {
-    let bytes = this.spec.payload.length;
-    for (const { value } of this.steps.values()) bytes += value.length;
+    let bytes = this.spec.payload.length + this.namedBytes;
     for (const { task } of this.children.values()) bytes += task.result.length;
     return bytes;
   }

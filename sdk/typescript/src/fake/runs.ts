@@ -30,6 +30,8 @@ import type { Ledger } from "./ledger.js";
 import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
 
 const MAX_LEVELS = 16;
+/** What a balancer counts for each name, beside its own bytes. */
+const NAME_OVERHEAD = 24;
 
 export class Runs {
   constructor(
@@ -104,14 +106,7 @@ export class Runs {
   ): void {
     const size = step.value?.length ?? 0;
     const earlier = entry.steps.get(step.name);
-    const growth = size - (earlier?.value.length ?? 0);
-    if (entry.bytes + growth > this.maxPayload)
-      throw refusal(
-        Code.FailedPrecondition,
-        "NOTES_TOO_LARGE",
-        `its payload, steps and results exceed maxPayload, ${this.maxPayload} bytes`,
-      );
-    if (!earlier) addName(entry);
+    this.#admit(entry, earlier ? size - earlier.value.length : bytesOf(step.name) + size, !earlier);
     const [startTime, endTime] = span.map(timestampFromMs);
     const attempt = entry.task.attempts.length;
     entry.steps.set(
@@ -119,6 +114,18 @@ export class Runs {
       create(TaskStepSchema, { ...step, attempt, startTime, endTime, valueBytes: BigInt(size) }),
     );
     entry.savedAt = this.ledger.seq;
+  }
+
+  /** Counts what a task saves, or throws if that does not fit. */
+  #admit(entry: Entry, bytes: number, isNew: boolean): void {
+    if (bytes > 0 && entry.bytes + bytes > this.maxPayload)
+      throw refusal(
+        Code.FailedPrecondition,
+        "NOTES_TOO_LARGE",
+        `its payload, steps and results exceed maxPayload, ${this.maxPayload} bytes`,
+      );
+    if (isNew) addName(entry);
+    entry.namedBytes += bytes;
   }
 
   #start(parent: Entry, { name, task, detach }: Child) {
@@ -133,10 +140,10 @@ export class Runs {
           "TOO_MANY_LEVELS",
           `a run has at most ${MAX_LEVELS} levels: detach the child`,
         );
-      addName(parent);
       const { taskId: parentId, key, priority } = parent.task;
       const digest = createHash("sha256").update(`${parentId} ${parent.seq} ${name}`).digest("hex");
       const taskId = `${parentId.slice(0, 104)}@child-${digest.slice(0, 16)}`;
+      this.#admit(parent, bytesOf(name) + taskId.length, true);
       const payload = Uint8Array.from(task!.payload);
       const child = this.ledger.enqueue({
         ...task!,
@@ -184,6 +191,10 @@ function append(entry: Entry, record: Uint8Array | undefined): boolean {
 
 function digestOfChild(child: Entry | undefined): bigint {
   return child ? digestOf(child.spec.function, child.spec.payload) : 0n;
+}
+
+function bytesOf(name: string): number {
+  return NAME_OVERHEAD + Buffer.byteLength(name);
 }
 
 function addName(entry: Entry): void {

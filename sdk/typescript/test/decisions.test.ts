@@ -67,6 +67,22 @@ describe("a caught failure", () => {
     expect(fx.done.slice(4)).toEqual(["ship"]);
   });
 
+  test("of an unknown class stays if the call that followed it is a slower sibling's", async () => {
+    const fx = new Effects();
+    const run = simulate(
+      async ({ step }) => {
+        const sibling = pause(50).then(() => step("other", fx.of("other")));
+        const charge = step("charge", () => pause(40).then(fx.of("charge", declined))).catch(async () => {
+          await pause(30);
+          await step("release", fx.of("release"));
+        });
+        await Promise.all([sibling, charge]);
+      },
+      { kills: (point, what) => run.passes === 1 && point === "after a save" && what.startsWith("record") },
+    );
+    expect([await run.run(), fx.done]).toEqual(["", ["charge", "other", "release"]]);
+  });
+
   test("stays when a deploy adds a call to its branch", async () => {
     const fx = new Effects();
     const run = simulate(async ({ step, sleep }, { attempt }) => {

@@ -117,8 +117,11 @@ export class Replay {
       this.#runAgain(trail.doubts.filter(objects));
       trail.settle(id);
     };
-    if (!trail.doubts.some(objects)) return void decide();
-    return pause(this.order.overlapped ? PATIENCE_MS : 0, this.host.signal).then(decide);
+    const objections = trail.doubts.filter(objects);
+    if (objections.length === 0) return void decide();
+    // The missing call may be that of a branch which is about to come. To misjudge an action would fail the task.
+    const isPatient = this.order.overlapped || objections.some(({ replayed }) => replayed === "acted");
+    return pause(isPatient ? PATIENCE_MS : 0, this.host.signal).then(decide);
   }
 
   /** Call it when the handler, or the function of that step, has ended. */

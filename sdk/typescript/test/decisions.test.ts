@@ -106,6 +106,17 @@ describe("a caught failure", () => {
     expect(fx.done).toEqual(["charge", "release", "release"]);
   });
 
+  test("stays when three later steps fail, and end one attempt each", async () => {
+    const fx = new Effects();
+    const run = simulate(async ({ step }) => {
+      await step("charge", fx.of("charge", down)).catch(() => step("release", fx.of("release")));
+      const flaky = (name: string) => () => step(name, fx.of(name, down));
+      await flaky("mail")().finally(flaky("close")).finally(flaky("unlock"));
+    });
+    expect([await run.run(), run.passes]).toEqual(["", 4]);
+    expect(fx.done.filter((name) => name === "charge")).toHaveLength(1);
+  });
+
   test("is not tried again at each wake, and neither is a refused child", async () => {
     const fx = new Effects();
     const run = simulate(

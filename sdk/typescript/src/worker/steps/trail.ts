@@ -15,6 +15,8 @@ export interface Received {
   /** As `Call.madeAt`, and on the clock of `performance.now`. */
   at: number;
   time: number;
+  /** When the latest call before it was made that has succeeded or started something. */
+  fruitBefore?: number;
   /** Absent if the journal does not keep it, as that of a child. */
   failure?: StoredFailure;
   /** How well the journal can make its error again. */
@@ -50,6 +52,7 @@ export class Trail {
   }
 
   add(received: Received): void {
+    received.fruitBefore = this.#fruitAt;
     this.#received.push(received);
     const { call, failure, copy, replayed } = received;
     if (!failure) return;
@@ -140,13 +143,16 @@ export class Trail {
     const keys = new Set(escaped.map(({ call }) => call.key));
     const stems = new Set(escaped.map(({ call }) => stemOf(call)));
     const first = escaped[0]?.at ?? Infinity;
+    const fruitBefore = escaped[0]?.fruitBefore ?? 0;
     // The third attempt in a row ends with a failure of the first, so the code collects them.
     const collects = escaped.some(({ failure }) => failure?.kept === 2);
     return ({ call, at, failure }) => {
-      if (keys.has(call.key) || at > this.#begunAt || (collects && failure?.kept)) return true;
-      // An earlier failure may have led to the one that has escaped. A later one can't.
+      if (keys.has(call.key) || at > this.#begunAt) return true;
       const stem = stemOf(call);
-      return at > first && (at > this.#fruitAt || (!!stem && stems.has(stem)));
+      const isOfLoop = !!stem && stems.has(stem);
+      if (collects && failure?.kept) return isOfLoop || at > fruitBefore;
+      // An earlier failure may have led to the one that has escaped. A later one can't.
+      return at > first && (isOfLoop || at > this.#fruitAt);
     };
   }
 

@@ -34,10 +34,10 @@ install: ## install the programs, manual pages and completions (PREFIX=/usr/loca
 		'$(bin)'/$$p completion fish >'$(share)'/fish/vendor_completions.d/$$p.fish; \
 	done
 
-check: ## everything that CI runs
+check: ## the gate, which CI runs before a change lands
 	.ci/run
 
-check-%: ## one stage of it, such as check-race (.ci/run lists them)
+check-%: ## one stage of it, such as check-race; check-release runs all that exist
 	.ci/run $*
 
 # Packages whose tests run whole programs, or measure.

@@ -10,6 +10,8 @@ GOFLAGS=$(go env GOFLAGS)
 [[ $GOFLAGS == *-trimpath* ]] || GOFLAGS+=' -trimpath'
 # Go would reuse a test's result although a program that the test builds has changed.
 [[ $GOFLAGS == *-count=* ]] || GOFLAGS+=' -count=1'
+# The stage lint has run vet on everything.
+[[ $GOFLAGS == *-vet=* ]] || GOFLAGS+=' -vet=off'
 export GOFLAGS
 # Releases are built without cgo. With it, Pebble would also compile a zstd in C that the store never uses.
 export CGO_ENABLED=0

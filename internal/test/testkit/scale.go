@@ -11,7 +11,7 @@ import (
 
 // Scale returns long if REPARTO_TEST_LONG is 1, and usual otherwise. It chooses the number of
 // rounds, the size or the faults of a test, so that "go test ./..." stays quick. Call it in the
-// test function itself: that is how .ci/long finds the tests to run in their long form.
+// test function itself: that is how .ci/scale finds the tests to run in their long form.
 func Scale[V any](usual, long V) V {
 	if longForm() {
 		return long

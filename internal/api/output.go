@@ -37,7 +37,7 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 	return s.stream(ctx, func(ctx context.Context) error {
 		o := &outputStream{s: s, id: req.GetTaskId(), send: send, held: &held, changed: taskChanged{ready: make(chan struct{}, 1)}}
 		if req.GetFollow() {
-			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}})()
+			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}, Existing: true})()
 		}
 		r, err := seen(ctx, s.backend, o.id)
 		if err != nil {

@@ -21,7 +21,7 @@ func (b *Backend) Follow(f dispatch.Follower, which dispatch.Followed) (stop fun
 		return b.c.feed.Follow(f, which.Owner)
 	}
 	stopLocal := b.Dispatcher.Follow(f, which)
-	stopQueries := b.c.follows.add(f, which.IDs)
+	stopQueries := b.c.follows.add(f, which)
 	return func() {
 		stopLocal()
 		stopQueries()
@@ -40,10 +40,11 @@ type follows struct {
 
 type followed struct {
 	id           string
-	by           map[dispatch.Follower]struct{}
-	subscription *watch.Subscription // stopped once the outcome was passed on
-	last         progress            // as the followers have it; zero if they have nothing
-	due          bool                // it has changed since, and is in follows.due
+	owner        string                     // as it was last found
+	by           map[dispatch.Follower]bool // true for those that believe that the task exists
+	subscription *watch.Subscription        // stopped once the outcome was passed on
+	last         progress                   // as the followers have it; zero if they have nothing
+	due          bool                       // it has changed since, and is in follows.due
 }
 
 // progress is the part of a task whose changes are passed on.
@@ -61,17 +62,18 @@ func progressOf(r *task.Record) progress {
 	return progress{r.Owner, r.State, r.Due.UnixMicro(), r.FailedAttempts, r.LostAttempts}
 }
 
-func (s *follows) add(f dispatch.Follower, ids []string) (stop func()) {
+func (s *follows) add(f dispatch.Follower, which dispatch.Followed) (stop func()) {
+	ids := which.IDs
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
 		t := s.tasks[id]
 		if t == nil {
-			t = &followed{id: id, by: map[dispatch.Follower]struct{}{}}
+			t = &followed{id: id, by: map[dispatch.Follower]bool{}}
 			s.tasks[id] = t
 		}
 		was := t.subscription
-		t.by[f], t.last = struct{}{}, progress{} // a task that had finished may have been retried since
+		t.by[f], t.last = which.Existing, progress{} // a task that had finished may have been retried since
 		t.subscription = s.watcher.Subscribe(id, nil, watch.Foreground, func(e watch.Event) { s.notify(t, e) })
 		was.Stop()
 	}
@@ -98,12 +100,25 @@ func (s *follows) notify(t *followed, e watch.Event) {
 	case watch.Reported:
 		t.subscription.Refresh()
 	case watch.Found, watch.Missing:
-		if !t.due && progressOf(e.Record) != t.last {
+		if !t.due && t.isNews(e.Record) {
 			t.due, s.due = true, append(s.due, t)
 			loop.Wake(s.ready)
 		}
 	case watch.Here, watch.Unreadable:
 	}
+}
+
+// isNews reports whether a follower lacks this state of the task; nil means that the task does not exist.
+func (t *followed) isNews(r *task.Record) bool {
+	if r != nil {
+		return progressOf(r) != t.last
+	}
+	for _, believes := range t.by {
+		if believes {
+			return true
+		}
+	}
+	return false
 }
 
 // run passes on the tasks that have changed, until ctx ends.
@@ -135,8 +150,8 @@ func (s *follows) pass(ctx context.Context, d *dispatch.Dispatcher, t *followed)
 	r, err := d.Task(ctx, t.id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was, now := t.last, progressOf(r)
-	if err != nil && !errors.Is(err, dispatch.ErrTaskNotFound) || now == was || was.state.Terminal() {
+	now := progressOf(r)
+	if err != nil && !errors.Is(err, dispatch.ErrTaskNotFound) || !t.isNews(r) || t.last.state.Terminal() {
 		return
 	}
 	if t.subscription == subscription { // else the read may be older than the newest follower
@@ -144,11 +159,15 @@ func (s *follows) pass(ctx context.Context, d *dispatch.Dispatcher, t *followed)
 			subscription.Stop()
 		}
 	}
-	if r == nil {
-		r = &task.Record{Task: task.Task{ID: t.id, Owner: was.owner}}
+	exists := r != nil
+	if !exists {
+		r = &task.Record{Task: task.Task{ID: t.id, Owner: t.owner}}
 	}
-	r.Payload, r.Metadata = nil, nil
-	for f := range t.by {
-		f.Changed(r, since)
+	t.owner, r.Payload, r.Metadata = r.Owner, nil, nil
+	for f, believes := range t.by {
+		if exists || believes {
+			f.Changed(r, since)
+		}
+		t.by[f] = exists && !r.State.Terminal()
 	}
 }

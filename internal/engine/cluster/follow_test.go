@@ -96,3 +96,14 @@ func TestFollow_TaskRetriedAfterItsOutcome_LaterFollowerGetsTheNext(t *testing.T
 		f.want(t, task.Queued, task.Succeeded)
 	})
 }
+
+func TestFollow_TaskIsGoneBeforeTheFirstQuery_OnlyAFollowerThatFoundItLearnsThat(t *testing.T) {
+	pair(t, func(t *testing.T, _, b *balancer) {
+		reader, watcher := &follower{}, &follower{}
+		defer b.Follow(reader, dispatch.Followed{IDs: []string{"t"}, Existing: true})()
+		defer b.Follow(watcher, dispatch.Followed{IDs: []string{"t"}})()
+		time.Sleep(5 * watch.Interval)
+		reader.want(t, task.None)
+		watcher.want(t)
+	})
+}

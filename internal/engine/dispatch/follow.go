@@ -21,6 +21,9 @@ type Follower interface {
 type Followed struct {
 	IDs   []string
 	Owner string
+	// Existing says that the follower finds the tasks in IDs by itself, and needs to learn if one is gone.
+	// In a cluster, it could otherwise end and be deleted between two queries, and never be reported.
+	Existing bool
 }
 
 // follows holds the followers. It has a lock of its own, so that many of them delay only

@@ -360,8 +360,8 @@ const (
 	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
 	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
 	StepOutcomeChanged Reason = "STEP_OUTCOME_CHANGED"
-	// From an SDK: the items of a list of children have come in another order, and can't be matched with the
-	// children that exist. Compute the list inside a step, or sort it.
+	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
+	// those that exist. Compute their list inside a step, or sort it.
 	ChildrenReordered Reason = "CHILDREN_REORDERED"
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Header Reason = "HEADER"

@@ -385,8 +385,8 @@ const (
 	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
 	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
 	Reason_STEP_OUTCOME_CHANGED Reason = 721
-	// From an SDK: the items of a list of children have come in another order, and can't be matched with the
-	// children that exist. Compute the list inside a step, or sort it.
+	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
+	// those that exist. Compute their list inside a step, or sort it.
 	Reason_CHILDREN_REORDERED Reason = 722
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Reason_HEADER Reason = 220

@@ -1280,8 +1280,8 @@ export enum Reason {
   STEP_OUTCOME_CHANGED = 721,
 
   /**
-   * From an SDK: the items of a list of children have come in another order, and can't be matched with the
-   * children that exist. Compute the list inside a step, or sort it.
+   * From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
+   * those that exist. Compute their list inside a step, or sort it.
    *
    * @generated from enum value: CHILDREN_REORDERED = 722;
    */

@@ -1133,7 +1133,8 @@ export const WorkerService: GenService<{
    * - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
    *   Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
    *   send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
-   * - Begin no step while you could start no task; see STARTING.
+   * - After a gap as in STARTING, and after reconnecting, begin no step until an empty save is answered.
+   *   `ack` does not show that an assignment is still current, since `cancel_tasks` comes after it.
    *
    * JOURNAL. Steps keep values. To decide the same way in each assignment, a handler must also get the
    * same errors, and its outcomes in the same order. With `ack.journals`, the worker can store that as

@@ -326,10 +326,10 @@ func (s *Server) HTTPAddr() net.Addr {
 	return s.web.Addr()
 }
 
-// Inspect returns the dispatcher's totals, and an error if its state breaks an invariant. It blocks
-// the balancer while it reads every task in memory.
-func (s *Server) Inspect() (dispatch.Counts, error) {
-	return s.dispatch.Info().Counts, s.dispatch.Check()
+// Inspect returns the dispatcher's totals and stalls, and an error if its state breaks an invariant.
+// It blocks the balancer while it reads every task in memory.
+func (s *Server) Inspect() (dispatch.Info, error) {
+	return s.dispatch.Info(), s.dispatch.Check()
 }
 
 // Memory returns what counts against the memory account.

@@ -62,4 +62,7 @@ func (w *world) answer(c *client.Client, t client.TaskInfo, rejects bool) {
 		a.to, a.err = h.now(), err
 		h.counts["answer: "+reasonOf(err)]++
 	})
+	if err == nil {
+		w.acknowledged(actionAcknowledged, t.ID)
+	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/server"
 	"reparto/internal/store/faultfs"
+	"reparto/internal/store/file"
 )
 
 type balancer struct {
@@ -28,7 +31,7 @@ func balancerName(number int) string { return fmt.Sprintf("b%d", number) }
 func (w *world) newBalancer(number int) *balancer {
 	b := &balancer{w: w, address: fmt.Sprintf("127.0.0.%d:9090", 10+number)}
 	b.name, b.run = balancerName(number), b.serve
-	b.skew = diceOf(w.plan.Seed, b.name).between(-w.plan.Skew, w.plan.Skew)
+	b.skew = w.plan.skewOf(b.name)
 	b.store.dice = diceOf(w.plan.Seed, b.name+" store")
 	b.disk.Store(vfs.NewCrashableMem())
 	return b
@@ -39,15 +42,21 @@ func (b *balancer) serve(l *life) {
 	w := b.w
 	o := w.plan.options()
 	o.Listener, o.Cluster.Node, o.Auth = l.host.Listen(b.address), b.name, w.authFile
-	o.Log = slog.New(logHandler{history: w.history, name: b.name, life: l})
+	o.Log = slog.New(logHandler{history: w.history, life: l})
 	o.Dispatch.WallClock = func() time.Time { return time.Now().Add(b.skew) }
-	if !l.atDeath(b.connectStore(l, &o)) {
-		return
-	}
 	if w.plan.Link {
 		o.Link.Transport = w.broker.Connect(&l.frozen, l.isDead)
 	}
-	s, err := server.ListenContext(l.ctx, o)
+	connect := b.shareStore
+	if w.plan.Balancers == 1 {
+		connect = b.openDisk
+	}
+	closeStore, err := connect(l, &o)
+	defer closeStore()
+	var s *server.Server
+	if err == nil {
+		s, err = server.ListenContext(l.ctx, o)
+	}
 	if err != nil {
 		o.Log.Error("the balancer did not start", "error", err)
 		if o.Cluster.Store != nil {
@@ -63,18 +72,66 @@ func (b *balancer) serve(l *life) {
 	w.checkStopped(b, s.Memory())
 }
 
-// connectStore sets the store of o, and returns what the balancer's death does to it.
-func (b *balancer) connectStore(l *life, o *server.Options) (crash func()) {
-	if b.w.plan.Balancers > 1 {
-		s := &sharedStore{Store: b.w.store.Share(), life: l, faults: &b.store, latency: b.w.plan.StoreLatency}
-		report := func(format string, args ...any) { b.w.findings.report(callsAreBounded, nil, format, args...) }
-		s.Rename(b.name)
-		o.Cluster.Store = boundedStore{s, report}
-		return func() { b.server.Store(nil); s.disconnect() }
+// shareStore gives o a connection to the shared store. The server closes it.
+func (b *balancer) shareStore(l *life, o *server.Options) (closeStore func(), _ error) {
+	s := &sharedStore{Store: b.w.store.Share(), life: l, faults: &b.store, latency: b.w.plan.StoreLatency}
+	report := func(format string, args ...any) { b.w.findings.report(callsAreBounded, nil, format, args...) }
+	s.Rename(b.name)
+	o.Cluster.Store = observedSharedStore{boundedStore{s, report}, b}
+	if !l.atDeath(func() { b.server.Store(nil); s.disconnect() }) {
+		s.disconnect()
+		return func() {}, errKilled
 	}
+	return func() {}, nil
+}
+
+type observedSharedStore struct {
+	boundedStore
+	b *balancer
+}
+
+func (s observedSharedStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	s.b.w.findings.judges(boundedCalls, false)
+	return s.b.observeWrite(ctx, s.life, changes, s.boundedStore.Write)
+}
+
+// ReadCold records the reads for the backlog that fail. Those of single tasks are for a call, which gets the error.
+func (s observedSharedStore) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
+	pages, err := s.boundedStore.ReadCold(ctx, q)
+	if h := s.b.w.history; len(q.Shelves) > 0 || err == nil {
+		h.locked(func() { s.life.backlogReads = append(s.life.backlogReads, backlogRead{h.now(), err != nil}) })
+	}
+	return pages, err
+}
+
+// openDisk gives o the file store of a lone balancer. Its death loses what was not synced.
+func (b *balancer) openDisk(l *life, o *server.Options) (closeStore func(), _ error) {
 	disk := b.disk.Load()
 	faulty := faultfs.New(disk)
 	b.faulty.Store(faulty)
-	o.Store, o.Disk.FS, o.Disk.Memory, o.Disk.MinFree = "file:data", faulty.FS(), 1<<20, 1<<20
-	return func() { b.server.Store(nil); b.disk.Store(disk.CrashClone(vfs.CrashCloneCfg{})) }
+	if !l.atDeath(func() { b.server.Store(nil); b.disk.Store(disk.CrashClone(vfs.CrashCloneCfg{})) }) {
+		return func() {}, errKilled
+	}
+	f, err := file.Open(l.ctx, "data", file.Options{FS: faulty.FS(), Memory: 1 << 20, MinFree: 1 << 20, AwaitRoom: true, Log: o.Log})
+	if err != nil {
+		return func() {}, err
+	}
+	o.Store = "file:data"
+	d := &o.Dispatch
+	d.Store, d.Cold, d.Contents, d.StoreFull = observedFileStore{f, b, l}, f, f, f.Full
+	d.Survives = func() bool { return true }
+	return func() { _ = f.Close() }, nil // the next start shows what a failure has cost
+}
+
+type observedFileStore struct {
+	*file.Store
+	b    *balancer
+	life *life
+}
+
+func (s observedFileStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	return s.b.observeWrite(ctx, s.life, changes, func(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+		time.Sleep(s.b.w.plan.StoreLatency) // simulated: a disk takes time to sync
+		return s.Store.Write(ctx, changes)
+	})
 }

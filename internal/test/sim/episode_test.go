@@ -25,10 +25,13 @@ type episode struct {
 func enact(t *testing.T, balancers int, function string, act func(*episode)) {
 	t.Helper()
 	p := &plan{
-		Balancers: balancers, Functions: []string{function}, Workers: []workerPlan{{everyBalancer, 16, 0}},
+		Balancers: balancers, Functions: []string{function}, Workers: []workerPlan{{Serves: everyBalancer, Slots: 16}},
 		Lease: 4 * time.Second, Heartbeat: 10 * time.Second, ClaimWindow: 20 * time.Second, DrainTimeout: time.Second, Retention: 24 * time.Hour,
 	}
 	p.chooseFunctionLimits(diceOf(0, function))
+	if function == latest {
+		p.Limits[latest] = admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster}
+	}
 	synctest.Test(t, func(t *testing.T) {
 		f := inWorld(t.Context(), p, "", func(w *world) {
 			home := max(slices.IndexFunc(w.balancers, func(b *balancer) bool { return w.isHome(b, function) }), 0)
@@ -87,8 +90,6 @@ func (x *episode) retry(s *story) {
 	x.must(x.caller.RetryTask(x.ctx, s.id))
 	time.Sleep(time.Second)
 }
-
-func (x *episode) admin() *admin.Admin { return admin.New(x.caller.Client) }
 
 // attempt returns the nth attempt of a task, from 0, and fails the test if there is none.
 func (x *episode) attempt(s *story, n int) attempt {

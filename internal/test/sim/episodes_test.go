@@ -157,10 +157,10 @@ func TestJoin_DependencyOfItsLineIsRetried_GetsTheNewOutcome(t *testing.T) {
 
 func TestDelete_JoinHasAnOlderFailure_IsRefused(t *testing.T) {
 	enact(t, 1, strict, func(x *episode) {
-		x.must(x.admin().Pause(x.ctx, strict))
+		x.must(nil, x.pause(x.ctx, strict))
 		failed := x.enqueue("failed", plain, script{Broken: true})
 		x.enqueue("join", strict, script{}, failed)
-		x.must(x.admin().Pause(x.ctx, plain))
+		x.must(nil, x.pause(x.ctx, plain))
 		x.retry(failed)
 		x.must(x.caller.CancelTask(x.ctx, failed.id))
 		if err := x.caller.DeleteTask(x.ctx, failed.id); err == nil || !strings.Contains(err.Error(), "task join") {
@@ -225,7 +225,7 @@ func TestStalls_ReadsFail_AreListedUntilTheyWork(t *testing.T) {
 }
 
 func TestWatch_RightIsLost_EndsAsForAnUnknownTask(t *testing.T) {
-	p, dir := &plan{Balancers: 1, Features: []feature{owners}, Workers: []workerPlan{{0, 1, 0}}}, t.TempDir()
+	p, dir := &plan{Balancers: 1, Features: []feature{owners}, Workers: []workerPlan{{Slots: 1}}}, t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		inWorld(t.Context(), p, dir, func(w *world) {
 			x := &episode{world: w, t: t, caller: &caller{w: w, Client: w.dial("ann", "ann", 0)}}

@@ -27,6 +27,7 @@ const (
 	slowStore       faultKind = "slow the store"
 	failWrites      faultKind = "fail writes"
 	loseAnswers     faultKind = "lose the answers to writes"
+	failReads       faultKind = "fail the reads of cold tasks and notes"
 	failMail        faultKind = "lose and repeat mail"
 	stopBroker      faultKind = "stop the broker"
 	killWorker      faultKind = "kill a worker"
@@ -42,7 +43,7 @@ const (
 var allFaults = []faultKind{
 	killBalancer, killAll, restartBalancer, isolateBalancer, stallBalancer, breakBalancer,
 	cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail, stopBroker,
-	killWorker, restartWorker, freezeWorker, stallWorker, breakWorker,
+	killWorker, restartWorker, freezeWorker, stallWorker, breakWorker, failReads,
 }
 
 // A fault is an entry of the history. Its target is the name of a process, or empty for all balancers.
@@ -56,29 +57,44 @@ type fault struct {
 func (f *fault) hitsWorker() bool { return strings.HasPrefix(f.target, "w") }
 
 func (f *fault) hitsStore() bool {
-	return slices.Contains([]faultKind{cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail}, f.kind)
+	return slices.Contains([]faultKind{cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail, failReads}, f.kind)
 }
+
+// longestDowntime is the longest that a fault lasts.
+const longestDowntime = 45 * time.Second
 
 // injectFaults returns when ctx has ended and all faults are over.
 func (w *world) injectFaults(ctx context.Context) {
+	ctx, stop := context.WithTimeout(ctx, w.plan.FaultTime)
+	defer stop()
 	d := diceOf(w.plan.Seed, "faults")
 	var lasting sync.WaitGroup
 	defer lasting.Wait()
-	apart := pick(d, 8*time.Second, 20*time.Second, 40*time.Second)
-	for len(w.plan.Faults) > 0 && sleep(ctx, d.between(0, apart)) {
-		kind, b, worker := pick(d, w.plan.Faults...), pick(d, w.balancers...), pick(d, w.workers...)
-		length := d.between(0, pick(d, time.Second, 10*time.Second, 45*time.Second))
-		w.history.count("fault: " + string(kind))
-		target, start := w.faultOf(kind, b, worker, length)
-		if start == nil {
-			continue
+	defer w.aims.clear()
+	for len(w.plan.Faults) > 0 && sleep(ctx, d.between(0, w.plan.FaultsApart)) {
+		kind, anyBalancer, anyWorker := pick(d, w.plan.Faults...), pick(d, w.balancers...), pick(d, w.workers...)
+		length := d.between(0, min(pick(d, time.Second, 10*time.Second, longestDowntime), w.plan.LongestFault))
+		begin := func(b *balancer, worker *process) {
+			w.history.count("fault: " + string(kind))
+			target, start := w.faultOf(kind, cmp.Or(b, anyBalancer), cmp.Or(worker, anyWorker), length)
+			if start == nil {
+				return
+			}
+			f, mend := w.history.begin(kind, target), start()
+			lasting.Go(func() {
+				sleep(w.ctx, length)
+				mend()
+				w.history.heal(f)
+			})
 		}
-		f, mend := w.history.begin(kind, target), start()
-		lasting.Go(func() {
-			sleep(w.ctx, length)
-			mend()
-			w.history.heal(f)
-		})
+		if at := pick(d, w.plan.points()...); d.chance(w.plan.AimedShare) {
+			w.aims.await(at, func(b *balancer, worker *process) {
+				w.history.count("aimed: " + string(at))
+				begin(b, worker)
+			})
+		} else {
+			begin(nil, nil)
+		}
 	}
 }
 
@@ -138,6 +154,7 @@ func (w *world) storeFaultOf(kind faultKind, b *balancer) (target string, start 
 			f := &b.store
 			map[faultKind]*atomic.Int32{
 				cutStore: &f.cut, stopStore: &f.cut, slowStore: &f.slow, failWrites: &f.failWrites, loseAnswers: &f.loseAnswers, failMail: &f.failMail,
+				failReads: &f.failReads,
 			}[kind].Add(n)
 		}
 	}

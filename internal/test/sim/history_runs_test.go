@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -33,6 +34,7 @@ func (h *history) starting(parent *story, name string, model *story) worker.Chil
 	return worker.ChildTask{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, Delay: t.Delay, TTL: t.TTL, Backoff: t.Backoff,
 		AttemptTimeout: t.AttemptTimeout, OnFinish: t.OnFinish, Manual: t.Manual, Detach: model.detached,
+		MaxAttempts: t.MaxAttempts, Metadata: t.Metadata,
 	}
 }
 
@@ -43,6 +45,7 @@ func (h *history) addChild(parent *story, name string, model *story, sent moment
 		parent: parent, detached: model.detached, request: len(h.stories), sent: span{sent, never},
 	}
 	c.task.Payload = []byte(parent.id + " " + name)
+	c.task.Key = cmp.Or(c.task.Key, parent.task.Key)
 	if parent.children == nil {
 		parent.children = map[string][]*story{}
 	}

@@ -1,10 +1,8 @@
 package sim
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -45,6 +43,17 @@ type history struct {
 	guest   []moment // when the guest received something
 	log     []string
 	counts  map[string]int // of rare paths
+
+	stored        map[string]*storedTask
+	storedInOrder []*storedTask
+	deliveries    map[attemptKey]delivery // the latest of each
+	sessions      []*session
+	// takeovers are the moments at which a balancer has ended, adopted a journal, or given up a peer.
+	takeovers []moment
+	pauses    map[string]spans // when each function may have been paused
+	// shortages are the times in which a balancer has said that the tasks of a function take turns in its
+	// memory. The empty name stands for all functions.
+	shortages map[string]spans
 }
 
 // An exit is the end of a worker's Run, which gives up the handlers that have outlasted its drain timeout.
@@ -74,22 +83,27 @@ type story struct {
 	detached bool
 	children map[string][]*story // by name
 
-	calls    []namedCall
-	answers  []*answer
-	repeats  []*repeat
-	attempts []*attempt
-	sights   []sight
-	readings []reading
+	calls     []namedCall
+	answers   []*answer
+	repeats   []*repeat
+	attempts  []*attempt
+	sights    []sight
+	readings  []reading
+	digests   []childDigest
+	lateSaves []string // the reasons of their refusals; empty for one that was accepted
 }
 
 // An attempt is one call of a handler.
 type attempt struct {
 	span
+	story     *story
+	delivery  delivery
 	number    int
 	submitted bool // its task was
 	worker    string
 	run       string // see runOf
 	payload   string
+	metadata  map[string]string
 	inputs    []worker.Input
 	cancelled moment // when its context ended
 	result    string
@@ -118,7 +132,7 @@ func reasonOf(err error) string {
 // A reading is what a reader of output has built by the task's outcome.
 type reading struct {
 	text    string
-	skipped bool
+	skipped int // items
 	task    client.TaskInfo
 }
 
@@ -130,7 +144,11 @@ type storeReport struct {
 }
 
 func newHistory() *history {
-	return &history{start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never}
+	return &history{
+		start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never,
+		stored: map[string]*storedTask{}, deliveries: map[attemptKey]delivery{}, pauses: map[string]spans{},
+		shortages: map[string]spans{},
+	}
 }
 
 func (h *history) locked(f func()) {
@@ -179,8 +197,18 @@ func (h *history) started(t worker.Task, name string) (a *attempt, st *story, br
 		h.stories, h.byID[t.ID] = append(h.stories, st), st
 	}
 	a = &attempt{span: span{h.now(), never}, number: t.Attempt, submitted: st.submitted, worker: name, payload: string(t.Payload), inputs: t.Inputs, cancelled: never}
+	a.story, a.metadata = st, t.Metadata
+	a.delivery = h.deliveries[attemptKey{t.ID, name, t.Attempt}]
 	st.attempts = append(st.attempts, a)
 	return a, st, st.script.Broken && !h.may(retries, st, span{0, a.from})
+}
+
+// storiesOf returns the story of a task, or none.
+func (h *history) storiesOf(id string) []*story {
+	if s := h.byID[id]; s != nil {
+		return []*story{s}
+	}
+	return nil
 }
 
 // saw records an answer about a task, unless it only repeats the one before.
@@ -210,55 +238,6 @@ func (h *history) begin(kind faultKind, target string) *fault {
 }
 
 func (h *history) heal(f *fault) { h.locked(func() { f.to = h.now() }) }
-
-// logHandler puts the log of a life into the history, and counts its messages.
-type logHandler struct {
-	history *history
-	name    string
-	life    *life
-	run     string
-}
-
-type runKey struct{}
-
-// runOf returns the balancer of the Run that has called a handler, if its worker has several. Only the
-// handler's logger has that.
-func runOf(ctx context.Context) (run string) {
-	worker.Logger(ctx).Enabled(context.WithValue(ctx, runKey{}, &run), slog.LevelDebug)
-	return run
-}
-
-func (l logHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	if run, asked := ctx.Value(runKey{}).(*string); asked {
-		*run = l.run
-	}
-	return (level >= slog.LevelInfo || *showLog) && !l.life.isDead()
-}
-
-func (l logHandler) Handle(_ context.Context, r slog.Record) error {
-	line := fmt.Sprintf("%v %s %s", short(time.Since(l.history.start)), l.name, r.Message)
-	r.Attrs(func(a slog.Attr) bool { line += " " + a.String(); return true })
-	l.history.locked(func() {
-		if l.history.log = append(l.history.log, line); r.Level >= slog.LevelWarn {
-			l.history.counts["log: "+r.Message]++
-		}
-		if r.Message == "disconnected" {
-			l.history.exits = append(l.history.exits, exit{l.name, l.run, l.history.now()})
-		}
-	})
-	return nil
-}
-
-func (l logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	for _, a := range attrs {
-		if a.Key == "balancer" {
-			l.run = a.Value.String()
-		}
-	}
-	return l
-}
-
-func (l logHandler) WithGroup(string) slog.Handler { return l }
 
 func short(m moment) string {
 	if m >= never {
@@ -301,6 +280,9 @@ func (h *history) tell(s *story) string {
 		if a.reaches(s) {
 			events = append(events, event{a.from, a.String()})
 		}
+	}
+	for _, v := range h.versionsOf(s.id) {
+		events = append(events, event{v.from, v.String()})
 	}
 	for _, v := range s.sights {
 		events = append(events, event{v.from, fmt.Sprintf("%v seen %s", v.span, h.describe(v))})

@@ -60,6 +60,23 @@ func (c *caller) probe(ctx context.Context) {
 	}
 }
 
+// flood gives one key of one owner a backlog at the first balancer, again and again until ctx ends.
+func (w *world) flood(ctx context.Context) {
+	c := &caller{w: w, name: "flood", dice: diceOf(w.plan.Seed, "flood")}
+	if w.plan.has(owners) {
+		c.owner = "bob"
+	}
+	c.Client = w.dial(c.name, c.owner, 0)
+	for round := 0; round < 3 && sleep(ctx, c.dice.between(0, 40*time.Second)); round++ {
+		b := &batch{caller: c, name: fmt.Sprint("flood-", round), dice: c.dice, stride: 1}
+		for range 20 + c.dice.IntN(20) {
+			s := b.newStory(plain)
+			s.task.Key, s.task.AttemptTimeout, s.script = "flood", 0, script{Takes: 400 * time.Millisecond}
+		}
+		b.enqueue(b.stories...)
+	}
+}
+
 // A batch is tasks whose IDs have one prefix.
 type batch struct {
 	*caller
@@ -130,6 +147,9 @@ func (b *batch) newStory(function string) *story {
 	s := &story{id: fmt.Sprintf("%s.%02d", b.name, len(b.stories)*b.stride%100), owner: b.owner, batch: b.name}
 	s.task = client.DurableTask{ID: s.id, Function: function, Payload: []byte(s.id), Key: fmt.Sprintf("k%d", d.IntN(p.Keys))}
 	s.script.Takes = d.between(0, pick(d, 10*time.Millisecond, 300*time.Millisecond, 2*time.Second))
+	if p.has(options) && d.chance(20) {
+		s.task.Key = ""
+	}
 	if p.has(priorities) {
 		s.task.Priority = d.IntN(6)
 	}
@@ -153,6 +173,9 @@ func (b *batch) addOptions(s *story) *story {
 	return s
 }
 
+// ownMetadata is the name of an entry that a task may have.
+const ownMetadata = "own"
+
 // addTaskOptions chooses those that are not about steps and children.
 func (b *batch) addTaskOptions(s *story) {
 	p, d, t := b.w.plan, b.dice, &s.task
@@ -173,6 +196,10 @@ func (b *batch) addTaskOptions(s *story) {
 	}
 	if p.has(output) && d.chance(60) {
 		s.script.Items, s.script.ItemSize = 1+d.IntN(6), pick(d, 0, 0, 6000)
+	}
+	if p.has(options) {
+		t.MaxAttempts = pick(d, 0, 0, 1, 2)
+		t.Metadata = map[string]string{ownMetadata: fmt.Sprint(d.Uint32())}
 	}
 	t.Manual = p.has(questions) && d.chance(15)
 }
@@ -241,6 +268,9 @@ func (c *caller) enqueue(stories ...*story) {
 			}
 		}
 	})
+	if answers[0].Err == nil {
+		c.w.acknowledged(callAcknowledged, answers[0].ID)
+	}
 }
 
 // submit submits a task, and sometimes leaves before its outcome.
@@ -298,7 +328,8 @@ func (c *caller) read(s *story) {
 		if item.Restarted {
 			r = reading{}
 		}
-		r.text, r.skipped = r.text+strings.TrimSpace(string(item.Data)), r.skipped || item.Skipped > 0
+		r.text += strings.TrimSpace(string(item.Data))
+		r.skipped += int(item.Skipped)
 		if item.Kind == client.OutputEnd {
 			r.task = *item.Task
 			c.w.history.locked(func() { s.readings = append(s.readings, r) })

@@ -2,11 +2,13 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/internal/engine/stall"
 )
 
 // checkInvariants runs the core's own check at each balancer, until the world ends.
@@ -15,13 +17,32 @@ func (w *world) checkInvariants() {
 		for _, b := range w.balancers {
 			if s := b.server.Load(); s != nil {
 				w.checkMemory(b, s.Memory())
-				if _, err := s.Inspect(); err != nil {
+				info, err := s.Inspect()
+				w.history.noteShortages(info.Stalls)
+				w.checkBacklogIsReported(b.life.Load(), info)
+				if err != nil {
 					w.findings.report(invariant, nil, "%s at %s: %v", b.name, short(time.Since(w.history.start)), err)
 					return
 				}
 			}
 		}
 	}
+}
+
+// noteShortages records the stalls for memory that a balancer reports. They are sampled each second.
+func (h *history) noteShortages(stalls []stall.Stall) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range stalls {
+		if now := h.now(); s.Kind == stall.Memory {
+			h.shortages[s.Function] = append(h.shortages[s.Function], span{now - s.For, now + time.Second}).merged()
+		}
+	}
+}
+
+// shortagesOf returns when the tasks of a function took turns in memory. Promise 17 has an exception for that.
+func (h *history) shortagesOf(function string) spans {
+	return slices.Concat(h.shortages[""], h.shortages[function])
 }
 
 // askHealth asks each balancer whether its store works, until ctx ends.
@@ -31,7 +52,7 @@ func (w *world) askHealth(ctx context.Context) {
 	for number, b := range w.balancers {
 		a := admin.New(w.dial("health of "+b.name, "ops", number))
 		asking.Go(func() {
-			for sleep(ctx, 10*time.Second) {
+			for sleep(ctx, 2*time.Second) {
 				var s admin.Server
 				var err error
 				if when := w.history.during(func() { s, err = a.Server(ctx) }); err == nil {

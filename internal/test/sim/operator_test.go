@@ -37,14 +37,15 @@ var (
 // still take effect, and its span has no end.
 type action struct {
 	span
-	kind  actionKind
-	named *story // nil for a bulk action
-	batch string
-	err   error
-	state client.State      // of the named task afterwards
-	dry   client.BulkResult // of the dry run just before
-	did   client.BulkResult
-	left  *client.Dependents // of a retry of the named task
+	kind    actionKind
+	named   *story // nil for a bulk action
+	batch   string
+	err     error
+	state   client.State      // of the named task afterwards
+	dry     client.BulkResult // of the dry run just before
+	dryFrom moment            // when that began
+	did     client.BulkResult
+	left    *client.Dependents // of a retry of the named task
 }
 
 // reaches reports whether the action may have changed a task.
@@ -156,7 +157,8 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 	}
 	if bulk != nil {
 		a.named = nil
-		if a.dry, a.err = bulk(ctx, filter, client.BulkOptions{DryRun: true}); a.err != nil {
+		a.dryFrom = h.during(func() { a.dry, a.err = bulk(ctx, filter, client.BulkOptions{DryRun: true}) }).from
+		if a.err != nil {
 			return
 		}
 	}
@@ -185,15 +187,42 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 		*recorded = a
 		h.counts[fmt.Sprintf("action: %s %s", kind, reasonOf(a.err))]++
 	})
+	if a.err == nil {
+		w.acknowledged(actionAcknowledged, s.id)
+	}
 }
 
 func (w *world) togglePause(ctx context.Context, d dice) {
 	function := pick(d, w.plan.Functions...)
 	if d.chance(40) {
-		_, _ = admin.New(w.operator).Pause(ctx, function) // settle resumes all functions
+		_ = w.pause(ctx, function) // settle resumes all functions
 	} else {
-		_, _ = admin.New(w.operator).Resume(ctx, function)
+		_ = w.resumeFunction(ctx, function)
 	}
+}
+
+// pause pauses a function, and records that it may be paused from now on.
+func (w *world) pause(ctx context.Context, function string) error {
+	h := w.history
+	h.locked(func() { h.pauses[function] = append(h.pauses[function], span{h.now(), never}) })
+	_, err := admin.New(w.operator).Pause(ctx, function)
+	return err
+}
+
+// resumeFunction ends the pauses of a function, unless a copy of an earlier call may still be on its way.
+func (w *world) resumeFunction(ctx context.Context, function string) error {
+	h := w.history
+	_, err := admin.New(w.operator).Resume(ctx, function)
+	h.locked(func() {
+		now := h.now()
+		if err != nil || !h.calm(span{now - 15*time.Second, now}, ofBalancers) {
+			return
+		}
+		for i, s := range h.pauses[function] {
+			h.pauses[function][i].to = min(s.to, now)
+		}
+	})
+	return err
 }
 
 // drainWorker drains a worker, which then exits. Its supervisor starts it again.

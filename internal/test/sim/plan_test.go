@@ -57,13 +57,16 @@ const (
 	output       feature = "output"
 	owners       feature = "owners"
 	backlogs     feature = "backlogs"
-	reminders    feature = "reminders" // tasks that are due after the end, and only take room
-	probes       feature = "probes"    // plain calls whose duration counts
-	runs         feature = "runs"      // steps, sleeps and children
-	questions    feature = "questions" // manual tasks
-	repeats      feature = "repeats"   // of acknowledged tasks, and other tasks with their IDs
-	ballast      feature = "ballast"   // reminders that stay in memory; those of two balancers don't fit into one
-	surges       feature = "surges"    // nearly all tasks are delayed, and many are due at once
+	reminders    feature = "reminders"  // tasks that are due after the end, and only take room
+	probes       feature = "probes"     // plain calls whose duration counts
+	runs         feature = "runs"       // steps, sleeps and children
+	questions    feature = "questions"  // manual tasks
+	repeats      feature = "repeats"    // of acknowledged tasks, and other tasks with their IDs
+	ballast      feature = "ballast"    // reminders that stay in memory; those of two balancers don't fit into one
+	surges       feature = "surges"     // nearly all tasks are delayed, and many are due at once
+	floods       feature = "floods"     // one key and one owner have a backlog, beside which the others need their turns
+	lateSaves    feature = "late saves" // of attempts that have ended
+	options      feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
 )
 
 var allFeatures = []feature{
@@ -71,7 +74,7 @@ var allFeatures = []feature{
 }
 
 // rarerFeatures have dice of their own, so that a new one leaves the rest of each plan as it is.
-var rarerFeatures = []feature{runs, questions}
+var rarerFeatures = []feature{runs, questions, floods, lateSaves, options}
 
 // The functions. Each of the last five has the limits that its name says.
 const (
@@ -99,19 +102,27 @@ type plan struct {
 	LongShare int // percent of the tasks that have long handlers
 	Theme     string
 
+	// Faults begin during FaultTime, at most FaultsApart from each other. AimedShare percent of them
+	// wait for a point.
+	FaultTime, FaultsApart, LongestFault time.Duration
+	AimedShare                           int
+
 	MaxWarm, MaxDurable, MaxQueued, MaxResident, MaxPayload, MaxKeys, Quota int
 	MaxMemory                                                               int
 	MaxTaskOutput, MaxOutputMemory, MaxEnqueueBytes, MaxReads, PageSize     int
 
 	Lease, Heartbeat, ClaimWindow, DrainTimeout, Retention, FailedRetention time.Duration
-	StoreLatency, Skew                                                      time.Duration
+	StoreLatency, Skew, ReconnectWindow                                     time.Duration
 
 	Limits map[string]admin.FunctionLimits
 }
 
 // workerPlan describes a worker. It serves the balancer with the number Serves, or all, or the one
 // that the proxy chooses.
-type workerPlan struct{ Serves, Slots, Prefetch int }
+type workerPlan struct {
+	Serves, Slots, Prefetch int
+	DrainTimeout            time.Duration
+}
 
 const (
 	everyBalancer = -1
@@ -132,6 +143,7 @@ func planOf(seed uint64) *plan {
 	p.LongShare = pick(d, 12, 40)
 	p.chooseWorkers(diceOf(seed, "workers"))
 	p.chooseLimits(diceOf(seed, "limits"))
+	p.chooseFaultTimes(diceOf(seed, "fault times"))
 	if diceOf(seed, tightAdoptions.name).chance(12) {
 		p.press(d, tightAdoptions)
 	} else if diceOf(seed, dueBacklogs.name).chance(8) {
@@ -157,7 +169,7 @@ func planOf(seed uint64) *plan {
 // chooseWorkers gives every balancer a worker, directly or by the link.
 func (p *plan) chooseWorkers(d dice) {
 	add := func(serves int) {
-		p.Workers = append(p.Workers, workerPlan{serves, pick(d, 1, 2, 4, 16), pick(d, 0, 0, 2)})
+		p.Workers = append(p.Workers, workerPlan{serves, pick(d, 1, 2, 4, 16), pick(d, 0, 0, 2), pick(d, time.Second, 5*time.Second, 40*time.Second)})
 	}
 	switch {
 	case p.Link && d.chance(50):
@@ -174,6 +186,13 @@ func (p *plan) chooseWorkers(d dice) {
 	}
 }
 
+// chooseFaultTimes lets the faults of most plans end before the load, which the checks then judge strictly.
+func (p *plan) chooseFaultTimes(d dice) {
+	const s = time.Second
+	p.FaultTime, p.FaultsApart = pick(d, 30*s, 50*s, loadTime), pick(d, 8*s, 20*s, 40*s)
+	p.LongestFault, p.AimedShare = pick(d, 10*s, longestDowntime), pick(d, 0, 50, 100)
+}
+
 func (p *plan) chooseLimits(d dice) {
 	const s = time.Second
 	p.MaxWarm, p.MaxDurable, p.MaxQueued = pick(d, 0, 12, 24, 60), pick(d, 0, 0, 0, 40, 200), pick(d, 0, 0, 4)
@@ -184,22 +203,65 @@ func (p *plan) chooseLimits(d dice) {
 	p.Lease, p.Heartbeat = pick(d, 4*s, 8*s, 15*s), pick(d, 2*s, 2*s, 10*s)
 	p.ClaimWindow, p.DrainTimeout = pick(d, 5*s, 20*s), pick(d, s, 5*s, 30*s)
 	p.Retention, p.FailedRetention = pick(d, 24*time.Hour, 24*time.Hour, 30*s), pick(d, 0, 48*time.Hour)
+	p.ReconnectWindow = pick(d, 0, 0, -1, 5*s)
+	p.StoreLatency = pick(d, 0, time.Millisecond, 20*time.Millisecond)
 	if p.Balancers > 1 {
-		p.StoreLatency, p.Skew = pick(d, 0, time.Millisecond, 20*time.Millisecond), pick(d, 0, 0, 300*time.Millisecond)
+		p.Skew = pick(d, 0, 0, 300*time.Millisecond)
 	}
 }
 
-func (p *plan) chooseFunctionLimits(d dice) {
-	l := admin.FunctionLimits{MaxRunning: pick(d, 0, 1, 3), KeyMaxRunning: pick(d, 0, 1, 2), Scope: pick(d, admin.ScopeBalancer, admin.ScopeCluster)}
-	if d.chance(50) || l.MaxRunning+l.KeyMaxRunning == 0 {
-		l.Rate = admin.Rate{Count: pick(d, 2, 10), Per: time.Second, Burst: pick(d, 1, 5)}
+func chooseRate(d dice) admin.Rate {
+	return admin.Rate{Count: pick(d, 2, 10), Per: time.Second, Burst: pick(d, 1, 5)}
+}
+
+// chooseCaps returns limits on running tasks and on rates, any of which may be missing.
+func chooseCaps(d dice) admin.FunctionLimits {
+	l := admin.FunctionLimits{MaxRunning: pick(d, 0, 1, 3), KeyMaxRunning: pick(d, 0, 1, 2)}
+	if d.chance(40) {
+		l.Rate = chooseRate(d)
 	}
-	l.OnLimit = pick(d, admin.Wait, admin.Wait, admin.Wait, admin.Refuse)
+	if d.chance(40) {
+		l.KeyRate = chooseRate(d)
+	}
+	if d.chance(25) {
+		l.KeyMaxRunningFor = []admin.KeyMaxRunning{{Pattern: specialKey, MaxRunning: pick(d, 0, 1, 3)}}
+	}
+	return l
+}
+
+// specialKey may have a limit of its own.
+const specialKey = "k0"
+
+// keyMaxRunning returns how many tasks of a key may run at a time; 0: any number.
+func (p *plan) keyMaxRunning(l line) int {
+	limits := p.Limits[l.function]
+	switch {
+	case l.function == strict || l.function == debounced || l.function == first:
+		return 1
+	case l.key == specialKey && len(limits.KeyMaxRunningFor) > 0:
+		return limits.KeyMaxRunningFor[0].MaxRunning
+	}
+	return limits.KeyMaxRunning
+}
+
+func (p *plan) chooseFunctionLimits(d dice) {
+	capped := chooseCaps(d)
+	capped.Scope = pick(d, admin.ScopeBalancer, admin.ScopeCluster)
+	capped.OnLimit = pick(d, admin.Wait, admin.Wait, admin.Wait, admin.Refuse)
+	if capped.MaxRunning+capped.KeyMaxRunning == 0 {
+		capped.Rate = chooseRate(d)
+	}
+	replacing := pick(d, admin.FunctionLimits{KeyMaxRunning: 1}, chooseCaps(d))
+	replacing.OnLimit, replacing.Scope = admin.KeepLatest, admin.ScopeCluster
+	ordered := admin.FunctionLimits{KeyOrder: admin.StrictOrder, MaxRunning: pick(d, 0, 0, 2)}
+	if d.chance(20) {
+		ordered.KeyRate = chooseRate(d)
+	}
 	all := map[string]admin.FunctionLimits{
-		limited:   l,
+		limited:   capped,
 		first:     {OnLimit: admin.KeepFirst},
-		strict:    {KeyOrder: admin.StrictOrder},
-		latest:    {KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster},
+		strict:    ordered,
+		latest:    replacing,
 		debounced: {KeyDebounce: pick(d, 500*time.Millisecond, 5*time.Second), KeyDebounceMax: pick(d, 0, 8*time.Second)},
 	}
 	p.Limits = map[string]admin.FunctionLimits{}
@@ -217,11 +279,17 @@ func (p *plan) options() (o server.Options) {
 	o.Cluster.Lease, o.DrainTimeout, o.API.MaxEnqueueBytes = p.Lease, p.DrainTimeout, p.MaxEnqueueBytes
 	d, b := &o.Dispatch, &o.Dispatch.Balance
 	d.Heartbeat, d.ClaimWindow, d.DefaultRetention, d.MaxPayload, d.MaxReads = p.Heartbeat, p.ClaimWindow, p.Retention, p.MaxPayload, p.MaxReads
+	d.ReconnectWindow = p.ReconnectWindow
 	d.Output.MaxTask, d.Output.MaxMemory = p.MaxTaskOutput, p.MaxOutputMemory
 	b.MaxWarmTasks, b.MaxDurableTasks, b.MaxFunctionQueuedTasks = p.MaxWarm, p.MaxDurable, p.MaxQueued
 	b.MaxMemory = p.MaxMemory
 	b.MaxResident, b.MaxKeys, b.FailedRetention = p.MaxResident, p.MaxKeys, p.FailedRetention
 	return o
+}
+
+// skewOf returns how far the clock of a balancer is ahead.
+func (p *plan) skewOf(balancer string) time.Duration {
+	return diceOf(p.Seed, balancer).between(-p.Skew, p.Skew)
 }
 
 // tolerance is how far apart the times of two balancers can be.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,9 +17,23 @@ type process struct {
 	life atomic.Pointer[life] // the latest
 }
 
+// processNumber returns the number in the name of a process.
+func processNumber(name string) int { return int(name[1] - '0') }
+
+// processOf returns the name of the process that has a worker's ID.
+func processOf(workerID string) string {
+	name, _, _ := strings.Cut(workerID, ".")
+	return name
+}
+
 // A life is one run of a process. Its goroutines can't be killed. So kill cuts them off from all
 // others, and they end unseen.
 type life struct {
+	name string // of its process
+	// These are set for a balancer, and the history's mutex guards them.
+	ended        moment // when it began to end, or never
+	backlogReads []backlogRead
+
 	ctx    context.Context // ends with SIGTERM
 	stop   context.CancelFunc
 	host   *memnet.Host
@@ -37,7 +52,7 @@ type life struct {
 func (w *world) supervise(p *process) {
 	ready := func() {}
 	for w.ctx.Err() == nil {
-		l := &life{host: w.network.Host(), killed: make(chan struct{}), ready: ready, pause: time.Second}
+		l := &life{name: p.name, ended: never, host: w.network.Host(), killed: make(chan struct{}), ready: ready, pause: time.Second}
 		l.ctx, l.stop = context.WithCancel(w.ctx)
 		p.life.Store(l)
 		exited := make(chan struct{})
@@ -65,6 +80,9 @@ func (l *life) ending(h *history, name string, pause time.Duration) (*fault, tim
 	defer l.mu.Unlock()
 	if l.down == nil {
 		l.down, l.pause = h.begin(down, name), max(pause, 10*time.Millisecond)
+		if !l.down.hitsWorker() {
+			h.locked(func() { l.ended, h.takeovers = l.down.from, append(h.takeovers, l.down.from) })
+		}
 	}
 	return l.down, l.pause
 }

@@ -1,39 +1,92 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/engine/dispatch"
+)
+
+var (
+	enqueueIsQuick    = newCheck(troubleStaysApart, "Enqueue is quick beside the trouble of other functions")
+	outageIsReported  = newCheck(troubleIsReported, "a balancer without its store says so")
+	noFalseAlarm      = newCheck(troubleIsReported, "a healthy balancer reports nothing")
+	backlogIsReported = newCheck(troubleIsReported, "a balancer that can't read its backlog says so")
+	guestGetsNoMore   = newCheck(noRightOutlives, "an open call receives nothing after its right is gone")
+)
 
 // checkTroubleStaysApart: trouble with one function or home delays no other. The caller of a probe
 // shares its client with tasks of all functions.
 func (f *findings) checkTroubleStaysApart(s *story) {
 	const quick = 2 * time.Second
 	own := func(o *fault) bool { return o.target == s.probe || o.target == "" && o.kind != stopBroker }
-	if s.probe != "" && s.sent.to-s.sent.from > quick && f.history.calm(span{s.sent.from - recovery, s.sent.to}, own) {
-		f.report(troubleStaysApart, []*story{s}, "a plain Enqueue at %s has taken %v", s.probe, s.sent.to-s.sent.from)
+	if s.probe != "" && f.judges(enqueueIsQuick, !f.undisturbed(s.sent, own)) && s.sent.length() > quick {
+		f.report(troubleStaysApart, []*story{s}, "a plain Enqueue at %s has taken %v", s.probe, s.sent.length())
 	}
 }
 
 // checkTroubleIsReported: a balancer that is cut off from its store says so, and a healthy one does not.
 func (f *findings) checkTroubleIsReported() {
-	const noticed = 10 * time.Second
+	const noticed = 5 * time.Second
 	for _, r := range f.history.reports {
 		for _, o := range f.history.faults {
 			cut := o.kind == stopStore || o.kind == cutStore && o.target == r.balancer
-			if cut && o.from+noticed < r.from && r.to < o.to && !r.failing {
+			if cut && o.from+noticed < r.from && r.to < o.to && f.judges(outageIsReported, false) && !r.failing {
 				f.report(troubleIsReported, nil, "%s reports no trouble at %v", r.balancer, r.span)
 			}
 		}
-		if r.failing && f.history.quiet(r.span) {
+		own := func(o *fault) bool {
+			return (o.hitsStore() || o.kind == isolateBalancer) && (o.target == "" || o.target == r.balancer)
+		}
+		if f.judges(noFalseAlarm, !f.undisturbed(r.span, own)) && r.failing {
 			f.report(troubleIsReported, nil, "%s reports trouble at %v, without a fault", r.balancer, r.span)
 		}
+	}
+}
+
+// A backlogRead is the end of a read of cold tasks.
+type backlogRead struct {
+	at     moment
+	failed bool
+}
+
+// checkBacklogIsReported: a balancer whose reads of cold tasks have failed for a while, and still do, says so.
+func (w *world) checkBacklogIsReported(l *life, info dispatch.Info) {
+	const noticed = 3 * time.Second
+	var failing span
+	var now moment
+	w.history.locked(func() {
+		now = w.history.now()
+		for _, r := range slices.Backward(l.backlogReads) {
+			if !r.failed {
+				break
+			}
+			failing = span{r.at, max(r.at, failing.to)}
+		}
+	})
+	if failing.length() < noticed || now-failing.to > noticed {
+		return
+	}
+	if w.findings.judges(backlogIsReported, false) && info.StoreError == nil && len(info.Stalls) == 0 {
+		w.findings.report(troubleIsReported, nil, "the backlog of %s can't be read during %v, and it reports nothing", l.name, failing)
 	}
 }
 
 // checkNoRightOutlives: an open call keeps no right that a new call would lack.
 func (f *findings) checkNoRightOutlives() {
 	h := f.history
+	if h.revoked == never {
+		return
+	}
+	delayed := false
 	for _, at := range h.guest {
-		if at-h.revoked > 2*time.Second && h.calm(span{h.revoked - time.Second, at}, anyFault) {
+		switch {
+		case at-h.revoked <= 2*time.Second:
+		case h.calm(span{h.revoked - time.Second, at}, ofBalancers):
 			f.report(noRightOutlives, nil, "the guest lost its right at %s, and has received something at %s", short(h.revoked), short(at))
+		default:
+			delayed = true
 		}
 	}
+	f.judges(guestGetsNoMore, delayed)
 }

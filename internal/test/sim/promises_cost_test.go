@@ -17,6 +17,11 @@ const (
 	mostBytes = 24 << 20
 )
 
+var (
+	boundedCalls  = newCheck(callsAreBounded, "a write to the shared store is bounded")
+	pageIsBounded = newCheck(callsAreBounded, "a page of a listing has its size at most")
+)
+
 // boundedStore reports each call that is too large, or that asks for an answer without a bound.
 type boundedStore struct {
 	*sharedStore

@@ -2,10 +2,25 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+var (
+	dependenciesFirst  = newCheck(afterDependencies, "an attempt has the outcomes of its dependencies")
+	successIsEnough    = newCheck(deletableOnceDone, "a task whose dependencies have succeeded is not cancelled for them")
+	dependencyStays    = newCheck(deletableOnceDone, "no waiting task finds a dependency missing")
+	retryFindsSuccess  = newCheck(deletableOnceDone, "a retry needs no dependency that has succeeded")
+	retryReaches       = newCheck(repairable, "a retry revives the dependents, or counts them as left")
+	keptWithItsCause   = newCheck(repairable, "a dependent is kept as long as the failure that has cancelled it")
+	joinIsNotCancelled = newCheck(waitingJoinRuns, "it does not end for its dependencies")
+	cancelStartsNone   = newCheck(bulkIsAtOnce, "a cancel starts nothing")
+	replacedStaysOut   = newCheck(bulkIsAtOnce, "a retry revives nothing that was replaced")
+	dryRunIsRight      = newCheck(bulkIsAtOnce, "the dry run counts what the action does")
 )
 
 // succeededBy returns the first sight of the task's success, if that was over by a moment.
@@ -23,7 +38,7 @@ func (f *findings) checkAfterDependencies(s *story) {
 	for _, a := range s.attempts {
 		for i, d := range s.after {
 			about := []*story{s, d}
-			if !f.unique(d) {
+			if !f.judges(dependenciesFirst, !f.unique(d)) {
 				continue
 			}
 			if v, seen := d.lastOutcome(); seen && f.once(d) && f.history.at(v.Finished) > a.from+f.plan.tolerance() {
@@ -41,23 +56,22 @@ func (f *findings) checkAfterDependencies(s *story) {
 			if !failed && !slices.ContainsFunc(d.results(a.from), returned) || failed && !s.task.After.Always {
 				f.report(afterDependencies, about, "attempt %d has the result %q of %s (failed: %t)", a.number, result, d.id, failed)
 			}
-			if v, is := d.succeededBy(f.assigned(s, a)); failed && is && !f.stale(a) && !s.continues(a) {
-				f.report(afterDependencies, about, "attempt %d has a failure of %s, which had succeeded by %v", a.number, d.id, v.span)
+			if failed && !f.continues(a) && !f.mayHaveFailed(d, span{f.assigned(a), a.from}) {
+				f.report(afterDependencies, about, "attempt %d has a failure of %s, which was retried before", a.number, d.id)
 			}
 		}
 	}
 }
 
-// assigned returns a moment before the balancer assigned an attempt; 0 if that is not known.
-func (f *findings) assigned(s *story, a *attempt) moment {
-	for _, v := range s.sights {
-		for _, known := range v.Attempts {
-			if known.Number == a.number {
-				return min(a.from, f.history.at(known.Started)) - f.plan.tolerance() - time.Second
-			}
-		}
+// mayHaveFailed reports whether a task may have been without success, or gone, at some moment of a span.
+// It may also be part of a cycle, and then counts as failed while it waits.
+func (f *findings) mayHaveFailed(s *story, during span) bool {
+	t := f.history.stored[s.id]
+	if t == nil || f.history.counts["log: tasks wait for each other; the dependency counts as failed"] > 0 {
+		return true
 	}
-	return 0
+	failed := t.mayBe(func(v *version) bool { return !v.unfinished() && v.state != task.Succeeded })
+	return slices.ContainsFunc(failed, during.overlaps)
 }
 
 // checkDeletableOnceDone: a dependency may be deleted once it has succeeded.
@@ -67,24 +81,25 @@ func (f *findings) checkDeletableOnceDone(s *story) {
 		return is && f.once(d)
 	}
 	all := len(s.after) > 0 && !slices.ContainsFunc(s.after, func(d *story) bool { return !succeeded(d) })
-	if v, seen := s.lastOutcome(); seen && all && s.acked && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
+	if v, seen := s.lastOutcome(); seen && all && s.acked && f.judges(successIsEnough, false) && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
 		f.report(deletableOnceDone, append([]*story{s}, s.after...), "%s was cancelled, although its dependencies have succeeded", s.id)
 	}
-	for _, r := range f.refusedRetries(s) {
-		if f.failuresKept(s, r.to, func(d *story) bool { return !f.mayBeGone(d, r.to) }) {
+	for _, v := range s.sights {
+		missing := reasonOf(v.Err) == string(reason.DependencyMissing)
+		if len(s.after) > 0 && s.acked && v.ended() && f.judges(dependencyStays, !f.once(s)) && missing {
+			f.report(deletableOnceDone, append([]*story{s}, s.after...), "a dependency of %s was deleted before it had the outcome", s.id)
+		}
+	}
+	for _, r := range f.history.actions {
+		if r.kind != retryOne || r.named != s || r.to == never || len(s.after) == 0 {
+			continue
+		}
+		refused := reasonOf(r.err) == string(reason.DependencyNotFound)
+		failureGone := refused && !f.failuresKept(s, r.to, func(d *story) bool { return !f.mayBeGone(d, r.to) })
+		if f.judges(retryFindsSuccess, failureGone) && refused {
 			f.report(deletableOnceDone, append([]*story{s}, s.after...), "the retry at %v needs a dependency that has succeeded: %v", r.span, r.err)
 		}
 	}
-}
-
-// refusedRetries returns the retries of a task that were refused because a dependency is gone.
-func (f *findings) refusedRetries(s *story) (refused []*action) {
-	for _, a := range f.history.actions {
-		if a.kind == retryOne && a.named == s && a.to != never && reasonOf(a.err) == string(reason.DependencyNotFound) {
-			refused = append(refused, a)
-		}
-	}
-	return refused
 }
 
 // failuresKept reports whether kept holds for each task that s needs and that had not succeeded by a moment.
@@ -97,25 +112,38 @@ func (f *findings) failuresKept(s *story, by moment, kept func(*story) bool) boo
 
 // checkRepairable: a failed graph can be repaired for as long as its failure is kept.
 func (f *findings) checkRepairable(s *story) {
+	f.checkRetryReaches(s)
 	h := f.history
 	v, seen := s.lastOutcome()
-	for _, a := range h.actions {
-		retried := slices.Contains(retriesByID, a.kind) && a.err == nil && a.to != never && (a.left == nil || a.left.Left == 0 && !a.left.Incomplete)
-		stays := seen && v.Cause != nil && a.named != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
-		if retried && stays && h.quiet(a.span) && f.unique(s) && f.plan.Retention > time.Hour && !f.cutOff(s, a) {
-			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
-		}
-	}
-	if !seen || v.Cause == nil || !f.once(s) || h.may(deletions, s, always) {
+	if !seen || v.Cause == nil || h.byID[v.Cause.ID] == nil {
 		return
 	}
 	cause := h.byID[v.Cause.ID]
-	gone := slices.IndexFunc(s.sights, func(o sight) bool { return o.missing && o.from > v.to })
-	if gone < 0 || cause == nil || !f.once(cause) {
+	failure, seen := cause.lastOutcome()
+	if !seen || failure.State != client.Failed {
 		return
 	}
-	if failure, seen := cause.lastOutcome(); seen && failure.State == client.Failed && !f.mayBeGone(cause, s.sights[gone].to+f.plan.tolerance()) {
+	gone := slices.IndexFunc(s.sights, func(o sight) bool { return o.missing && o.from > v.to })
+	mayBeGone := gone >= 0 &&
+		(!f.once(s) || h.may(deletions, s, always) || !f.once(cause) || f.mayBeGone(cause, s.sights[gone].to+f.plan.tolerance()))
+	if f.judges(keptWithItsCause, mayBeGone) && gone >= 0 {
 		f.report(repairable, []*story{s, cause}, "%s is gone, and the failure of %s is still kept", s.id, cause.id)
+	}
+}
+
+func (f *findings) checkRetryReaches(s *story) {
+	h := f.history
+	v, seen := s.lastOutcome()
+	for _, a := range h.actions {
+		retried := slices.Contains(retriesByID, a.kind) && a.err == nil && a.to != never
+		if !retried || !s.needs(a.named) || a.left != nil && (a.left.Left > 0 || a.left.Incomplete) {
+			continue
+		}
+		stays := seen && v.Cause != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
+		mayStay := stays && (!f.quiet(a.span) || !f.unique(s) || f.plan.Retention <= time.Hour || f.cutOff(s, a))
+		if f.judges(retryReaches, mayStay) && stays {
+			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
+		}
 	}
 }
 
@@ -133,7 +161,8 @@ func (f *findings) cutOff(s *story, retry *action) bool {
 func (f *findings) checkWaitingJoinRuns(s *story) {
 	forItsDependencies := []string{string(reason.NotesTooLarge), string(reason.DependencyFailed), string(reason.DependencyMissing)}
 	for _, v := range s.sights {
-		if s.task.After.Always && s.task.After.OmitResults && slices.Contains(forItsDependencies, reasonOf(v.Err)) && !s.failedInRun(v) {
+		waitsOnly := s.task.After.Always && s.task.After.OmitResults
+		if waitsOnly && v.ended() && f.judges(joinIsNotCancelled, s.failedInRun(v)) && slices.Contains(forItsDependencies, reasonOf(v.Err)) {
 			f.report(waitingJoinRuns, []*story{s}, "the join has ended with %s", reasonOf(v.Err))
 		}
 	}
@@ -159,7 +188,10 @@ func (f *findings) checkBulkIsAtOnce() {
 				f.checkRetryRevivesNothingReplaced(b, s)
 			}
 		}
-		if f.atRest(b, batch) && b.dry.Matched != b.did.Changed {
+		if b.dry.Matched+b.did.Changed == 0 || !f.atRest(b) {
+			continue
+		}
+		if f.judges(dryRunIsRight, !f.undisturbed(span{b.dryFrom, b.to}, ofBalancers)) && b.dry.Matched != b.did.Changed {
 			f.report(bulkIsAtOnce, batch, "the dry run has counted other tasks: %v", b)
 		}
 	}
@@ -167,11 +199,17 @@ func (f *findings) checkBulkIsAtOnce() {
 
 func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 	h := f.history
-	if !s.acked || s.sent.to > b.from || !f.once(s) || !h.quiet(b.span) {
+	if !s.acked || s.sent.to > b.from || h.stored[s.id].endedSince(b.from) < b.from {
+		return
+	}
+	if !f.judges(cancelStartsNone, !f.unique(s) || !h.calm(b.span, ofBalancers)) {
 		return
 	}
 	for _, a := range s.attempts {
-		if f.assigned(s, a) > b.to {
+		if h.revived(s.id) && h.may(retries, s, span{b.from, a.from}) {
+			return
+		}
+		if f.assigned(a) > b.to {
 			f.report(bulkIsAtOnce, []*story{s}, "%s starts after the cancel of its batch", s.id)
 		}
 		for i, in := range a.inputs {
@@ -186,7 +224,10 @@ func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 
 func (f *findings) checkRetryRevivesNothingReplaced(b *action, s *story) {
 	for _, v := range s.sights {
-		if reasonOf(v.Err) != string(reason.Superseded) || v.to > b.from || !f.unique(s) || f.history.may(retriesByID, s, always) {
+		if reasonOf(v.Err) != string(reason.Superseded) || v.to > b.from {
+			continue
+		}
+		if !f.judges(replacedStaysOut, !f.unique(s) || f.history.may(retriesByID, s, always)) {
 			continue
 		}
 		if slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.from > b.from && !f.stale(a) }) {
@@ -195,11 +236,13 @@ func (f *findings) checkRetryRevivesNothingReplaced(b *action, s *story) {
 	}
 }
 
-// atRest reports whether nothing but a bulk action could change the tasks of its batch.
-func (f *findings) atRest(b *action, batch []*story) bool {
-	return f.plan.Retention > time.Hour && f.plan.MaxWarm+f.plan.MaxDurable+f.plan.MaxKeys+f.plan.Quota == 0 && f.history.quiet(b.span) &&
-		!slices.ContainsFunc(batch, func(s *story) bool {
-			ended := slices.ContainsFunc(s.sights, func(v sight) bool { return v.ended() && v.to < b.from })
-			return !ended || s.task.OnFinish.Function != "" || f.history.may(retries, s, span{0, b.from - 1})
-		})
+// atRest reports whether nothing but a bulk action could change the tasks of its batch: all were finished
+// before its dry run, and are kept.
+func (f *findings) atRest(b *action) bool {
+	unfinished := func(t *storedTask) bool {
+		return strings.HasPrefix(t.id, b.batch+".") && len(t.mayBe((*version).unfinished).within(spans{{b.dryFrom, b.from}})) > 0
+	}
+	sending := func(s *story) bool { return s.batch == b.batch && s.parent == nil && s.sent.to > b.dryFrom }
+	return f.plan.Retention > time.Hour && !slices.ContainsFunc(f.history.storedInOrder, unfinished) &&
+		!slices.ContainsFunc(f.history.stories, sending)
 }

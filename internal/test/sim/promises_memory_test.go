@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"time"
 
 	"reparto/internal/engine/account"
 )
@@ -10,8 +11,15 @@ import (
 // tasks that ran or take turns, callbacks, and the tasks that calls name.
 const unrefusable = 128 << 10
 
+var (
+	withinMemory = newCheck(allIsCounted, "the tasks of a balancer stay within its memory")
+	withinQuota  = newCheck(allIsCounted, "an owner gets no task accepted beyond its quota")
+	allGivenBack = newCheck(allIsCounted, "nothing is counted once all tasks have ended")
+)
+
 // checkMemory reports an account that is negative, or whose tasks exceed the limit.
 func (w *world) checkMemory(b *balancer, u account.Usage) {
+	w.findings.judges(withinMemory, false)
 	for kind, bytes := range u {
 		if bytes < 0 {
 			w.findings.report(allIsCounted, nil, "%s counts %d bytes of %v", b.name, bytes, account.Kind(kind))
@@ -40,4 +48,43 @@ func (w *world) checkStopped(b *balancer, u account.Usage) {
 			w.findings.report(allIsCounted, nil, "%s has stopped, and counts %d bytes of %v", b.name, u[kind], kind)
 		}
 	}
+}
+
+// quotaOwner has a limit on its unfinished tasks at each balancer.
+const quotaOwner = "ann"
+
+// checkQuota: a balancer accepts no new task of an owner that has its quota of tasks there, warm or cold.
+func (f *findings) checkQuota() {
+	if f.plan.Quota == 0 {
+		return
+	}
+	held := map[*life]spans{}
+	for _, t := range f.history.storedInOrder {
+		for i, v := range t.versions {
+			if t.line.owner == quotaOwner && v.sure && v.unfinished() {
+				held[v.by] = append(held[v.by], t.lastsInMemory(i, f.plan.StoreLatency))
+			}
+		}
+	}
+	for _, s := range f.history.stories {
+		versions := f.history.versionsOf(s.id)
+		if s.owner != quotaOwner || !s.acked || s.parent != nil || len(versions) == 0 {
+			continue
+		}
+		full := held[versions[0].by].atLeast(f.plan.Quota)
+		accepted := spans{{s.sent.from, versions[0].from}}
+		if f.judges(withinQuota, !f.undisturbed(s.sent, ofBalancers)) && len(accepted.without(full)) == 0 {
+			f.report(allIsCounted, []*story{s}, "the task was accepted, although its owner had %d others", f.plan.Quota)
+		}
+	}
+}
+
+// lastsInMemory returns when the balancer that has written a version surely counted the task. It ends a
+// task in memory before the write of the outcome, which may wait for the write before it.
+func (t *storedTask) lastsInMemory(index int, latency time.Duration) span {
+	end := min(t.lasts(index), t.versions[index].by.ended)
+	if next := index + 1; next < len(t.versions) && !t.versions[next].unfinished() {
+		end -= 2*latency + time.Millisecond
+	}
+	return span{t.versions[index].from, max(end, t.versions[index].from)}
 }

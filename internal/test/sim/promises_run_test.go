@@ -7,18 +7,32 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/core/task"
 	"reparto/worker"
+)
+
+var (
+	stepsStay         = newCheck(savedOnce, "a step or a checkpoint that was acknowledged stays")
+	lateSaveRefused   = newCheck(savedOnce, "an attempt that has ended saves nothing")
+	nameHasOneChild   = newCheck(oneChild, "one task is stored for it, with its digest")
+	sleepLasts        = newCheck(waitsAreTrue, "a sleep lasts its time")
+	childOutcome      = newCheck(waitsAreTrue, "a handler gets the outcome of its child")
+	childIsCancelled  = newCheck(endsWithParent, "it is unfinished only for a moment")
+	childStartsNoMore = newCheck(endsWithParent, "it gets no worker after that end")
+	answerIsOutcome   = newCheck(firstAnswerWins, "an acknowledged answer is the outcome")
+	branchStays       = newCheck(decisionsStay, "a handler that has begun to undo a step does not continue after it")
 )
 
 // checkSavedOnce: an acknowledged step never runs again and keeps its value, and a checkpoint never
 // goes back.
 func (f *findings) checkSavedOnce(s *story) {
-	if !f.unique(s) {
-		return
-	}
 	for _, saved := range s.calls {
+		isSave := saved.kind == step || saved.kind == checkpoint || saved.kind == waitAny
+		if !isSave || saved.err != nil || !f.judges(stepsStay, !f.unique(s)) {
+			continue
+		}
 		for _, c := range s.calls {
-			if saved.err != nil || c.name != saved.name {
+			if c.name != saved.name {
 				continue
 			}
 			later := c.attempt > saved.attempt && c.from > saved.to
@@ -28,6 +42,32 @@ func (f *findings) checkSavedOnce(s *story) {
 			if again || differs || back {
 				f.report(savedOnce, []*story{s}, "attempt %d lacks the %s %s of attempt %d", c.attempt, saved.kind, c.name, saved.attempt)
 			}
+		}
+	}
+}
+
+// checkLateSaves: the save of an attempt that has ended is refused.
+func (f *findings) checkLateSaves(s *story) {
+	for _, refusal := range s.lateSaves {
+		if f.judges(lateSaveRefused, false) && refusal == "" {
+			f.report(savedOnce, []*story{s}, "an attempt has saved a step after its end")
+		}
+	}
+}
+
+// checkDecisionsStay: a handler keeps a decision on which it has acted.
+func (f *findings) checkDecisionsStay(s *story) {
+	// A handler that ends with a verdict of its own gets its failed steps again.
+	forgets := s.script.Retries > 0 || s.script.Snoozes || s.script.Broken || !f.once(s)
+	for _, undone := range s.calls {
+		continues := func(c namedCall) bool {
+			return c.kind == tryStep && c.name == undone.name && c.err == nil && c.attempt > undone.attempt && c.from > undone.from
+		}
+		if undone.kind != undoBody {
+			continue
+		}
+		if changed := slices.ContainsFunc(s.calls, continues); f.judges(branchStays, changed && forgets) && changed {
+			f.report(decisionsStay, []*story{s}, "attempt %d has undone %s, and a later one has continued after it", undone.attempt, undone.name)
 		}
 	}
 }
@@ -43,7 +83,7 @@ func (f *findings) checkSleeps(s *story) {
 				}
 			}
 		}
-		if ended != never && ended < began+m.Takes-f.plan.tolerance() {
+		if ended != never && f.judges(sleepLasts, false) && ended < began+m.Takes-f.plan.tolerance() {
 			f.report(waitsAreTrue, []*story{s}, "the sleep %s has ended after %v", m.Name, ended-began)
 		}
 	}
@@ -51,8 +91,13 @@ func (f *findings) checkSleeps(s *story) {
 
 // checkOneChild: a name has one child, and a wait returns the outcome of that child.
 func (f *findings) checkOneChild(s *story) {
-	if !f.unique(s) {
+	if len(s.children) == 0 || !f.judges(nameHasOneChild, !f.unique(s)) {
 		return
+	}
+	for _, d := range s.digests {
+		if t := &s.children[d.name][0].task; d.digest != task.ChildDigest(t.Function, t.Payload) {
+			f.report(oneChild, []*story{s}, "an assignment has another digest for the child %s", d.name)
+		}
 	}
 	for name, children := range s.children {
 		if len(children) > 1 {
@@ -65,6 +110,10 @@ func (f *findings) checkOneChild(s *story) {
 		}
 		child := s.children[c.name][0]
 		failure, failed := errors.AsType[*worker.ChildError](c.err)
+		if !failed && c.err != nil {
+			continue
+		}
+		f.judges(childOutcome, failed && !f.once(child))
 		v, seen := child.lastOutcome()
 		wrongFailure := failed && seen && f.once(child) && failure.State != string(v.State) && failure.Reason != string(reason.ChildBehindAncestor)
 		if wrongFailure || c.err == nil && !slices.Contains(child.results(c.to), c.value) {
@@ -90,8 +139,19 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if reasonOf(v.Err) == string(reason.ParentFinished) && (s.detached || known && alive < ended-f.plan.tolerance()) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}
-		if known && !s.detached && !v.missing && alive > ended+endsWithin && h.quiet(span{alive - endsWithin, alive}) {
+		if !seen || s.detached || v.missing || alive < ended-f.plan.tolerance() {
+			continue
+		}
+		late := alive > ended+endsWithin
+		if f.judges(childIsCancelled, !known || late && !f.quiet(span{alive - endsWithin, alive})) && late {
 			f.report(endsWithParent, about, "the child is unfinished %v after its parent", alive-ended)
+		}
+	}
+	stored := h.stored[s.parent.id].endedSince(f.length)
+	for _, a := range s.attempts {
+		late := f.assigned(a) > stored
+		if !s.detached && f.judges(childStartsNoMore, late && !known) && late {
+			f.report(endsWithParent, about, "attempt %d is assigned after the end of its parent was stored", a.number)
 		}
 	}
 }
@@ -103,10 +163,13 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 		f.report(firstAnswerWins, []*story{s}, "a worker has got the manual task")
 	}
 	v, seen := s.lastOutcome()
-	if !seen || v.Attempts == nil || !f.once(s) { // a listing has no results
+	if !seen || v.Attempts == nil { // a listing has no results
 		return
 	}
 	for _, a := range s.answers {
+		if !f.judges(answerIsOutcome, !f.once(s)) {
+			continue
+		}
 		won := string(v.Result) == a.text || v.Err != nil && strings.Contains(v.Err.Error(), a.text)
 		won = won && a.rejects == (v.State == client.Failed)
 		if a.to != never && a.err == nil && !won || reasonOf(a.err) == string(reason.TaskFinished) && won {
@@ -118,7 +181,7 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 // checkOutputOfRun: the output of a run has that of each saved step, and ends with that of its last attempt.
 func (f *findings) checkOutputOfRun(s *story, r reading, last string) {
 	lacks := func(c namedCall) bool { return c.kind == step && c.err == nil && !strings.Contains(r.text, c.value) }
-	if !r.skipped && (!strings.HasSuffix(r.text, last) || slices.ContainsFunc(s.calls, lacks)) {
+	if r.skipped == 0 && (!strings.HasSuffix(r.text, last) || slices.ContainsFunc(s.calls, lacks)) {
 		f.report(wholeOutput, []*story{s}, "a reader of the run has %q, and was shown no gap", r.text)
 	}
 }
@@ -138,8 +201,11 @@ func (s *story) results(by moment) (all []string) {
 	return all
 }
 
-// continues reports whether an attempt may follow a save of its task.
-func (s *story) continues(a *attempt) bool { return len(s.script.Moves) > 0 && a != s.attempts[0] }
+// continues reports whether an attempt follows a save of its task.
+func (f *findings) continues(a *attempt) bool {
+	v := f.history.assignmentOf(a)
+	return v != nil && v.hasSaves
+}
 
 // failedInRun reports whether a task has failed after it began its moves. These can fail with the same
 // reasons as dependencies.

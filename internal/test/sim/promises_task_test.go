@@ -9,11 +9,31 @@ import (
 	"reparto/gen/reason"
 )
 
+var (
+	contentIsKept    = newCheck(oneOutcome, "an attempt gets the task's payload and metadata")
+	taskStays        = newCheck(oneOutcome, "an acknowledged task can be read")
+	outcomeStays     = newCheck(oneOutcome, "an outcome does not change")
+	successIsLast    = newCheck(oneOutcome, "no attempt follows a success")
+	attemptsAreKept  = newCheck(oneOutcome, "a task fails after its number of attempts, and no earlier")
+	oneCallback      = newCheck(oneOutcome, "an outcome has one callback")
+	notEarly         = newCheck(inItsTime, "no attempt starts before its time")
+	notLate          = newCheck(inItsTime, "no attempt starts after the deadline")
+	deadlineStays    = newCheck(inItsTime, "the deadline does not move")
+	expiresInTime    = newCheck(inItsTime, "a task ends at its deadline")
+	lostDoesNotStart = newCheck(noStaleStart, "an attempt that was lost does not start much later")
+	handlerIsStopped = newCheck(cancelArrives, "a handler learns of its cancel")
+	outputIsWhole    = newCheck(wholeOutput, "a reader has the output of the attempt that counts")
+)
+
 // checkOneOutcome: an acknowledged task gets exactly one outcome, and keeps it until it is retried or
 // its retention ends.
 func (f *findings) checkOneOutcome(s *story) {
 	h, about := f.history, []*story{s}
 	for _, a := range s.attempts {
+		f.judges(contentIsKept, false)
+		if got := a.metadata[ownMetadata]; got != s.task.Metadata[ownMetadata] {
+			f.report(oneOutcome, about, "attempt %d got the metadata %q", a.number, got)
+		}
 		if !s.task.After.Pipe && a.payload != string(s.task.Payload) {
 			f.report(oneOutcome, about, "attempt %d got the payload %q", a.number, a.payload)
 		}
@@ -22,11 +42,11 @@ func (f *findings) checkOneOutcome(s *story) {
 		if v.Result != nil && !slices.Contains(s.results(never), string(v.Result)) {
 			f.report(oneOutcome, about, "no attempt has returned the result %q", v.Result)
 		}
-		if v.missing && s.acked && v.from > s.sent.to && !f.mayBeGone(s, v.to) {
+		if s.acked && v.from > s.sent.to && f.judges(taskStays, f.mayBeGone(s, v.to)) && v.missing {
 			f.report(oneOutcome, about, "the task is gone at %v", v.span)
 		}
 	}
-	if s.submitted || !f.unique(s) {
+	if s.submitted || !f.judges(outcomeStays, !f.unique(s)) {
 		return
 	}
 	for i, first := range s.sights {
@@ -38,13 +58,35 @@ func (f *findings) checkOneOutcome(s *story) {
 		}
 	}
 	for i, a := range s.attempts {
-		again := i > 0 && s.attempts[i-1].result != "" && s.attempts[i-1].cancelled == never
-		if again && f.once(s) && h.quiet(span{s.attempts[i-1].from, a.from}) {
-			f.report(oneOutcome, about, "attempt %d follows a success, without a fault", a.number)
+		if a.result == "" || a.cancelled != never {
+			continue
+		}
+		// The result may be lost with its worker or its connection, or arrive after the attempt was given up.
+		concerns := func(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
+		lost := !f.once(s) || f.givenUp(a) <= a.to || !f.undisturbed(span{a.to, a.to + time.Second}, concerns)
+		if f.judges(successIsLast, lost) && i+1 < len(s.attempts) {
+			f.report(oneOutcome, about, "attempt %d follows a success, without a fault", s.attempts[i+1].number)
 		}
 	}
+	f.checkAttempts(s)
 	f.checkCallback(s)
 	f.checkRepeats(s)
+}
+
+// checkAttempts: a handler that asks for a retry gets one until the task has used its attempts.
+func (f *findings) checkAttempts(s *story) {
+	v, seen := s.lastOutcome()
+	most := s.task.MaxAttempts
+	if most == 0 || s.script.Retries == 0 || !seen || len(s.script.Moves) > 0 {
+		return
+	}
+	if !f.judges(attemptsAreKept, !f.once(s)) {
+		return
+	}
+	early := reasonOf(v.Err) == string(reason.HandlerError) && v.FailedAttempts < most && s.task.ExpireAt.IsZero() && s.task.TTL == 0
+	if early || v.FailedAttempts > most {
+		f.report(oneOutcome, []*story{s}, "the task has ended after %d failures, and may have %d", v.FailedAttempts, most)
+	}
 }
 
 // mayBeGone reports whether a task may have been deleted by a moment, by hand or after its retention.
@@ -68,7 +110,7 @@ func (f *findings) retentionOf(v sight) time.Duration {
 // checkCallback: an outcome has one callback.
 func (f *findings) checkCallback(s *story) {
 	v, seen := s.lastOutcome()
-	if s.task.OnFinish.Function == "" || !seen || !f.once(s) || !f.settled {
+	if s.task.OnFinish.Function == "" || !seen || !f.settled || !f.judges(oneCallback, !f.once(s)) {
 		return
 	}
 	callbacks := 0
@@ -89,35 +131,40 @@ const endsWithin = 5 * time.Second
 // checkInItsTime: a task starts neither before its time nor after its deadline, and only the grace
 // after a time without any balancer moves that.
 func (f *findings) checkInItsTime(s *story) {
-	h, about, slack := f.history, []*story{s}, f.plan.tolerance()
-	if !f.once(s) {
-		return
-	}
-	deadline := never
-	if s.submitted && s.refusal == string(reason.TaskExpired) {
-		deadline = s.sent.to
-	}
-	if !s.task.ExpireAt.IsZero() {
-		deadline = h.at(s.task.ExpireAt)
-	}
-	if f.outageAt(deadline) {
-		deadline = never
-	}
 	for _, a := range s.attempts {
-		if a.from < s.sent.from+s.task.Delay-slack {
-			f.report(inItsTime, about, "attempt %d starts before its time", a.number)
+		if s.task.Delay > 0 && f.judges(notEarly, !f.once(s)) && a.from < s.sent.from+s.task.Delay-f.plan.tolerance() {
+			f.report(inItsTime, []*story{s}, "attempt %d starts before its time", a.number)
 		}
+	}
+	switch {
+	case !s.task.ExpireAt.IsZero():
+		f.checkDeadline(s, f.history.at(s.task.ExpireAt))
+	case s.submitted && s.refusal == string(reason.TaskExpired):
+		f.checkDeadline(s, s.sent.to)
+	}
+}
+
+func (f *findings) checkDeadline(s *story, deadline moment) {
+	h, about, slack := f.history, []*story{s}, f.plan.tolerance()
+	moved := !f.once(s) || f.outageAt(deadline)
+	for _, a := range s.attempts {
 		// An assignment or a call may be on its way for as long as a network stalls.
-		onItsWay := func(o *fault) bool { return o.kind != down && !o.hitsStore() }
-		if a.from > deadline+slack && h.calm(span{min(deadline, s.sent.to), a.from}, onItsWay) && (!s.submitted || h.quiet(s.sent)) {
+		stalls := func(o *fault) bool { return o.kind != down && !o.hitsStore() }
+		late := a.from > deadline+slack
+		onItsWay := late && !h.calm(span{min(deadline, s.sent.to), a.from}, stalls) || s.submitted && !f.quiet(s.sent)
+		if f.judges(notLate, moved || onItsWay) && late {
 			f.report(inItsTime, about, "attempt %d starts after the deadline", a.number)
 		}
 	}
 	for _, v := range s.sights {
-		if !v.missing && !s.submitted && deadline != never && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
+		if v.missing || s.submitted {
+			continue
+		}
+		if f.judges(deadlineStays, moved) && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
 			f.report(inItsTime, about, "the deadline has moved to %s", short(h.at(v.ExpireAt)))
 		}
-		if since := v.from - endsWithin; !v.missing && !v.ended() && since > max(deadline, s.sent.to) && h.quiet(span{since, v.to}) {
+		since := v.from - endsWithin
+		if since > max(deadline, s.sent.to) && f.judges(expiresInTime, moved || !f.quiet(span{since, v.to})) && !v.ended() {
 			f.report(inItsTime, about, "the task is unfinished %v after its deadline", v.from-deadline)
 		}
 	}
@@ -125,7 +172,7 @@ func (f *findings) checkInItsTime(s *story) {
 
 // outageAt reports whether no balancer may have been able to run a task at some time near its deadline.
 func (f *findings) outageAt(deadline moment) bool {
-	near := span{deadline - f.plan.Lease - 5*time.Second, deadline + recovery}
+	near := span{deadline - f.plan.Lease - 5*time.Second, deadline + startsWithin}
 	for number := range f.plan.Balancers {
 		name := balancerName(number)
 		hit := func(o *fault) bool {
@@ -140,20 +187,15 @@ func (f *findings) outageAt(deadline moment) bool {
 
 // checkNoStaleStart: a worker starts no attempt once it must assume that its session was given up.
 func (f *findings) checkNoStaleStart(s *story) {
-	if !f.unique(s) {
-		return
-	}
-	for _, v := range s.sights {
-		for _, known := range v.Attempts {
-			for _, a := range s.attempts {
-				ended := f.history.at(known.Ended)
-				lost := reasonOf(known.Err) == string(reason.WorkerLost)
-				// A balancer that is cut off from the store goes on with the attempts that it has stored.
-				replaced := !f.history.calm(span{ended - recovery, ended}, func(o *fault) bool { return o.hitsStore() })
-				if a.number == known.Number && lost && !replaced && a.from > ended+f.unaware() && f.once(s) {
-					f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-ended)
-				}
-			}
+	for _, a := range s.attempts {
+		lost := f.history.lossOf(a)
+		if lost == never {
+			continue
+		}
+		// A balancer that is cut off from the store goes on with the attempts that it has stored.
+		replaced := f.plan.Balancers > 1 && !f.history.calm(span{a.delivery.at, a.from}, (*fault).hitsStore)
+		if f.judges(lostDoesNotStart, replaced || !f.once(s)) && a.from > lost+f.unaware() {
+			f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-lost)
 		}
 	}
 }
@@ -176,15 +218,33 @@ func (f *findings) checkCancelArrives(s *story) {
 	}
 	for _, c := range cancels {
 		for _, a := range s.attempts {
-			soon := span{c.to, c.to + within}
-			if a.from > c.from || min(a.to, a.cancelled) < soon.to || f.givenUp(a) < soon.to {
+			if a.from > c.from || a.to < c.to {
 				continue
 			}
-			if f.reachable(a, soon) {
-				f.report(cancelArrives, []*story{s}, "attempt %d has not learned of the cancel after %v", a.number, within)
+			due := c.to + within
+			if !f.reachable(a, span{c.to, due}) {
+				due = f.reconnected(a, c.to, within)
+			}
+			if f.judges(handlerIsStopped, f.givenUp(a) < min(due, a.to, a.cancelled)) && min(a.to, a.cancelled) >= due {
+				f.report(cancelArrives, []*story{s}, "attempt %d has not learned of the cancel by %s", a.number, short(due))
 			}
 		}
 	}
+}
+
+// reconnected returns the end of the first span of this length, from a moment on, in which no fault keeps
+// the worker of an attempt from the holder of its task.
+func (f *findings) reconnected(a *attempt, from moment, length time.Duration) moment {
+	if f.plan.Balancers > 1 && f.plan.Workers[processNumber(a.worker)].Serves != everyBalancer {
+		length += f.plan.ClaimWindow // it may be at another balancer, until the holder gives it up
+	}
+	concerns := func(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
+	for _, free := range (spans{{from, never}}).without(f.troubled(concerns)) {
+		if free.length() >= length {
+			return free.from + length
+		}
+	}
+	return never
 }
 
 // reachable reports whether the worker of an attempt had a connection to each running balancer
@@ -202,7 +262,7 @@ func (f *findings) reachable(a *attempt, during span) bool {
 	others := func(o *fault) bool {
 		return concerns(o) && !cuts(o) && o.overlaps(span{during.from - reconnect, during.to})
 	}
-	return f.plan.Workers[workerNumber(a.worker)].Serves == everyBalancer && f.history.calm(span{during.from - reconnect, during.to}, cuts) &&
+	return f.plan.Workers[processNumber(a.worker)].Serves == everyBalancer && f.history.calm(span{during.from - reconnect, during.to}, cuts) &&
 		len(slices.DeleteFunc(slices.Clone(f.history.faults), func(o *fault) bool { return !others(o) })) <= 1
 }
 
@@ -211,7 +271,7 @@ func (f *findings) reachable(a *attempt, during span) bool {
 func (f *findings) checkWholeOutput(s *story) {
 	for _, r := range s.readings {
 		winner := slices.IndexFunc(s.attempts, func(a *attempt) bool { return a.result != "" && a.result == string(r.task.Result) })
-		if winner < 0 || !f.unique(s) {
+		if winner < 0 || !f.judges(outputIsWhole, !f.unique(s)) {
 			continue
 		}
 		var whole []string
@@ -223,8 +283,8 @@ func (f *findings) checkWholeOutput(s *story) {
 			continue
 		}
 		foreign := slices.ContainsFunc(strings.SplitAfter(r.text, ";"), func(item string) bool { return item != "" && !slices.Contains(whole, item) })
-		if foreign || !r.skipped && r.text != strings.Join(whole, "") {
-			f.report(wholeOutput, []*story{s}, "a reader has %q (skipped: %t), and attempt %d counts", r.text, r.skipped, s.attempts[winner].number)
+		if foreign || strings.Count(r.text, ";")+r.skipped != len(whole) || r.skipped == 0 && r.text != strings.Join(whole, "") {
+			f.report(wholeOutput, []*story{s}, "a reader has %q and %d skipped items, and attempt %d counts", r.text, r.skipped, s.attempts[winner].number)
 		}
 	}
 }

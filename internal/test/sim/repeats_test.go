@@ -20,6 +20,9 @@ type repeat struct {
 	read    bool // another owner got an answer to Get meanwhile
 }
 
+// otherPayload is that of a repeat that differs.
+const otherPayload = "another payload"
+
 // keepsTasks reports whether no ID becomes free again.
 func (p *plan) keepsTasks() bool {
 	return p.Retention > time.Hour && !slices.Contains(p.Actions, deleteOne) && !slices.Contains(p.Actions, deleteAll)
@@ -37,7 +40,7 @@ func (w *world) repeatTasks(ctx context.Context) {
 		}
 		t, owner, r := s.task, s.owner, &repeat{differs: d.chance(40)}
 		if r.differs {
-			t.Payload, t.After, owner = []byte("other"), client.After{}, map[string]string{"ann": "bob", "bob": "ann"}[owner]
+			t.Payload, t.After, owner = []byte(otherPayload), client.After{}, map[string]string{"ann": "bob", "bob": "ann"}[owner]
 		}
 		for number := len(clients[owner]); number < w.plan.Balancers; number++ {
 			clients[owner] = append(clients[owner], w.dial("repeater", owner, number))
@@ -56,9 +59,12 @@ func (w *world) repeatTasks(ctx context.Context) {
 	}
 }
 
+var repeatJoins = newCheck(oneOutcome, "a repeat joins its task, and another task of that ID is refused")
+
 // checkRepeats: the same task joins the stored one, and a different one is refused.
 func (f *findings) checkRepeats(s *story) {
 	for _, r := range s.repeats {
+		f.judges(repeatJoins, false)
 		switch {
 		case r.read:
 			f.report(oneOutcome, []*story{s}, "another owner has read a task of this ID at %v", r.span)

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"reparto/worker"
 )
@@ -30,11 +33,17 @@ const (
 	waitAny    moveKind = "wait for any"
 	abandon    moveKind = "start and leave"
 	detach     moveKind = "detach"
+	// tryStep has a step that fails the first time that it runs. The handler then undoes it, and sleeps.
+	tryStep moveKind = "try"
+	// stepBesideNap has a step and a sleep in an errgroup.
+	stepBesideNap moveKind = "step beside a sleep"
 
 	// These are only in the history.
 	stepBody    moveKind = "run the step"
 	readCursor  moveKind = "read the checkpoint"
 	childResult moveKind = "result of"
+	triedBody   moveKind = "run the tried step"
+	undoBody    moveKind = "undo"
 )
 
 // abandonedDelay keeps a world from settling unless the end of its parent cancels the child.
@@ -48,8 +57,9 @@ func (b *batch) addMoves(s *story, levels int) {
 			s.script.Moves = append(s.script.Moves, move{Kind: pick(d, step, step, step, nap), Name: fmt.Sprint("early", i), Takes: 50 * time.Millisecond})
 		}
 	}
+	s.script.SavesLate = b.w.plan.has(lateSaves)
 	for i := range 1 + d.IntN(4) {
-		m := move{Kind: pick(d, step, step, checkpoint, nap), Name: fmt.Sprint("m", i), Takes: d.between(0, pick(d, 0, time.Second, 3*time.Second))}
+		m := move{Kind: pick(d, step, step, checkpoint, nap, tryStep, stepBesideNap), Name: fmt.Sprint("m", i), Takes: d.between(0, pick(d, 0, time.Second, 3*time.Second))}
 		if levels > 0 && d.chance(50) {
 			m.Kind, m.Catches = pick(d, callChild, callChild, waitAll, waitAny, abandon, detach), d.chance(50)
 			for n := 1 + d.IntN(3); n > 0 && (m.Kind != callChild || m.children == nil); n-- {
@@ -109,9 +119,48 @@ func (r mover) make(ctx context.Context, m move) error {
 		return r.turnPages(ctx, m)
 	case nap:
 		return r.record(nap, m.Name, func() (string, error) { return "", worker.Sleep(ctx, m.Name, m.Takes) })
+	case tryStep:
+		return r.try(ctx, m)
+	case stepBesideNap:
+		branches, ctx := errgroup.WithContext(ctx)
+		branches.Go(func() error { return r.make(ctx, move{Kind: step, Name: m.Name, Takes: m.Takes}) })
+		branches.Go(func() error { return r.make(ctx, move{Kind: nap, Name: m.Name + "/nap", Takes: 2 * time.Second}) })
+		return branches.Wait()
 	default:
 		return r.useChildren(ctx, m)
 	}
+}
+
+var errDeclined = errors.New("declined")
+
+// try records which branch the handler takes after a step whose second run would succeed.
+func (r mover) try(ctx context.Context, m move) error {
+	_, err := worker.Step(ctx, m.Name, func(context.Context) (string, error) {
+		return "", r.record(triedBody, m.Name, func() (_ string, err error) {
+			r.h.locked(func() {
+				if !slices.ContainsFunc(r.story.calls, func(c namedCall) bool { return c.kind == triedBody && c.name == m.Name }) {
+					err = errDeclined
+				}
+			})
+			return "", err
+		})
+	})
+	if err != nil && !errors.Is(err, errDeclined) {
+		return err
+	}
+	if err = r.record(tryStep, m.Name, func() (string, error) { return "", err }); err == nil {
+		return nil
+	}
+	_, err = worker.Step(ctx, m.Name+"/undo", func(ctx context.Context) (string, error) {
+		return "", r.record(undoBody, m.Name, func() (string, error) {
+			sleep(ctx, m.Takes)
+			return "", ctx.Err()
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return worker.Sleep(ctx, m.Name+"/nap", time.Second)
 }
 
 // stepBody returns a value that no other attempt would, which is also its output.

@@ -16,8 +16,12 @@ import (
 // backoff, lease and handler.
 const stallLimit = 3 * time.Minute
 
+// worldSettles also stands for promise 15, since tasks that wait for one another never end.
+var worldSettles = newCheck(everyTaskEnds, "all tasks end once the faults have stopped")
+
 // settle lets the cluster finish after the faults have stopped, and reads each task's outcome.
 func (w *world) settle() {
+	w.findings.judges(worldSettles, false)
 	if !w.until(w.resume) {
 		w.findings.report(everyTaskEnds, nil, "the cluster does not come back")
 		return
@@ -44,6 +48,7 @@ func (w *world) settle() {
 			return
 		}
 	}
+	w.findings.judges(allGivenBack, false)
 	var held string
 	if !w.until(func() bool { held = w.held(); return held == "" }) {
 		w.findings.report(allIsCounted, nil, "all tasks have ended, but %s", held)
@@ -93,7 +98,7 @@ func (w *world) resume() bool {
 		return false
 	}
 	for _, function := range w.plan.Functions {
-		if _, err := admin.New(w.operator).Resume(w.ctx, function); err != nil {
+		if w.resumeFunction(w.ctx, function) != nil {
 			return false
 		}
 	}
@@ -126,7 +131,7 @@ func (w *world) held() string {
 		}
 		held = append(held, leftInAccount(b, s.Memory())...)
 		if c, _ := s.Inspect(); c.Queued != 0 || c.Scheduled != 0 || c.Running != 0 || c.Bytes != 0 {
-			held = append(held, fmt.Sprintf("%s counts %+v", b.name, c))
+			held = append(held, fmt.Sprintf("%s counts %+v", b.name, c.Counts))
 		}
 	}
 	for number, b := range w.balancers {

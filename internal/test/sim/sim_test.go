@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,18 +19,23 @@ import (
 )
 
 var (
-	exploreFor = flag.Duration("sim.for", 0, "try new seeds for this long, in place of the fixed ones")
-	firstSeed  = flag.Uint64("sim.from", 0, "the first of the new seeds (default: a random one)")
-	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme and these features, separated by commas")
-	repeatSeed = flag.Uint64("sim.repeat", 0, "run this seed until it fails, but no longer than -sim.for")
-	failKnown  = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
-	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
+	exploreFor  = flag.Duration("sim.for", 0, "try new seeds for this long, in place of the fixed ones")
+	firstSeed   = flag.Uint64("sim.from", 0, "the first of the new seeds (default: a random one)")
+	onlyTheme   = flag.String("sim.theme", "", "try only the new seeds that have this theme and these features, separated by commas")
+	repeatSeed  = flag.Uint64("sim.repeat", 0, "run this seed until it fails, but no longer than -sim.for")
+	stopAtFirst = flag.Bool("sim.first", false, "stop at the first new seed that fails")
+	failKnown   = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
+	onlySeeds   = flag.String("sim.seeds", "", "run these seeds, separated by commas, in place of the fixed ones")
+	showLog     = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
 )
 
-// The usual seeds have each theme and each shape. List only seeds that have passed many times.
+// Each list has nearly all themes and each shape, and gives each check its cases. List only seeds that have
+// passed many times.
 var (
-	usualSeeds = []uint64{6, 12, 1, 2, 9, 19, 33, 39, 53}
-	moreSeeds  = []uint64{5, 8, 11, 13, 17, 18, 21, 23, 24, 26, 27, 29, 31, 34, 36, 37, 38, 40, 41, 42}
+	usualSeeds = []uint64{116, 161, 7, 44, 78, 90, 110, 123, 128, 129, 133, 171, 173, 193}
+	moreSeeds  = []uint64{
+		9, 21, 47, 52, 56, 66, 72, 77, 80, 81, 89, 98, 100, 105, 109, 111, 117, 122, 150, 151, 158, 162, 175, 176, 177, 186, 199,
+	}
 )
 
 func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
@@ -43,23 +49,46 @@ func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
 	case *exploreFor != 0:
 		seeds = nil
 		explore(t)
+	case *onlySeeds != "":
+		for text := range strings.SplitSeq(*onlySeeds, ",") {
+			seed, err := strconv.ParseUint(text, 10, 64)
+			if err != nil {
+				t.Fatalf("-sim.seeds: %v", err)
+			}
+			run(t, seed)
+		}
+		seeds = nil
 	case testing.Short():
-		seeds = seeds[:2]
+		seeds = seeds[:shortList]
 	}
+	total, ran := tally{}, 0
 	for _, seed := range seeds {
-		run(t, seed)
+		f := run(t, seed)
+		total.add(f.tally)
+		if f.length > 0 {
+			ran++
+		}
+	}
+	if ran == len(seeds) && ran > shortList {
+		t.Log("\n", total)
+		for _, text := range total.blind() {
+			t.Errorf("%s: add a seed with such cases, or excuse less", text)
+		}
 	}
 }
 
+// shortList is how many seeds run with -short. They are too few to give each check its cases.
+const shortList = 2
+
 // run simulates one seed, and fails the test for each promise that it breaks.
 func run(t *testing.T, seed uint64) *findings {
-	f := &findings{history: newHistory()} // stays if -run leaves the seed out
+	f := newFindings(nil, newHistory()) // stays if -run leaves the seed out
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) { f = simulate(t.Context(), planOf(seed), dir) })
 		for _, o := range f.broken {
 			if known := f.known(o); known != nil && !*failKnown {
-				t.Logf("known fault: %s: %s", known.what, o.text)
+				t.Logf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text)
 			} else {
 				t.Error(f.tell(o))
 			}
@@ -81,6 +110,7 @@ func explore(t *testing.T) {
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	defer stop()
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
+	total := tally{}
 	for seed := first; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seed++ {
 		if p := planOf(seed); slices.ContainsFunc(wanted, func(name string) bool { return p.Theme != name && !p.has(feature(name)) }) {
 			if seeds == 0 && seed-first > 100_000 {
@@ -95,6 +125,7 @@ func explore(t *testing.T) {
 		f := run(t, seed)
 		watchdog.Stop()
 		seeds, simulated = seeds+1, simulated+f.length
+		total.add(f.tally)
 		for path, n := range f.history.counts {
 			counts[path] += n
 		}
@@ -105,9 +136,13 @@ func explore(t *testing.T) {
 				counts["BROKEN: "+string(o.promise)]++
 			}
 		}
+		if t.Failed() && *stopAtFirst {
+			break
+		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(counts)) {
 		fmt.Printf("%8d %.150s\n", counts[path], path)
 	}
+	fmt.Print("\n", total, "\n")
 	fmt.Printf("%d seeds from %d: %.1f simulated hours, %.1f a minute\n", seeds, first, simulated.Hours(), simulated.Hours()/time.Since(began).Minutes())
 }

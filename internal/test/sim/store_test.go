@@ -16,7 +16,7 @@ var errStore = errors.New("simulated failure of the store")
 // storeFaults are the faults between one balancer and the shared store. Each counter is the number
 // of faults of its kind that are in force.
 type storeFaults struct {
-	cut, slow, failWrites, loseAnswers, failMail atomic.Int32
+	cut, slow, failWrites, loseAnswers, failMail, failReads atomic.Int32
 	// These fail all calls of one kind.
 	failNotes, failLooks, failReceive, failBeats atomic.Bool
 	// perNoteByte is how long a write takes for each byte of its notes, in nanoseconds.
@@ -163,7 +163,7 @@ func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record,
 }
 
 func (s *sharedStore) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
-	if s.faults.failNotes.Load() {
+	if s.faults.failNotes.Load() || s.faults.failReads.Load() > 0 {
 		return nil, errStore
 	}
 	return call(ctx, s, func() (map[string][]task.Note, error) { return s.Store.Notes(ctx, q) })
@@ -190,6 +190,9 @@ func (s *sharedStore) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 }
 
 func (s *sharedStore) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
+	if s.faults.failReads.Load() > 0 {
+		return nil, errStore
+	}
 	return call(ctx, s, func() (*task.ColdPages, error) { return s.Store.ReadCold(ctx, q) })
 }
 

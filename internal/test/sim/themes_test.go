@@ -34,7 +34,7 @@ var themes = []theme{
 		func(*plan, dice) {},
 	},
 	{
-		"room", []feature{backlogs, reminders}, []string{strict, plain}, []actionKind{pause}, []faultKind{killBalancer, restartBalancer},
+		"room", []feature{backlogs, reminders}, []string{strict, plain}, []actionKind{pause}, []faultKind{killBalancer, restartBalancer, failReads},
 		func(p *plan, d dice) { p.several(d); p.MaxWarm = pick(d, 12, 24, 60) },
 	},
 	{
@@ -44,6 +44,21 @@ var themes = []theme{
 	{
 		"homes", []feature{probes}, []string{strict, debounced}, nil, []faultKind{isolateBalancer, cutStore},
 		func(p *plan, d dice) { p.several(d) },
+	},
+	{
+		"turns", []feature{floods, owners, probes}, []string{plain}, nil, nil,
+		func(p *plan, d dice) {
+			p.Workers = []workerPlan{{Serves: everyBalancer, Slots: pick(d, 1, 2), Prefetch: p.Workers[0].Prefetch}}
+			p.Keys, p.MaxDurable, p.Quota = max(p.Keys, 4), 0, 0
+		},
+	},
+	{
+		"short windows", []feature{output, runs, callbacks, graphs}, []string{plain, strict}, []actionKind{cancelOne},
+		[]faultKind{killBalancer, killBalancer, breakWorker, cutStore, killWorker},
+		func(p *plan, _ dice) {
+			p.FaultTime, p.FaultsApart, p.LongestFault, p.AimedShare = loadTime, 8*time.Second, time.Second, 100
+			p.Lease = 4 * time.Second
+		},
 	},
 }
 
@@ -85,5 +100,5 @@ func (p *plan) several(d dice) {
 
 // enoughWorkers replaces the workers by two that serve every balancer.
 func (p *plan) enoughWorkers() {
-	p.Workers = []workerPlan{{everyBalancer, 16, p.Workers[0].Prefetch}, {everyBalancer, 16, 0}}
+	p.Workers = []workerPlan{{Serves: everyBalancer, Slots: 16, Prefetch: p.Workers[0].Prefetch}, {Serves: everyBalancer, Slots: 16}}
 }

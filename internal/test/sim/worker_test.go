@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,18 +20,17 @@ import (
 
 // A script is what the handlers of a task do.
 type script struct {
-	Takes    time.Duration
-	Outlasts time.Duration // how long a handler goes on after its context has ended
-	Retries  int           // how many attempts ask for another one
-	Snoozes  bool          // the first attempt does
-	Broken   bool          // it fails until the operator has retried it
-	Message  int           // bytes of a failure's message
-	Items    int           // of output
-	ItemSize int
-	Moves    []move
+	Takes     time.Duration
+	Outlasts  time.Duration // how long a handler goes on after its context has ended
+	Retries   int           // how many attempts ask for another one
+	Snoozes   bool          // the first attempt does
+	Broken    bool          // it fails until the operator has retried it
+	Message   int           // bytes of a failure's message
+	Items     int           // of output
+	ItemSize  int
+	Moves     []move
+	SavesLate bool // a handler that has outlasted its context tries another step
 }
-
-func workerNumber(name string) int { return int(name[1] - '0') }
 
 func (w *world) newWorker(number int) *process {
 	p, plan := &process{name: fmt.Sprintf("w%d", number)}, w.plan.Workers[number]
@@ -41,11 +41,11 @@ func (w *world) newWorker(number int) *process {
 			handlers[name] = func(ctx context.Context, t worker.Task) ([]byte, error) { return w.handle(ctx, t, p.name, l) }
 		}
 		o := worker.Options{
-			ID: fmt.Sprintf("%s.%d", p.name, lives.Add(1)), Slots: plan.Slots, Prefetch: plan.Prefetch, DrainTimeout: 5 * time.Second,
-			Log: slog.New(logHandler{history: w.history, name: p.name, life: l}), Reconnecting: true,
+			ID: fmt.Sprintf("%s.%d", p.name, lives.Add(1)), Slots: plan.Slots, Prefetch: plan.Prefetch, DrainTimeout: cmp.Or(plan.DrainTimeout, 5*time.Second),
+			Log: slog.New(logHandler{history: w.history, life: l}), Reconnecting: true,
 		}
 		token, _ := dial.Token(w.token("workers"), proxyAddress)
-		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(l.freezeStream))
+		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(l.freezeStream, w.tapStreams(p, l)))
 		l.ready()
 		if plan.Serves == everyBalancer {
 			_ = worker.RunAll(l.ctx, worker.Balancers{Target: "localhost:9090", DialOptions: options, Resolver: w}, handlers, o)
@@ -91,7 +91,7 @@ func (s frozenStream) SendMsg(m any) error {
 	return s.ClientStream.SendMsg(m)
 }
 
-var errKilled = errors.New("the worker was killed")
+var errKilled = errors.New("the process was killed")
 
 // handle is the handler of all functions.
 func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life) (result []byte, err error) {
@@ -120,7 +120,9 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		return nil, err
 	}
 	if !work(ctx, alive, s, t.Attempt) {
-		sleep(alive, s.Outlasts)
+		if sleep(alive, s.Outlasts) && s.SavesLate {
+			_ = mover{w.history, st, t.Attempt}.make(alive, move{Kind: step, Name: "after the end"}) // the history has the error
+		}
 		return nil, errors.Join(ctx.Err(), alive.Err())
 	}
 	switch failure := errors.New(strings.Repeat("x", s.Message+1)); {

@@ -37,6 +37,7 @@ type world struct {
 	balancers []*balancer
 	workers   []*process
 	operator  *client.Client
+	aims      aims
 }
 
 // proxyAddress leads to any balancer that listens.
@@ -54,7 +55,7 @@ func simulate(ctx context.Context, p *plan, dir string) *findings {
 func inWorld(ctx context.Context, p *plan, dir string, act func(*world)) *findings {
 	ctx, end := context.WithCancel(ctx)
 	w := &world{plan: p, history: newHistory(), ctx: ctx, network: memnet.New(), store: memory.New()}
-	w.findings = &findings{plan: p, history: w.history}
+	w.findings = newFindings(p, w.history)
 	if p.has(owners) {
 		w.authFile = filepath.Join(dir, "auth.yaml")
 		w.writeAuth(true)
@@ -127,6 +128,9 @@ func (w *world) load() {
 	}
 	if w.plan.has(questions) {
 		w.processes.Go(w.answerQuestions)
+	}
+	if w.plan.has(floods) {
+		actors.Go(func() { w.flood(ctx) })
 	}
 	if w.plan.has(repeats) {
 		actors.Go(func() { w.repeatTasks(ctx) })
@@ -226,6 +230,9 @@ func (w *world) list() (open []client.TaskInfo, ok bool) {
 		when := w.history.during(func() { tasks, page.Token, err = w.operator.ListPage(w.ctx, client.Filter{}, page) })
 		if err != nil {
 			return nil, false
+		}
+		if w.findings.judges(pageIsBounded, false) && page.Size > 0 && len(tasks) > page.Size {
+			w.findings.report(callsAreBounded, nil, "a page of at most %d tasks has %d", page.Size, len(tasks))
 		}
 		for _, t := range tasks {
 			if w.history.saw(t.ID, sight{span: when, TaskInfo: t}); t.Finished.IsZero() {

@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"fmt"
+
+	"reparto/internal/core/task"
+)
+
+var (
+	keysTakeTurns   = newCheck(turnsAreTaken, "a key gets its turns beside the backlog of another")
+	ownersTakeTurns = newCheck(turnsAreTaken, "an owner gets its turns beside the backlog of another")
+)
+
+// spareTurns is how many turns more than its share a key or an owner may get. Each may have been
+// ahead by one, and a submitted task counts only when it arrives.
+const spareTurns = 3
+
+// A turn is an assignment of a task of the plain function.
+type turn struct {
+	at   moment
+	line line
+	// foreign says that the task has come over the link. It uses a turn of its key and owner, but the
+	// tasks of several balancers take turns only approximately.
+	foreign bool
+}
+
+// checkTurns: while a task is queued, no other key or owner of its balancer gets more turns than its own.
+func (f *findings) checkTurns() {
+	turns := f.turnsByBalancer()
+	for _, t := range f.history.storedInOrder {
+		for i, v := range t.versions {
+			if t.line.function != plain || v.state != task.Queued || !v.sure || len(v.attempts) > 0 {
+				continue
+			}
+			wait := span{v.to, min(t.lasts(i), v.by.ended)}
+			byKey, byOwner := map[string]int{}, map[string]int{}
+			for _, o := range turns[v.by] {
+				if o.at <= wait.from || o.at >= wait.to { // the assignments of one write have no order
+					continue
+				}
+				if !o.foreign || o.line.owner == t.line.owner {
+					byOwner[o.line.owner]++
+				}
+				if o.line.owner == t.line.owner && (!o.foreign || o.line.key == t.line.key) {
+					byKey[o.line.key]++
+				}
+			}
+			f.checkShare(keysTakeTurns, t, wait, byKey, t.line.key)
+			f.checkShare(ownersTakeTurns, t, wait, byOwner, t.line.owner)
+		}
+	}
+}
+
+func (f *findings) turnsByBalancer() map[*life][]turn {
+	turns := map[*life][]turn{}
+	for _, t := range f.history.storedInOrder {
+		var token uint64
+		for _, v := range t.versions {
+			if last := v.lastAttempt(); t.line.function == plain && v.state == task.Running && last.Token != token {
+				turns[v.by], token = append(turns[v.by], turn{at: v.from, line: t.line}), last.Token
+			}
+		}
+	}
+	for _, s := range f.history.stories {
+		for _, a := range s.attempts {
+			if v := f.history.assignmentOf(a); s.task.Function == plain && (v == nil || v.by != a.delivery.from) {
+				turns[a.delivery.from] = append(turns[a.delivery.from], turn{a.delivery.at, s.line(), v != nil || f.plan.Link})
+			}
+		}
+	}
+	return turns
+}
+
+// checkShare compares the turns that others have had during the wait of a task with those of its own key
+// or owner. It is a case only if another one has had several.
+func (f *findings) checkShare(c *check, t *storedTask, wait span, turns map[string]int, own string) {
+	most, other := 0, ""
+	for name, n := range turns {
+		if name != own && n > most {
+			most, other = n, name
+		}
+	}
+	if most < 2 {
+		return
+	}
+	short := len(spans{wait}.within(f.history.shortagesOf(plain))) > 0
+	if f.judges(c, short || !f.undisturbed(wait, (*fault).hitsStore)) && most > turns[own]+spareTurns {
+		f.reportWait(turnsAreTaken, t, wait, fmt.Sprintf("%q gets %d turns and %q gets %d", other, most, own, turns[own]))
+	}
+}

@@ -1,4 +1,4 @@
-.PHONY: help install check quick test sim loaded generate module lint bench bench-peers demo freeze release
+.PHONY: help install check quick test sim planted loaded generate module lint bench bench-peers demo freeze release
 
 # As in releases. With cgo, Pebble also compiles a zstd in C that the store never uses.
 export CGO_ENABLED ?= 0
@@ -54,6 +54,9 @@ FOR ?= 1000h
 
 sim: ## simulate whole clusters with new seeds (FOR=10m SEED=1)
 	cd internal/test/sim && go test -timeout 0 -sim.for $(FOR) $(SEED:%=-sim.from %)
+
+planted: ## how many planted faults the simulation finds (ARGS='-only NAME')
+	go run ./internal/tools/plant $(ARGS) internal/test/sim/testdata/planted*.txt
 
 loaded: ## the tests beside busy loops (LOOPS=8 COUNT=1 PACKAGES=...)
 	.ci/loaded $(PACKAGES)

@@ -3,6 +3,7 @@ package worker_test
 import (
 	"context"
 	"errors"
+	"runtime/pprof"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -194,6 +195,68 @@ func TestStep_WorkerHasLostContact_BeginsOnlyIfTheAttemptIsStillItsOwn(t *testin
 				}
 				time.Sleep(2 * time.Minute)
 				s.want(at, "charge")
+			})
+		})
+	}
+}
+
+func TestWait_InAGoroutineOfAStepWithTheOuterContext_FreesTheSlot(t *testing.T) {
+	// inStep runs functions in goroutines of a step, with a context that is not the step's.
+	inStep := func(ctx context.Context, name string, functions ...func(context.Context) error) error {
+		return errorOf(worker.Step(ctx, name, func(context.Context) (int, error) { return 1, together(ctx, functions...) }))
+	}
+	call := func(name string) func(context.Context) error {
+		return func(ctx context.Context) error {
+			return errorOf(worker.Call(ctx, name, worker.ChildTask{Function: "leaf", Payload: []byte(name)}))
+		}
+	}
+	for name, c := range map[string]struct {
+		handler func(context.Context, *shop) error
+		effects string
+	}{
+		"two children": {func(ctx context.Context, _ *shop) error {
+			return inStep(ctx, "both", call("a"), call("b"))
+		}, "leaf leaf"},
+		"in a step of a goroutine": {func(ctx context.Context, _ *shop) error {
+			return inStep(ctx, "outer", func(ctx context.Context) error { return inStep(ctx, "inner", call("a")) })
+		}, "leaf"},
+		"after an inner step": {func(ctx context.Context, s *shop) error {
+			return errorOf(worker.Step(ctx, "outer", func(context.Context) (int, error) {
+				return 1, errors.Join(s.step(ctx, "inner"), together(ctx, call("a")))
+			}))
+		}, "inner leaf"},
+		"beside a step that works": {func(ctx context.Context, s *shop) error {
+			return together(ctx,
+				func(ctx context.Context) error { return inStep(ctx, "both", call("a"), call("b")) },
+				func(ctx context.Context) error { return s.slowStep(ctx, "slow", time.Minute) })
+		}, "slow leaf leaf"},
+		"with other labels": {func(ctx context.Context, _ *shop) error {
+			return errorOf(worker.Step(ctx, "outer", func(context.Context) (_ int, err error) {
+				pprof.Do(ctx, pprof.Labels("span", "7"), func(ctx context.Context) { err = call("a")(ctx) })
+				return 1, err
+			}))
+		}, "leaf"},
+		"swallowed": {func(ctx context.Context, s *shop) error {
+			return inStep(ctx, "outer", func(ctx context.Context) error {
+				if call("a")(ctx) == nil {
+					s.effect("over")
+				}
+				return nil
+			})
+		}, "leaf over"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, func(at *site) {
+				s := &shop{}
+				handlers := runs(func(ctx context.Context) error { return c.handler(ctx, s) })
+				handlers["leaf"] = func(context.Context, worker.Task) ([]byte, error) {
+					s.effect("leaf")
+					return nil, nil
+				}
+				at.work(handlers, worker.Options{Slots: 1})
+				at.ok(errorOf(at.Enqueue(at.Context(), client.DurableTask{Function: "run", ID: "run", TTL: 2 * time.Minute})))
+				at.wantResult("ok")
+				s.want(at, c.effects)
 			})
 		})
 	}

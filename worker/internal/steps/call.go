@@ -31,6 +31,8 @@ type call struct {
 
 	// The run's mutex guards the rest.
 
+	// parent is outer, or a step further inside whose function has made the call without its context.
+	parent *call
 	// id is a Try of group. Both are 0 for a call that has no place in the journal.
 	id, group journal.ID
 	made      int // Run.clock
@@ -68,8 +70,8 @@ func newCall(ctx context.Context, k kind, name string) *call {
 
 // depth returns how many open steps are around the call.
 func (c *call) depth() (n int) {
-	for outer := c.outer; outer != nil; outer = outer.outer {
-		if outer.open {
+	for parent := c.parent; parent != nil; parent = parent.parent {
+		if parent.open {
 			n++
 		}
 	}
@@ -130,6 +132,7 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	}
 	r.clock++
 	c.made, c.began, c.open = r.clock, time.Now(), true
+	c.parent = r.lineages.parentOf(c)
 	r.firstRoot = cmp.Or(r.firstRoot, c.origin.root)
 	// The winner of a race may have its outcome before another goroutine makes a call.
 	if r.open > c.depth() || c.origin.root != r.firstRoot {

@@ -122,6 +122,7 @@ type Run struct {
 	// recorded is closed when the record that is on its way is answered. nil: there is none.
 	recorded chan struct{}
 
+	lineages lineages
 	contents contents
 	failures failures
 	waits    waits
@@ -141,7 +142,7 @@ type Run struct {
 func NewRun(host Host, steps []*pb.Step, children []*pb.Input, records [][]byte) *Run {
 	r := &Run{
 		host: host, saved: make(map[string]entry, len(steps)+len(children)), used: make(map[string]bool, len(steps)),
-		tries: map[journal.ID]int{}, journal: journal.Load(records),
+		tries: map[journal.ID]int{}, journal: journal.Load(records), lineages: lineages{},
 	}
 	r.origins.byPlace = map[uint64]origin{}
 	r.order = journal.NewOrder(&r.mu, r.journal)

@@ -40,7 +40,11 @@ func (r *Run) perform(ctx context.Context, c *call, f func(context.Context) ([]b
 	defer release()
 	var value []byte
 	var err error
-	inStep(func() { value, err = f(context.WithValue(inner, callKey{}, c)) })
+	inStep(func() {
+		endLineage := r.beginLineage(ctx, c)
+		defer endLineage()
+		value, err = f(context.WithValue(inner, callKey{}, c))
+	})
 	if err := r.afterFunction(inner, c, err); err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ type wait struct {
 	// suspend is nil for a call that can't go on in this pass.
 	suspend   *pb.Suspend
 	openEnded bool
-	// strays is how many steps are around it whose contexts it has not got.
+	// strays is how many steps are around it that only its stack shows: a tracer has replaced the goroutine's labels.
 	strays int
 }
 
@@ -191,7 +191,7 @@ func (ws *waits) count(w *wait, n int) {
 		ws.brief += n
 	}
 	ws.strays += n * w.strays
-	for c := w.call; c != nil; c = c.outer {
+	for c := w.call; c != nil; c = c.parent {
 		ran := c.waits == 0
 		c.waits += n
 		if c.open && ran != (c.waits == 0) {

@@ -77,6 +77,13 @@ func TestCheckReplay_FaultyHandler_FailsWithTheNameOfTheCall(t *testing.T) {
 			}
 			return step(ctx, "release", 1, nil)
 		}),
+		`skips the step "create"`: asHandler(func(ctx context.Context) error {
+			missing := step(ctx, "find", 1, errDeclined) == errDeclined //nolint:errorlint // the fault
+			if err := step(ctx, "log", 1, nil); err != nil || !missing {
+				return err
+			}
+			return step(ctx, "create", 1, nil)
+		}),
 		`after the step "last", instead of "1"`: func(ctx context.Context, _ worker.Task) ([]byte, error) {
 			return fmt.Append(nil, changing()), step(ctx, "last", 1, nil)
 		},

@@ -52,7 +52,11 @@ type Failure struct {
 	Then ID
 	// Acted means that the handler went on to another step or child.
 	Acted bool
-	Mode  Mode
+	// Rehearsed means that a copy of the error has led to Then, too. If that changes later, the code has changed.
+	Rehearsed bool
+	// Postponed, until the failure is first replayed, is an encoded TaskResult with the waits of the pass before.
+	Postponed []byte
+	Mode      Mode
 	// Eclipsed says whether an attempt has since ended with the error of an independent call.
 	Eclipsed Eclipse
 

@@ -14,10 +14,11 @@ import (
 //	call    = the 8 bytes of an ID, big-endian
 //	rest    = for opCalled and opReceived: count call...     the steps around the call
 //	          for opFailed: flags mode cancel eclipsed took then size error
+//	              and with flagPostponed: size postponed
 //	          otherwise nothing
 //
 // first is how many items precede the record, so that one which is sent twice changes nothing. A record whose first
-// is 0 begins the journal. flags has flagActed and flagPanicked; took is in milliseconds; then is a call.
+// is 0 begins the journal. flags has the constants below; took is in milliseconds; then is a call.
 type record struct {
 	first int
 	items []item
@@ -36,8 +37,10 @@ const (
 )
 
 const (
-	flagActed    = 1 << 0
-	flagPanicked = 1 << 1
+	flagActed     = 1 << 0
+	flagPanicked  = 1 << 1
+	flagRehearsed = 1 << 2
+	flagPostponed = 1 << 3
 )
 
 type item struct {
@@ -75,11 +78,24 @@ func appendFailure(b []byte, f *Failure) []byte {
 	if f.Panicked {
 		flags |= flagPanicked
 	}
+	if f.Rehearsed {
+		flags |= flagRehearsed
+	}
+	if f.Postponed != nil {
+		flags |= flagPostponed
+	}
 	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Eclipsed))
 	b = binary.AppendUvarint(b, uint64(f.Took.Milliseconds()))
 	b = appendID(b, f.Then)
-	b = binary.AppendUvarint(b, uint64(len(f.Error)))
-	return append(b, f.Error...)
+	b = appendSized(b, f.Error)
+	if f.Postponed != nil {
+		b = appendSized(b, f.Postponed)
+	}
+	return b
+}
+
+func appendSized(b, content []byte) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(content))), content...)
 }
 
 func decode(b []byte) (_ record, ok bool) {
@@ -123,6 +139,8 @@ func (in *reader) number(most int) int {
 	return int(n)
 }
 
+func (in *reader) sized() []byte { return in.bytes(in.number(len(in.rest))) }
+
 func (in *reader) id() ID { return ID(binary.BigEndian.Uint64(in.bytes(8))) }
 
 func (in *reader) item() item {
@@ -142,13 +160,16 @@ func (in *reader) item() item {
 }
 
 func (in *reader) failure() *Failure {
-	flags := in.number(flagActed | flagPanicked)
-	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0}
+	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed)
+	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0, Rehearsed: flags&flagRehearsed != 0}
 	f.Mode = Mode(in.number(int(RunAgain)))
 	f.Cancel = Cancel(in.number(int(TimedOut)))
 	f.Eclipsed = Eclipse(in.number(int(ByFailure)))
 	f.Took = time.Duration(in.number(int(LongestTook.Milliseconds()))) * time.Millisecond
 	f.Then = in.id()
-	f.Error = in.bytes(in.number(len(in.rest)))
+	f.Error = in.sized()
+	if flags&flagPostponed != 0 {
+		f.Postponed = in.sized()
+	}
 	return f
 }

@@ -47,13 +47,13 @@ func (r *Run) End(err error) Ending {
 		end.Err = r.verdict
 		r.forget(r.verdict, r.failures.all)
 	case r.failures.diverged:
-		end.Again = true
+		end = r.misunderstood()
 	case wasUnwound && !r.beatsSuspension(escaped):
 		end = r.suspension()
 	case r.host.Attempt.Err() != nil:
 		return end
 	case r.endsEarly(err, r.failures.all):
-		end.Again = true
+		end = r.misunderstood()
 	case err == nil:
 		return end
 	default:
@@ -98,6 +98,9 @@ func (r *Run) suspension() (end Ending) {
 	}
 	// The waits may depend on what a goroutine that was cut off does next, and a replay reaches that sooner.
 	if len(end.Waits) == 0 || r.waits.turnedAway && r.advanced && r.journal.Parallel() {
+		return Ending{Again: true}
+	}
+	if r.postpone(end.Waits) {
 		return Ending{Again: true}
 	}
 	return end

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
@@ -43,6 +44,8 @@ type failures struct {
 	doubts map[journal.ID][]*received
 	// diverged means that it has done something else instead, so this pass must not go on.
 	diverged bool
+	// postponed are the waits with which the last pass has ended, if this one is its rehearsal.
+	postponed []*pb.Suspend
 
 	// calledAt is the last Run.clock at which a call that can begin something was made.
 	calledAt int
@@ -134,14 +137,15 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	if f.entry == nil {
 		return
 	}
+	r.takePostponed(f)
 	if !f.entry.Acted {
 		r.failures.unacted = append(r.failures.unacted, f)
 	}
 	if then := f.entry.Then; then == 0 {
 		list := r.unfollowedIn(c.outer)
 		*list = append(*list, f)
-	} else if o.replay != nil && !f.echo && !r.order.MadeAgain(then) {
-		r.failures.doubts[then] = append(r.failures.doubts[then], f)
+	} else if o.replay != nil && !f.echo {
+		r.doubt(f)
 	}
 }
 
@@ -164,7 +168,10 @@ func (r *Run) follow(c *call, alive bool) {
 	if c.kind == checkpoint {
 		return
 	}
-	if _, doubted := fs.doubts[c.id]; doubted {
+	if doubts, doubted := fs.doubts[c.id]; doubted {
+		for _, f := range doubts {
+			r.setRehearsed(f)
+		}
 		delete(fs.doubts, c.id)
 		r.signalChange()
 	}

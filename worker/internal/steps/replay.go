@@ -77,6 +77,17 @@ func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 // A copy of an error can't be exact, and a handler may treat it differently from the original. So a failure stays in
 // doubt until the handler makes the call that came next in the earlier pass.
 
+// doubt puts a replayed failure in doubt, unless this pass or an earlier one has shown that its copy will do.
+func (r *Run) doubt(f *received) {
+	then := f.entry.Then
+	switch {
+	case r.order.MadeAgain(then):
+		r.setRehearsed(f)
+	case !f.entry.Rehearsed || !f.entry.Acted || f.resumed:
+		r.failures.doubts[then] = append(r.failures.doubts[then], f)
+	}
+}
+
 // inDoubt returns those of some failures that are still in doubt.
 func (r *Run) inDoubt(among []*received) (doubts []*received) {
 	if len(r.failures.doubts) == 0 {

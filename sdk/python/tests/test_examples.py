@@ -70,8 +70,8 @@ def test_readme_runs(balancer, python, tmp_path):
 
 def test_examples_of_steps_run(balancer, python, monkeypatch):
     monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
-    rows, order, agent = (
-        python(f"examples/steps/{n}.py") for n in ("import_rows", "order", "agent")
+    rows, order, agent, saga = (
+        python(f"examples/steps/{n}.py") for n in ("import_rows", "order", "agent", "saga")
     )
     with Client.sync(balancer.address) as client:
         client.answer(*order.stdout.readline().split()[-2:])
@@ -79,5 +79,6 @@ def test_examples_of_steps_run(balancer, python, monkeypatch):
     assert (
         re.findall(r"(?:stored crm-|imported )(\d+)", output(rows)) == "0 100 200 300 350".split()
     )
+    assert output(saga) == "card declined\nstock released\nsorry, no lamp\n"
     answer = "It is sunny in Lisbon."
     assert output(agent) == f"I will look it up. {answer} \nanswer: {answer}\n"

@@ -76,3 +76,22 @@ func previews(t T, b Backend) {
 		}
 	}
 }
+
+// journalAlone: a task whose only notes are those of its run's journal keeps them like any others.
+func journalAlone(t T, b Backend) {
+	first, second := task.JournalNote(0), task.JournalNote(1)
+	change := func(state, was task.State, pairs ...string) task.Change {
+		r := Small("a", state)
+		r.Durable = &task.Durable{Run: &task.Run{Origin: Epoch, Journal: task.RunJournal{Attempt: 1}}}
+		return WithNotes(Later(r, was), pairs...)
+	}
+	Write(t, b, New(Small("a", task.Running)))
+	Write(t, b, change(task.Running, task.Running, first, "one", second, "two"))
+	Write(t, b, change(task.Failed, task.Running, first, "", second, "", first, "kept"))
+	WantNotes(t, b, "a", first, "kept")
+	Write(t, b, change(task.Running, task.Failed))
+	WantNotes(t, b, "a", first, "kept")
+	Write(t, b, change(task.Succeeded, task.Running))
+	Write(t, b, task.Change{Forget: "a", Was: task.Succeeded})
+	WantNotes(t, b, "a")
+}

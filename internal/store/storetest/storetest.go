@@ -101,6 +101,7 @@ var Cases = []Case{
 	{"notes are deleted with their task", notesDeleted},
 	{"notes are refused with their change", notesRefused},
 	{"notes change without the record of an unfinished task", notesAlone},
+	{"a journal needs no other notes", journalAlone},
 	{"notes are read in pages, from a name for each task", notesPages},
 	{"a listing finds the tasks that wait", listWaiting},
 	{"what is given stays the caller's", ownership},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
@@ -32,6 +33,9 @@ func (s *session) suspend(a *pb.AssignTask, number uint32, wait *pb.Suspend) {
 	s.save(a, number, &pb.Save{Wait: wait})
 	s.answer(a, &pb.TaskResult{Failure: &pb.Failure{Reason: "CANCELLED", Retry: true}, Suspend: []*pb.Suspend{wait}})
 }
+
+// journalRecord is in the journal of a run, if its balancer knows journals.
+const journalRecord = "a decision"
 
 func savedSteps() []*pb.Step {
 	return []*pb.Step{{Name: "größe", Value: content("step", 2000), DurationMs: 7}, {Name: "cursor", Value: []byte("41"), Replace: true}}
@@ -62,7 +66,7 @@ func (f *filler) addRuns() {
 	defer w.leave()
 	a = w.next()
 	ask := &pb.EnqueueTask{Function: "approve", Manual: true}
-	children := w.save(a, 1, &pb.Save{Steps: savedSteps(), Children: []*pb.Child{
+	children := w.save(a, 1, &pb.Save{Steps: savedSteps(), Journal: []byte(journalRecord), Children: []*pb.Child{
 		{Name: "answered", Task: ask}, {Name: "awaited", Task: ask}, {Name: "left", Task: ask},
 		{Name: "detached", Task: &pb.EnqueueTask{Function: "audit"}, Detach: true},
 	}}).Children
@@ -123,6 +127,28 @@ func TestRollback_DatabaseWithRuns_IsContinuedByTheFirstReleaseWithThem(t *testi
 	stored := f.contents()
 	stop(t, f.Process)
 	old.open(t, url, dir).wantRunsToContinue(stored.tasks.GetTasks())
+}
+
+func TestRollback_ReleaseWithoutJournalsChangesARun_JournalAndDigestsStay(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
+	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
+	f.addRuns()
+	tasks := f.contents().tasks.GetTasks()
+	run := tasks[slices.IndexFunc(tasks, func(t *pb.Task) bool { return len(t.GetChildren()) > 0 })]
+	awaited := f.get(run.GetTaskId()).GetWaiting().GetTaskIds()[0]
+	stop(t, f.Process)
+
+	old := released(t, "57b4b32f").open(t, url, dir)
+	old.answer(awaited, "second")
+	old.await(run.GetTaskId(), pb.TaskState_TASK_STATE_QUEUED)
+	stop(t, old.Process)
+
+	a := today(t).open(t, url, dir).register(run.GetFunction()).next()
+	if len(a.GetJournal()) != 1 || string(a.GetJournal()[0]) != journalRecord || a.GetInputs()[1].GetDigest() != task.ChildDigest("approve", nil) {
+		t.Errorf("the run continues with the journal %q and the children %v", a.GetJournal(), a.GetInputs())
+	}
 }
 
 func TestRollback_StoreWithRuns_IsRefusedByTheLastReleaseWithout(t *testing.T) {

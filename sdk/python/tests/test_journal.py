@@ -8,6 +8,7 @@ import json
 import subprocess
 import sys
 from decimal import Decimal
+from urllib.error import URLError
 
 import pytest
 from conftest import until
@@ -265,6 +266,15 @@ def test_copy_of_an_error_is_exact_without_its_constructor(error):
     assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
     for name in "args", "errno", "filename", "start", "amount", "exceptions":
         assert repr(getattr(copy, name, None)) == repr(getattr(error, name, None))
+
+
+def test_copy_has_the_errors_within_its_fields():
+    copy, exact = copy_of(URLError(ConnectionRefusedError(errno.ECONNREFUSED, "refused")))
+    assert exact and type(copy.reason) is ConnectionRefusedError
+    assert copy.reason.errno == copy.args[0].errno == errno.ECONNREFUSED
+    error = ValueError()
+    error.itself = error
+    assert not copy_of(error)[1]
 
 
 def test_copy_imports_nothing_and_is_small():

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import sys
 import threading
 from collections import Counter
@@ -271,8 +272,8 @@ async def keeps_only_the_first(steps):
 
 
 async def counts_them(steps):
-    if count := len(await in_order(steps)):
-        raise RuntimeError(f"{count} have failed")
+    if errors := await in_order(steps):
+        raise RuntimeError(f"{len(errors)} have failed") from errors[0]
 
 
 async def asks_for_a_retry(steps):
@@ -324,6 +325,22 @@ async def test_one_retry_repeats_all_collected_failures(app, effects, collect, m
     ) == 1
 
 
+async def test_collected_failures_leave_a_compensated_one_alone(app, effects):
+    async def main(ctx: Context) -> None:
+        steps = [partial(ctx.step, name, effects.of(name, 1)) for name in "ab"]
+        first, charged = next(iter(await in_order(steps)), None), False
+        with contextlib.suppress(ConnectionError):
+            await ctx.step("charge", effects.of("charge", 1))
+            charged = True
+        if not charged:
+            await ctx.step("release", effects.of("release"))
+        if first:
+            raise first
+
+    await run_with_retries(app, main, max_attempts=2)
+    assert effects == {"a": 2, "b": 2, "charge": 1, "release": 1}
+
+
 @pytest.mark.parametrize("ending", ["release fails", "bug", "bug within except"])
 async def test_retry_by_hand_keeps_a_failure_that_was_acted_on(app, effects, ending):
     async def main(ctx: Context) -> str:
@@ -341,6 +358,34 @@ async def test_retry_by_hand_keeps_a_failure_that_was_acted_on(app, effects, end
         assert await reason_of(app.result()) == "PANIC"
         await app.client.retry("main")
     assert await app.result() == "released" and effects["charge"] == 1
+
+
+@pytest.mark.parametrize("outage", ["own raise", "callee in except", "built-in in except"])
+async def test_lasting_error_keeps_a_compensated_failure(app, effects, outage, tmp_path, caplog):
+    async def main(ctx: Context) -> str:
+        declined = False
+        try:
+            await ctx.step("charge", effects.of("charge", 1, partial(Declined, code=51)))
+        except Declined:
+            declined = True
+            if outage != "own raise":
+                await ctx.step("release", effects.of("release"))
+            if outage == "callee in except":
+                effects.of("query", 4)()
+            if outage == "built-in in except" and ctx.attempt <= 4:
+                os.stat(tmp_path / "missing")
+        if declined and outage == "own raise":
+            await ctx.step("release", effects.of("release"))
+            if ctx.attempt <= 4:
+                raise RuntimeError("the database is down")
+        return "released" if declined else "shipped"
+
+    await app.start(main)
+    for _ in range(4):
+        assert await reason_of(app.result()) == "PANIC"
+        await app.client.retry("main")
+    assert await app.result() == "released" and effects["charge"] == effects["release"] == 1
+    assert "does not repeat its failed step 'charge'" in caplog.text
 
 
 @pytest.mark.parametrize("error", [None, Retry(), Snooze("1ms"), RuntimeError("not ready")])
@@ -366,6 +411,36 @@ async def test_polling_handler_asks_once_for_each_sleep(app, effects):
         return -1
 
     assert await app.run(main) == 3 and effects == {"poll": 4}
+
+
+@pytest.mark.parametrize("counter", ["attempt", "checkpoint"])
+async def test_polling_handler_with_its_own_counter_asks_again(app, effects, counter):
+    async def main(ctx: Context) -> int:
+        turn = ctx.saved("turn", 0)
+        while ctx.attempt < 12:
+            with contextlib.suppress(ConnectionError):
+                await ctx.step("poll", effects.of("poll", 3))
+                return turn
+            if counter == "checkpoint":
+                turn += 1
+                await ctx.checkpoint("turn", turn)
+            await ctx.sleep_durably(f"pause/{turn or ctx.attempt}", "20ms")
+        return -1
+
+    assert await app.run(main) == 3 * (counter == "checkpoint") and effects == {"poll": 4}
+
+
+async def test_failure_stays_after_a_checkpoint_that_repeats(app, effects):
+    async def main(ctx: Context) -> str:
+        ctx.saved("state", "")
+        try:
+            await ctx.step("charge", effects.of("charge", 1))
+        except ConnectionError:
+            await ctx.checkpoint("state", "declined")
+            await ctx.sleep_durably("pause", "20ms")
+        return ctx.saved("state", "")
+
+    assert await app.run(main) == "declined" and effects == {"charge": 1}
 
 
 async def test_loop_over_one_name_begins_anew_after_the_attempt_has_timed_out(app, effects):
@@ -411,6 +486,19 @@ async def test_step_runs_again_if_a_copy_of_its_error_is_not_enough(app, effects
     assert effects["charge"] == 2
 
 
+async def test_counter_of_failures_does_not_discredit_a_copy(app, effects):
+    async def main(ctx: Context) -> None:
+        try:
+            await ctx.step("charge", effects.of("charge", 1, Unsavable))
+        except Unsavable:
+            await ctx.checkpoint("failures", ctx.saved("failures", 0) + 1)
+            await ctx.step("release", effects.of("release"))
+            await wake(ctx)
+
+    await app.run(main)
+    assert effects == {"charge": 1, "release": 1}
+
+
 @pytest.mark.parametrize("later", [[3, 2, 1, 1], [3, 4, 1], [1, 1, 2, 3, 4]])
 async def test_each_item_of_a_reordered_list_gets_its_own_result(app, later):
     async def main(ctx: Context) -> list[str]:
@@ -430,6 +518,26 @@ async def test_swapped_contents_of_single_children_fail_the_task(app, start):
 
     with pytest.raises(TaskFailed, match="CHILDREN_REORDERED: the child 'item/.' now has the"):
         await app.run(main)
+
+
+async def test_loop_may_give_each_child_the_current_date(app, effects):
+    async def main(ctx: Context) -> list[str]:
+        reports = []
+        for i in range(3):
+            reports.append(await ctx.call(f"report/{i}", pay, effects["day"]))
+            await ctx.step(f"night/{i}", effects.of("day"))
+        return reports
+
+    assert await app.run(main) == ["paid 0", "paid 1", "paid 2"]
+
+
+async def test_list_whose_timestamps_have_caught_up_starts_no_further_child(app):
+    async def main(ctx: Context) -> list[str]:
+        times = [1, 1, 2] if ctx.attempt == 1 else [2, 2, 2]
+        return await ctx.wait_all(await ctx.start_all("all", pay, times))
+
+    assert await app.run(main) == ["paid 1", "paid 1", "paid 2"]
+    assert len(await app.children()) == 3
 
 
 async def test_payload_that_merely_differs_is_logged_once(app, caplog, monkeypatch):

@@ -24,24 +24,26 @@ class Contents:
     def __init__(self, on_change: Callable[[str], object]) -> None:
         self._on_change = on_change
         self._digests: dict[str, int] = {}  # of the children that exist
-        self._names: dict[int, str] = {}  # of one child of earlier attempts with each digest
-        self._displaced: dict[int, str] = {}  # those whose names have met other content
+        # The two halves of a swap, by the digest of its content. Either alone may be a timestamp.
+        self._displaced: dict[int, str] = {}  # a child that has it, whose name has met another
+        self._strayed: dict[int, str] = {}  # a name that has met it, without a child that has it
 
-    def add(self, name: str, digest: int, is_new: bool = False) -> None:
-        """A new child proves no swap: it may share a timestamp with the calls of older ones."""
+    def add(self, name: str, digest: int) -> None:
         self._digests[name] = digest
-        if digest and not is_new:
-            self._names.setdefault(digest, name)
 
     def check(self, name: str, digest: int) -> None:
         """Raise Fail if one child would get the result of another."""
         own = self._digests.get(name)
         if not digest or own in (0, digest):
             return
-        if other := (self._displaced if own is None else self._names).get(digest):
-            raise reordered(f"the child {quote(name)} now has the payload of {quote(other)}")
+        self._strayed[digest] = name
         if own:
             self._displaced[own] = name
+        for content in digest, own:
+            if content in self._displaced and content in self._strayed:
+                taker, owner = self._strayed[content], self._displaced[content]
+                raise reordered(f"the child {quote(taker)} now has the payload of {quote(owner)}")
+        if own:
             self._on_change(name)
 
     def match(self, name: str, digests: Sequence[int], is_free: Callable[[str], bool]) -> list[str]:
@@ -53,17 +55,24 @@ class Contents:
         further = (f"{name}/{i}" for i in itertools.count(len(own)))
         existing = [each for each in own if each in self._digests]
         existing += filter(is_free, itertools.takewhile(self._digests.__contains__, further))
-        by_digest: dict[int, deque[str]] = {}
-        for each in existing:
-            by_digest.setdefault(self._digests[each], deque()).append(each)
-        if 0 in by_digest or 0 in digests:
+        if 0 in digests or not all(map(self._digests.get, existing)):
             return own
-        found = [names.popleft() if (names := by_digest.get(each)) else "" for each in digests]
-        if all(match in ("", default) for match, default in zip(found, own, strict=True)):
-            self._note_changes(own, digests)
+        wanted = dict(zip(own, digests, strict=True))
+        changed = {n: digest for n, digest in wanted.items() if self._digests.get(n) != digest}
+        displaced: dict[int, deque[str]] = {}  # the children whose names have lost their items
+        for each in existing:
+            if each in changed or each not in wanted:
+                displaced.setdefault(self._digests[each], deque()).append(each)
+        if displaced.keys().isdisjoint(digests):
+            if first := next(filter(self._digests.__contains__, changed), ""):
+                self._on_change(first)
             return own
         spare = self._unused(name, len(own), is_free)
-        return [match or next(spare) for match in found]
+        moved = {
+            each: names.popleft() if (names := displaced.get(digest)) else next(spare)
+            for each, digest in changed.items()
+        }
+        return [moved.get(each, each) for each in own]
 
     def check_rematch(self, name: str, started: Sequence[str], digests: Sequence[int]) -> None:
         """Raise Fail if an item has two children: it came late to light that it had one."""
@@ -72,13 +81,6 @@ class Contents:
             if child not in matched and self._digests.get(child) in wanted:
                 why = "an attempt has ended while it started them, and an item now has two children"
                 raise reordered(f"the items of {quote(name)} have changed their order: {why}")
-
-    def _note_changes(self, names: Sequence[str], digests: Sequence[int]) -> None:
-        pairs = zip(names, digests, strict=True)
-        if changed := next(
-            (n for n, digest in pairs if self._digests.get(n, digest) != digest), ""
-        ):
-            self._on_change(changed)
 
     def _unused(self, name: str, length: int, is_free: Callable[[str], bool]) -> Iterator[str]:
         for i in itertools.count():

@@ -2,7 +2,8 @@
 
 A description is stored JSON. It has the names of the error's `classes`, the nearest first, and its
 `text`; where they exist, its `args`, its `fields`, its `cause` and a group's `members`; and `lossy`
-if something was left out. A copy imports nothing, and runs no constructor of the application.
+if something was left out. An argument or field that is an error is {"$class": "error", "value": its
+description}. A copy imports nothing, and runs no constructor of the application.
 """
 
 import contextlib
@@ -33,12 +34,13 @@ def rebuild(saved: dict[str, Any]) -> tuple[BaseException, bool]:
     for name in saved.get("classes", ()):
         for kind in (found := _classes_named(name))[-1:]:
             with contextlib.suppress(Exception):  # a class of an extension may refuse this
-                error = _instance(kind, saved, [member for member, _ in members])
+                args = [_read(each) for each in saved.get("args", [saved["text"]])]
+                error = _instance(kind, [arg for arg, _ in args], [each for each, _ in members])
                 exact = name == saved["classes"][0] and len(found) == 1 and "lossy" not in saved
                 exact &= _restore_fields(error, saved) and _text(error) == saved["text"]
                 if "cause" in saved:
                     error.__cause__ = rebuild(saved["cause"])[0]
-                return error, exact and all(each for _, each in members)
+                return error, exact and all(each for _, each in members + args)
     return Exception(saved.get("text", "")), False
 
 
@@ -96,6 +98,8 @@ class _Describer:
                 self._lossy = True
 
     def _small(self, value: object) -> object:
+        if isinstance(value, BaseException) and self._errors > 0:  # as the reason of a URLError
+            return {"$class": "error", "value": self.describe(value)}
         try:
             written = nested.write(value, _is_harmless)
             size = len(json.dumps(written))
@@ -138,8 +142,7 @@ def _classes_named(name: str) -> list[type[BaseException]]:
     return list(found.values())
 
 
-def _instance(kind: type, saved: dict[str, Any], members: list[BaseException]) -> BaseException:
-    args = [nested.read(each, _is_harmless) for each in saved.get("args", [saved["text"]])]
+def _instance(kind: type, args: list[Any], members: list[BaseException]) -> BaseException:
     if members:
         args.append(members)
     builtins: list[Any] = [each for each in kind.__mro__ if each.__module__ == "builtins"]
@@ -155,7 +158,8 @@ def _restore_fields(error: BaseException, saved: dict[str, Any]) -> bool:
     complete = True
     for name, written in saved.get("fields", {}).items():
         try:
-            value = nested.read(written, _is_harmless)
+            value, exact = _read(written)
+            complete &= exact
             slot = getattr(type(error), name, None)
             if isinstance(slot, types.MemberDescriptorType):
                 slot.__set__(error, value)
@@ -164,6 +168,13 @@ def _restore_fields(error: BaseException, saved: dict[str, Any]) -> bool:
         except Exception:
             complete = False
     return complete
+
+
+def _read(written: Any) -> tuple[Any, bool]:
+    """Return an argument or a field, and whether it is exact."""
+    if nested.names_class(written) and written["$class"] == "error":
+        return rebuild(written["value"])
+    return nested.read(written, _is_harmless), True
 
 
 def _text(value: object) -> str:

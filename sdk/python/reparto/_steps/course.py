@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import contextvars
+import logging
 import sys
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
@@ -20,11 +21,13 @@ from .failures import Failure
 from .host import Host
 from .journal import Journal, LastRecord
 from .names import Names
-from .records import Entry, Event, Kind, key_of
+from .records import Entry, Event, Kind, cursor_key, key_of
 from .saves import check_answer
 from .scope import Pass, Scope, Ticket
 
 T = TypeVar("T")
+
+log = logging.getLogger("reparto")
 
 _AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
 _MOST_REORDERS = 8  # before the end of one pass: each may rewrite the whole journal
@@ -56,7 +59,7 @@ class Course:
         self.last_record = LastRecord()
         #: The steps whose `interrupt` the end of the attempt must call.
         self.on_cancel: set[Call] = set()
-        self._host, self._saved = host, saved
+        self._task, self._host, self._saved = task, host, saved
         self._journal = Journal(task, host.send if host.knows_journals else None)
         began = now() - (time.monotonic() - host.began)
         self._pass = Pass(self._journal, self.activity, others, began, host.remaining)
@@ -132,7 +135,8 @@ class Course:
     async def begin_checkpoint(self, name: str, value: bytes) -> None:
         if self._host.observer and self._scope() is self._top:
             self._host.observer.called(Kind.CHECKPOINT, name, value)
-        self._scope().note_call(key_of(Kind.CHECKPOINT, name))
+        key = cursor_key(name, value) if self.names.is_read(name) else key_of(Kind.CHECKPOINT, name)
+        self._scope().note_call(key)
         self._check_copies()
         await self._commit(Kind.CHECKPOINT, name)
 
@@ -220,7 +224,10 @@ class Course:
             if error is not None:
                 self._journal.drop_unsent()
                 self._tidy_journal()
-                self._plan(self._top, error).apply(self._journal)
+                plan = self._plan(self._top, error)
+                plan.apply(self._journal)
+                if plan.kept:
+                    self._warn_of_kept_failure(plan.kept)
         finally:
             if suspended := bool(self.activity.suspension):
                 self._tidy_journal()
@@ -296,19 +303,29 @@ class Course:
 
     def _run_again_without(self, copies: list[Failure]) -> None:
         saved = self._finished_steps()
-        for entry in filter(None, (copy.entry for copy in copies)):
-            if entry.key.startswith(Kind.STEP) and entry.key not in saved:
+        for copy in copies:
+            if not (entry := copy.entry):
+                continue
+            if not copy.exact and entry.key.startswith(Kind.STEP) and entry.key not in saved:
                 self._journal.update(entry, rerun=True)
             else:
                 self._journal.drop([entry])
-        kind = copies[0].entry and (copies[0].entry.error or {}).get("classes", [""])[0]
-        self._host.note_flaw(
-            f"copy of {kind}",
-            f"the step {quote(copies[0].name)} must run again, since the handler needs a part of "
-            f"its {kind} that can't be saved: catch that inside the step, and return a value or "
-            "raise a class with plain fields",
-        )
+        if inexact := next((copy for copy in copies if not copy.exact), None):
+            kind = inexact.entry and (inexact.entry.error or {}).get("classes", [""])[0]
+            self._host.note_flaw(
+                f"copy of {kind}",
+                f"the step {quote(inexact.name)} must run again, since the handler needs a part of "
+                f"its {kind} that can't be saved: catch that inside the step, and return a value "
+                "or raise a class with plain fields",
+            )
         self.activity.abort(Snooze(_AT_ONCE))
+
+    def _warn_of_kept_failure(self, name: str) -> None:
+        message = (
+            "task %s of %s does not repeat its failed step %s, since other calls have followed it: "
+            "if it should, raise the handler's error from that of the step, or raise Retry"
+        )
+        log.warning(message, self._task.task_id, self._task.function, quote(name))
 
     def _finished_steps(self) -> set[str]:
         return {key_of(Kind.STEP, name) for name in list(self._saved)}

@@ -9,7 +9,7 @@ from . import branches
 from .branches import Branch
 from .copies import members_of
 from .journal import Journal
-from .records import Entry, Kind
+from .records import Entry, Kind, without_value
 
 #: With these, a handler says what should become of its task.
 VERDICTS = Fail, Retry, Snooze
@@ -18,6 +18,7 @@ VERDICTS = Fail, Retry, Snooze
 _WRAPPERS = *VERDICTS, asyncio.CancelledError, asyncio.TimeoutError
 _MOST_LINKS = 32  # from an error to its causes and members
 _EFFECTS = Kind.STEP, Kind.START, Kind.CALL, Kind.CHECKPOINT
+_PAUSES = Kind.SLEEP, Kind.CURSOR
 
 
 @dataclass(eq=False)
@@ -47,7 +48,7 @@ class Failures:
         self._by_error: dict[int, list[Failure]] = {}  # by its id
         self._unacted: dict[str, list[Entry]] = {}  # by key
         self._unfollowed: dict[Branch, Entry] = {}  # the last of each, until its next call
-        # Inexact copies, after which the handler has not yet made the call that it made at first.
+        # Doubtful copies, after which the handler has not yet made the call that it made at first.
         self._doubts: dict[str, list[Failure]] = {}  # by the key of that call
         self._made: set[str] = set()  # the keys of all calls
 
@@ -64,8 +65,9 @@ class Failures:
             # The next call of a pool's thread may belong to any other job.
             if not branches.is_borrowed(failure.branch):
                 self._unfollowed[failure.branch] = entry
-        elif not failure.exact and (entry.then == entry.key or entry.then not in self._made):
-            self._doubts.setdefault(entry.then, []).append(failure)
+        elif entry.then == entry.key or entry.then not in self._made:
+            if _is_doubtful(failure, entry):
+                self._doubts.setdefault(entry.then, []).append(failure)
 
     def knows(self, error: BaseException) -> bool:
         return id(error) in self._by_error
@@ -75,6 +77,7 @@ class Failures:
         if not self.all:
             return
         self._doubts.pop(key, None)
+        self._doubts.pop(without_value(key), None)
         if entry := self._unfollowed.pop(branch, None):
             self._journal.update(entry, then=key)
         while self._unfollowed and branches.has_ended(next(reversed(self._unfollowed))):
@@ -85,7 +88,7 @@ class Failures:
 
     def note_acted(self, key: str) -> None:
         for entry in self._unacted.pop(key, ()):
-            self._journal.update(entry, acted=True)
+            self._journal.update(entry, acted=True, then=without_value(entry.then))
 
     def note_handling(self, error: BaseException) -> None:
         """Record that the handler makes a call while it handles an error."""
@@ -119,11 +122,21 @@ class Failures:
         return [f for f in doubts if f.branch is branch or branches.has_ended(f.branch)]
 
     def unrecognized_at_end(self, error: BaseException | None) -> list[Failure]:
-        found = [failure for each in self._doubts.values() for failure in each]
+        found = [f for each in self._doubts.values() for f in each if not f.exact]
         if isinstance(error, (AttributeError, TypeError)) and not self.knows(error):
             lacking = self._by_error.get(id(getattr(error, "obj", None)), [])
             found += (f for f in self.nearest(error, implicit=True) + lacking if not f.exact)
         return found
+
+
+def _is_doubtful(failure: Failure, entry: Entry) -> bool:
+    """Report whether the step must run again if the handler now continues otherwise.
+
+    That includes a handler that polls, and names its pauses by a counter of its own: it would
+    begin a new pause in each pass, and never get past the failure.
+    """
+    only_paused = entry.then.startswith(_PAUSES) and not entry.acted
+    return not failure.exact or only_paused and not failure.fresh
 
 
 def _with_members(error: BaseException) -> Iterator[BaseException]:

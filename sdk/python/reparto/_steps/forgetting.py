@@ -5,11 +5,13 @@ The next attempt runs their steps again. The others stay, since the handler has 
 
 import asyncio
 import concurrent.futures
+import dis
 import itertools
 import traceback
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
+from types import CodeType
 from typing import Any
 
 from .copies import class_name, members_of
@@ -45,6 +47,8 @@ class Forgetting:
     total: bool = False
     #: Only failures of earlier attempts have caused the error, so this attempt has tried nothing.
     futile: bool = False
+    #: The name of a failed step of an earlier attempt that stays, since the error names none.
+    kept: str = ""
 
     def apply(self, journal: Journal) -> None:
         after_change = False
@@ -74,12 +78,15 @@ def plan(entries: list[Entry], failures: Failures, error: BaseException) -> Forg
             f.entry and f.entry.survived == signature and not f.entry.handled for f in named
         )
         if stale and all(f.entry and f.entry.follows_change for f in named):
-            result.forgotten |= _passed_over(entries, result.forgotten, signature)
+            later = _passed_over(entries, result.forgotten, signature)
+            result.forgotten |= later & _caught_alike(failures, named[0])
     elif _is_verdict(error):
         result.forgotten, result.total, stale = set(filter(_is_setback, entries)), True, False
     else:
-        result.forgotten = _blocking(entries, failures, error, signature)
+        result.forgotten = _replaced(failures, error, signature)
         stale = bool(result.forgotten)
+        old = (f.name for f in failures.all if f.entry and f.entry.acted and f.entry.survived)
+        result.kept = "" if stale else next(old, "")
     result.forgotten |= {entry for entry in entries if entry.failed and not entry.acted}
     result.keys |= {entry.key for entry in result.forgotten if entry.failed}
     result.futile = stale and not any(failure.fresh for failure in failures.all)
@@ -108,17 +115,36 @@ def _passed_over(entries: list[Entry], escaping: set[Entry], kind: str) -> set[E
     return {entry for entry in noted if entry.error and kind in entry.error.get("classes", ())}
 
 
-def _blocking(
-    entries: list[Entry], failures: Failures, error: BaseException, signature: str
-) -> set[Entry]:
-    """Return the failures that would make all further attempts end with this error.
+def _caught_alike(failures: Failures, escaping: Failure) -> set[Entry]:
+    """Return the failures that were caught at a line through which the escaping one has come."""
+    lines = set(_lines(escaping.error))
+    return {f.entry for f in failures.all if f.entry and next(_lines(f.error), None) in lines}
 
-    The error names none, as in RuntimeError("3 have failed"), but has ended the last attempt too.
+
+def _lines(error: BaseException) -> Iterator[tuple[CodeType, int]]:
+    """Yield those that an error has passed, the last first."""
+    return ((frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__))
+
+
+def _replaced(failures: Failures, error: BaseException, signature: str) -> set[Entry]:
+    """Return the failures whose `except` raises this error without `from`, as in the last attempt.
+
+    An error of a function that is called there is unrelated, however often it comes.
     """
-    wrapped = {failure.entry for failure in failures.nearest(error, implicit=True)}
-    survivors = (entry for entry in entries if entry.survived == signature)
-    found = {entry for entry in survivors if not entry.handled or entry in wrapped}
-    return set() if isinstance(error, _BUGS) else found
+    if isinstance(error, _BUGS) or not _is_raised_in_except(error):
+        return set()
+    wrapped = (failure.entry for failure in failures.nearest(error, implicit=True))
+    return {entry for entry in wrapped if entry and entry.survived == signature}
+
+
+def _is_raised_in_except(error: BaseException) -> bool:
+    """Report whether it comes from a `raise` in the function that has caught its context."""
+    origin, caught = error.__traceback__, error.__context__ and error.__context__.__traceback__
+    while origin and origin.tb_next:
+        origin = origin.tb_next
+    if not (origin and caught and origin.tb_frame.f_code is caught.tb_frame.f_code):
+        return False
+    return origin.tb_frame.f_code.co_code[origin.tb_lasti] == dis.opmap["RAISE_VARARGS"]
 
 
 def _collected(failures: Failures, named: list[Failure], error: BaseException) -> list[Failure]:

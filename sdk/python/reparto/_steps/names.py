@@ -19,6 +19,7 @@ class Names:
     def __init__(self, task: pb.AssignTask) -> None:
         self._lock = threading.Lock()
         self._used: set[str] = set()  # in this attempt
+        self._read: set[str] = set()  # by `saved`, in this attempt
         self._kinds = {each.name: "child" for each in task.inputs if each.name} | {
             step.name: "sleep" if step.slept else "checkpoint" if step.replace else "step"
             for step in task.steps
@@ -48,8 +49,13 @@ class Names:
         with self._lock:
             self._used.difference_update(names)
 
-    def check_readable(self, name: str) -> None:
+    def note_read(self, name: str) -> None:
+        """Raise Fail unless the name may have a value."""
         self._check(name, "step" if self._kinds.get(name) == "step" else "checkpoint")
+        self._read.add(name)
+
+    def is_read(self, name: str) -> bool:
+        return name in self._read
 
     def _check(self, name: str, kind: str) -> None:
         check_name(name)

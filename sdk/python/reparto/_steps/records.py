@@ -13,6 +13,7 @@ import base64
 import enum
 import hashlib
 import json
+import zlib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -33,6 +34,7 @@ class Kind(str, enum.Enum):
     CALL = "c"
     WAIT = "w"
     CHECKPOINT = "k"
+    CURSOR = "u"  # a checkpoint that the handler has read; see `cursor_key`
 
 
 class Event(str, enum.Enum):
@@ -60,7 +62,7 @@ class Entry:
     cause: str = ""
     #: The key of the handler's next call after the failure.
     then: str = ""
-    #: Another step, child or checkpoint has followed the failure.
+    #: Another step, child or checkpoint has followed the failure. A cursor does not count.
     acted: bool = False
     #: That was within an `except` or `finally` for it.
     handled: bool = False
@@ -108,6 +110,15 @@ def key_of(kind: Kind, name: str) -> str:
     if len(encoded) > _LONGEST_NAME:
         name = base64.b64encode(hashlib.sha256(encoded).digest()[:9]).decode()
     return kind + name
+
+
+def cursor_key(name: str, value: bytes) -> str:
+    """Return the letter, eight digits for the new value, and the key of the checkpoint."""
+    return Kind.CURSOR + f"{zlib.crc32(value):08x}" + key_of(Kind.CHECKPOINT, name)
+
+
+def without_value(key: str) -> str:
+    return key[9:] if key.startswith(Kind.CURSOR) else key
 
 
 def encode(

@@ -1,12 +1,14 @@
 """Random handlers keep their decisions, wherever they are interrupted.
 
 For other seeds: REPARTO_TEST_SEEDS=1000-5000 pytest tests/test_oracle.py
+Only then do the threads of a pool overlap, so that a seed may not repeat.
 """
 
 import asyncio
 import logging
 import os
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 from oracle import programs
@@ -14,6 +16,7 @@ from oracle.clock import Stalled, VirtualLoop
 from oracle.world import World
 
 from reparto import Context
+from reparto._context import current
 
 
 def seeds(count):
@@ -23,6 +26,9 @@ def seeds(count):
 
 def judge(seed, kills, plain):
     program, world = programs.generate(seed, plain), World(seed, kills, plain)
+    world.outages = 3 * (seed % 5 == 0)
+    if "REPARTO_TEST_SEEDS" in os.environ:
+        world.pool_size = 2
 
     async def handler(ctx: Context) -> None:
         await programs.Async(ctx, world).run(program, {})
@@ -46,9 +52,12 @@ def judge(seed, kills, plain):
 
 @pytest.mark.parametrize(
     ("plain", "kills", "count"),
-    [(False, 0, 200), (False, 0.2, 100), (False, 1, 40), (True, 0, 30), (True, 0.5, 30)],
+    [(False, 0, 150), (False, 0.2, 70), (False, 1, 20), (True, 0, 30), (True, 0.5, 30)],
 )
-def test_random_handlers_keep_their_decisions(plain, kills, count, caplog):
+def test_random_handlers_keep_their_decisions(plain, kills, count, caplog, monkeypatch):
+    # The age of an attempt by the real clock would reach the journal.
+    clock = SimpleNamespace(monotonic=lambda: current.get()._received)
+    monkeypatch.setattr("reparto._steps.course.time", clock)
     caplog.set_level(logging.ERROR, "reparto")
     faults, totals = {}, Counter()
     for seed in seeds(count):

@@ -67,7 +67,7 @@ def generate(seed, plain=False):
             made.fails = rng.choice([()] * 14 + [[1]] * 5 + [[1, 2], [1, 2], [2], ALWAYS])
         return made
 
-    last = [Node("nap", "sleep"), Node("last", "step")]
+    last = [Node("nap", "sleep"), Node("query", "query"), Node("last", "step")]
     return Node("top", "seq", [node(3, False), node(2, False), *last])
 
 
@@ -119,6 +119,9 @@ class Async(_Interpreter):
             self._end(node, number)
 
         await self.ctx.step(node.name, effect)
+
+    async def query(self, node, seen):
+        self.world.query()
 
     async def loop(self, node, seen):
         try:
@@ -279,6 +282,9 @@ class Plain(_Interpreter):
 
         self.ctx.step(node.name, effect)
 
+    def query(self, node, seen):
+        self.world.query()
+
     def loop(self, node, seen):
         try:
             self.step(node, seen)
@@ -335,8 +341,9 @@ class Plain(_Interpreter):
         return self.ctx.step(node.name, lambda: self.seq(node, seen))
 
     def pool(self, node, seen):
-        variables = [contextvars.copy_context() for _ in node.parts]
-        with ThreadPoolExecutor(2) as pool:
-            pairs = zip(variables, node.parts, strict=True)
-            futures = [pool.submit(each.run, self.run, part, seen) for each, part in pairs]
+        jobs = {}
+        with ThreadPoolExecutor(self.world.pool_size) as pool:
+            for part in self.world.random.sample(node.parts, len(node.parts)):
+                jobs[part.name] = pool.submit(contextvars.copy_context().run, self.run, part, seen)
+        futures = [jobs[part.name] for part in node.parts]
         return _joined(seen, [future.exception() or future.result() for future in futures])

@@ -40,6 +40,8 @@ class World:
         self.answered = set()  # the manual children that have their answers
         self.reasons = {}  # the decisions on which each child depends
         self.failing_children = set()
+        self.pool_size = 1  # the seed does not determine how more threads interleave
+        self.outages = 0  # how often `query` will still fail
         self._kills, self._threads = kills, threads
         self._decided = {}
         self._finished = set()  # the steps whose work has ended since the last kill
@@ -76,6 +78,12 @@ class World:
         with self._lock:
             if not ctx.cancelled:
                 self._finished.add(name)
+
+    def query(self):
+        """Stand for a service that the handler uses outside its steps."""
+        if self.outages:
+            self.outages -= 1
+            raise ConnectionError("the database is down")
 
     def point(self, ctx, *place):
         if not ctx.cancelled and place not in self._points:
@@ -184,7 +192,7 @@ class World:
     async def run(self, function):
         """Return the reason of the task's failure, or "" if it has succeeded."""
         worker = Worker("unused:1")
-        worker.task("f", retry_on=(Down, asyncio.TimeoutError))(function)
+        worker.task("f", retry_on=(Down, asyncio.TimeoutError, ConnectionError))(function)
         executor = Executor(worker._settings, worker._handlers, _answers.Answers())
         try:
             for attempt in range(1, MOST_PASSES):

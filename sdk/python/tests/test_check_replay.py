@@ -2,13 +2,15 @@
 
 import asyncio
 import itertools
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
 import pytest
 
-from reparto import ChildFailed, Context, Fail, Retry, Worker, testing
+from reparto import ChildFailed, Context, Fail, Retry, State, Worker, testing
+from reparto._fake import transport
 
 
 @pytest.fixture
@@ -142,19 +144,80 @@ def test_one_line_turns_it_on_for_a_fake_that_exists(ticks):
             fake.drain()
 
 
-@pytest.mark.parametrize("sleep", [None, "4d"])
-async def test_manual_child_expires(sleep, monkeypatch):
-    async def main(ctx: Context) -> str:
-        ask = await ctx.start("ask", "approve", manual=True, time_to_live="72h")
-        if sleep:
-            await ctx.sleep_durably("nap", sleep)
-        try:
-            return (await ask.result()).decode()
-        except ChildFailed as error:
-            return error.reason
+async def asks(ctx: Context, sleep: str) -> str:
+    ask = await ctx.start("ask", "approve", manual=True, time_to_live="72h")
+    if sleep:
+        await ctx.sleep_durably("nap", sleep)
+    try:
+        return (await ask.result()).decode()
+    except ChildFailed as error:
+        return error.reason
 
-    monkeypatch.setattr("reparto._fake.transport._ANSWER_SECONDS", 10_000 if sleep else 0)
-    assert await check(main) == "TASK_EXPIRED"
+
+@pytest.fixture
+def hasty(monkeypatch):
+    """Let a blocked wait look often, and overlook the threads that other tests have left."""
+    every, left = threading.enumerate, set(threading.enumerate()) - {threading.current_thread()}
+    monkeypatch.setattr(threading, "enumerate", lambda: [t for t in every() if t not in left])
+    monkeypatch.setattr("reparto._fake.transport._ANSWER_SECONDS", 0.001)
+
+
+@pytest.mark.parametrize("sleep", ["", "4d"])
+async def test_manual_child_expires(sleep, hasty):
+    async with testing.FakeClient(worker_with(asks), check_replay=True) as fake:
+        assert await fake.run("main", sleep) == b"TASK_EXPIRED"
+
+
+def test_manual_child_expires_in_a_blocking_wait(hasty):
+    with testing.FakeSyncClient(worker_with(asks)) as fake:
+        assert fake.run("main") == b"TASK_EXPIRED"
+
+
+@pytest.mark.parametrize("helper", ["task", "timer", "thread"])
+async def test_manual_child_stays_while_the_test_may_answer(helper, hasty, monkeypatch):
+    def look():
+        if not (alone := is_alone()):
+            looked.set()
+            looked_in_thread.set()
+        return alone
+
+    async def in_task():
+        await looked.wait()
+        await fake.answer(ask, "yes")
+
+    def in_thread():
+        looked_in_thread.wait()
+        asyncio.run_coroutine_threadsafe(fake.answer(ask, "yes"), loop)
+
+    def in_timer():
+        if looked.is_set():
+            in_thread()
+        else:
+            loop.call_later(0.01, in_timer)
+
+    is_alone, loop = transport._is_alone, asyncio.get_running_loop()
+    looked, looked_in_thread = asyncio.Event(), threading.Event()
+    monkeypatch.setattr(transport, "_is_alone", look)
+    async with testing.FakeClient(worker_with(asks)) as fake:
+        main = await fake.enqueue("main")
+        await fake.drain()
+        ask = fake.tasks[-1].id
+        {
+            "task": lambda: loop.create_task(in_task()),
+            "timer": in_timer,
+            "thread": threading.Thread(target=in_thread, daemon=True).start,
+        }[helper]()
+        assert await fake.wait(main) == b"yes"
+
+
+def test_advance_lets_a_manual_child_expire():
+    with testing.FakeSyncClient(worker_with(asks)) as fake:
+        main = fake.enqueue("main")
+        fake.drain()
+        fake.advance("71h")
+        assert fake.tasks[-1].state is State.SCHEDULED
+        fake.advance("1h")
+        assert fake.tasks[-1].state is State.EXPIRED and fake.wait(main) == b"TASK_EXPIRED"
 
 
 async def test_results_of_children_count_among_the_saved_bytes():

@@ -17,6 +17,7 @@ from .._info import State, time_of
 from .._sync import SyncClient
 from .._sync_queries import _SyncQueries
 from .._text import quote
+from .._time import Duration, milliseconds, seconds
 from .._worker import Worker
 from . import outbox
 from .transport import FakeTransport
@@ -100,6 +101,12 @@ class _Recorder:
         decode = _codecs.decoder(kind or target.takes)
         return [decode(task.payload) for task in self.tasks if task.function == target.name]
 
+    def advance(self, duration: Duration) -> None:
+        """Let time pass for sleeps and manual tasks. They end or expire, but no task runs yet."""
+        tasks, passed = self._fake.tasks, milliseconds(seconds("duration", duration))
+        with tasks.lock:
+            tasks.skip_to(tasks.clock + passed)
+
     def relay(self, rows: Iterable[object]) -> None:
         """Enqueue the rows of an outbox, as its relay would::
 
@@ -133,8 +140,9 @@ class FakeClient(Client, _Recorder):
 
     A handler that waits is suspended, and runs again from the top. A wait for its task runs its
     children, and skips a sleep once nothing else can run. A manual task needs its `answer`:
-    `drain`, find it in `tasks`, answer it, and then wait. It expires if a skipped sleep outlasts
-    it, or if it has its own `time_to_live` and a wait has needed nothing else for a second.
+    `drain`, find it in `tasks`, answer it, and then wait. It expires if `advance` or a skipped
+    sleep outlasts it. One with its own `time_to_live` also expires in a wait that needs nothing
+    else, if the test has no other task, timer or thread that could answer.
 
     Sizes and times have the limits of a balancer's default settings. There are no other limits,
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import heapq
 import re
+import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from typing import Any, TypeVar, cast
 
@@ -28,7 +29,7 @@ from .tasks import Record, Tasks, invalid, wake
 M = TypeVar("M", bound=Message)
 
 _SUBMIT_TIMEOUT_MS = 300_000
-_ANSWER_SECONDS = 1.0  # for which a wait leaves the test time to answer, before it skips time
+_ANSWER_SECONDS = 1.0  # between the checks whether anything is left that could answer
 
 
 class FakeTransport:
@@ -167,7 +168,7 @@ class FakeTransport:
                 deadline = self._first_deadline(limited)
             await asyncio.wait([change], timeout=_ANSWER_SECONDS if deadline else None)
             with self.tasks.lock:
-                if deadline and seq == len(self.tasks.changes) and not self._closed:
+                if deadline and seq == len(self.tasks.changes) and not self._closed and _is_alone():
                     self.tasks.skip_to(max(deadline, self.tasks.clock))
 
     def _first_deadline(self, records: list[Record]) -> int | None:
@@ -313,6 +314,16 @@ def _inputs_too_large(record: Record, most: int) -> pb.Failure | None:
 
 def _has_own_limit(record: Record) -> bool:
     return bool(record.request.HasField("time_to_live") or record.request.HasField("expire_time"))
+
+
+def _is_alone() -> bool:
+    """Report whether nothing in the test can run but this wait: no task, timer or thread."""
+    threads = [each for each in threading.enumerate() if not each.name.startswith("reparto")]
+    if len(threads) > 1 or len(asyncio.all_tasks()) > 1:
+        return False
+    loop = asyncio.get_running_loop()
+    callbacks = [*getattr(loop, "_ready", ()), *getattr(loop, "_scheduled", ())]
+    return all(each.cancelled() for each in callbacks)
 
 
 def _is_unawaited(child: Record) -> bool:

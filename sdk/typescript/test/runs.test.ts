@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { json, Retry, Worker, type DurableHandler } from "@reparto/sdk/node";
+import { json, Retry, Snooze, Worker, type DurableHandler } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { all, balancer, client, directory, echo, gate, logger, node, proxy, worker } from "./setup.js";
@@ -68,10 +68,31 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       for (const [i, payload] of [...payloads].entries()) await start(`item/${i}`, "echo", payload);
       await restart(task.attempt);
     });
-    for (const payloads of ["ba", "xba"])
-      await expect(c.run("main", payloads)).rejects.toMatchObject({ reason: "CHILDREN_REORDERED" });
-    await c.run("main", "xy");
+    for (const payloads of ["ba", "xba", "bx"]) {
+      await expect(c.run("main", payloads, { id: payloads })).rejects.toMatchObject({
+        reason: "CHILDREN_REORDERED",
+      });
+      expect(await all(c.list({ parentId: payloads }))).toHaveLength(2);
+    }
+    for (const payloads of ["xy", "bb", "aba"]) await c.run("main", payloads);
     expect(warnings).toEqual([expect.stringContaining('"item/0" was started with another')]);
+  });
+
+  test("a loop may give its children the date of each pass", async () => {
+    let [day, passes] = [0, 0];
+    const { c } = await serve(async (_, { call, startAll }) => {
+      const reports: string[] = [];
+      for (let i = 0; i <= day; i++) {
+        reports.push((await call(`report/${i}`, "echo", `${day}`)).text());
+      }
+      await startAll("all", "echo", Array(day + 1).fill(`${day}`));
+      if (day === 2) return reports.join("");
+      if (++passes % 2 === 0) day++;
+      throw new Snooze(1);
+    });
+    const result = await c.run("main", "");
+    expect(result.text()).toBe("012");
+    expect(await all(c.list({ parentId: result.taskId }))).toHaveLength(6);
   });
 
   test("names count towards the size of a run", async () => {

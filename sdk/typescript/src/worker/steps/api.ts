@@ -67,9 +67,9 @@ export interface Steps {
   /** Waits for a time, which counts from the first call with that name. */
   readonly sleep: (name: string, duration: Duration) => Promise<void>;
   /**
-   * Enqueues a child, or returns the one that has this name. Another input is only logged, but that of another child
-   * fails with CHILDREN_REORDERED. The worker's principal needs the right to submit it. Its payload does not use the
-   * blob store.
+   * Enqueues a child, or returns the one that has this name. Another input is only logged, unless the child's own
+   * input has moved to another name: that fails with CHILDREN_REORDERED. The worker's principal needs the right to
+   * submit it. Its payload does not use the blob store.
    */
   readonly start: <In = Data, Out = unknown>(
     name: string,

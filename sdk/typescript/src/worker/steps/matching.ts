@@ -1,4 +1,4 @@
-// Gives each item of a list its own child, also if the list comes in another order than in an earlier pass.
+// Matches calls with children by their content, which may come in another order than in an earlier pass.
 
 import { createHash } from "node:crypto";
 
@@ -55,4 +55,37 @@ export function match(items: readonly bigint[], children: readonly (bigint | und
   };
   const left = children.flatMap((digest, index) => (digest === undefined || taken.has(index) ? [] : index));
   return { indexes: found.map((index) => index ?? nextFree()), differs, moved, left };
+}
+
+/** The call `name` has the content of the child `owner`, whose own call has other content. */
+export interface Swap {
+  name: string;
+  owner: string;
+}
+
+/**
+ * Finds single calls of one pass that would get each other's children. That needs both halves of a swap: either alone
+ * also occurs with a payload that merely changes, such as today's date.
+ */
+export class Swaps {
+  /** By digest: a call with that content whose child is new or has another, and a child whose call has another. */
+  readonly #calls = new Map<bigint, string>();
+  readonly #owners = new Map<bigint, string>();
+  /** The names that have had the content of their children in this pass. A later try with another is no swap. */
+  readonly #matched = new Set<string>();
+
+  /** Notes a call. `stored` is the digest of its child, if that exists. Returns the swap that the call completes. */
+  note(name: string, given: bigint, stored: bigint | undefined): Swap | undefined {
+    if (!given || stored === 0n || this.#matched.has(name)) return undefined;
+    if (given === stored) return void this.#matched.add(name);
+    this.#calls.set(given, name);
+    if (stored) this.#owners.set(stored, name);
+    return this.#swapOf(given) ?? (stored ? this.#swapOf(stored) : undefined);
+  }
+
+  #swapOf(digest: bigint): Swap | undefined {
+    const name = this.#calls.get(digest);
+    const owner = this.#owners.get(digest);
+    return name && owner && name !== owner ? { name, owner } : undefined;
+  }
 }

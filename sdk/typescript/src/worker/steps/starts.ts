@@ -9,7 +9,7 @@ import { Fail } from "../fail.js";
 import type { ChildOptions } from "./api.js";
 import type { Call } from "./call.js";
 import { converting, refused } from "./errors.js";
-import { digestOf, match } from "./matching.js";
+import { digestOf, match, Swaps, type Swap } from "./matching.js";
 import type { Run } from "./run.js";
 
 export type Fn<Out = unknown> = string | TypedFunction<unknown, Out>;
@@ -32,14 +32,11 @@ interface Item {
 export class Starts {
   /** By name. A digest of 0 is unknown. */
   readonly #children = new Map<string, { id: string; digest: bigint }>();
-  /** A name for each digest among the children. */
-  readonly #owners = new Map<bigint, string>();
-  /** The names of the children that single calls have taken for other content, by their digests. */
-  readonly #mistaken = new Map<bigint, string>();
+  readonly #swaps = new Swaps();
 
   constructor(private readonly run: Run) {
     for (const { name, taskId, digest } of run.host.assigned.inputs)
-      if (name) this.#add(name, taskId, digest);
+      if (name) this.#children.set(name, { id: taskId, digest });
   }
 
   idOf(name: string): string {
@@ -53,10 +50,10 @@ export class Starts {
     return this.run.names.use(call, "child", [name], async () => {
       const [item] = (await this.#itemsOf(request, [input], () => name)) as [Item];
       const exists = this.#children.has(name);
-      const mistaken = !exists && this.#mistaken.get(item.digest);
-      if (mistaken) throw swapped(name, mistaken);
-      const answer = exists ? undefined : await this.#send(request, new Map([[name, item]]), wait);
       this.#compare(name, item.digest);
+      if (exists) return undefined;
+      const answer = await this.#send(request, new Map([[name, item]]), wait);
+      this.#compare(name, item.digest); // the balancer may have had the child already
       return answer;
     });
   }
@@ -108,7 +105,7 @@ export class Starts {
       for (const [i, { name }] of children.entries()) {
         const { taskId, error } = answer.children[i]!;
         if (error) throw refused(name, error);
-        this.#add(name, taskId, answer.digests[i] ?? 0n);
+        this.#children.set(name, { id: taskId, digest: answer.digests[i] ?? 0n });
       }
       if (children.some(({ name }) => this.#isOther(name, fresh.get(name)!.digest))) break;
     }
@@ -138,23 +135,16 @@ export class Starts {
     return digests;
   }
 
-  /** Throws if the content of a single call is that of another child, and not that of its own. */
+  /** Warns if the child of a single call has other content, and throws if that proves a swap. */
   #compare(name: string, digest: bigint): void {
-    if (!this.#isOther(name, digest)) return;
-    const owner = this.#owners.get(digest);
-    if (owner) throw swapped(name, owner);
-    this.#mistaken.set(this.#children.get(name)!.digest, name);
-    this.#warn(name);
+    const swap = this.#swaps.note(name, digest, this.#children.get(name)?.digest);
+    if (swap) throw swapped(swap);
+    if (this.#isOther(name, digest)) this.#warn(name);
   }
 
   #isOther(name: string, digest: bigint): boolean {
     const known = this.#children.get(name)?.digest;
     return !!known && !!digest && known !== digest;
-  }
-
-  #add(name: string, id: string, digest: bigint): void {
-    this.#children.set(name, { id, digest });
-    if (digest) this.#owners.set(digest, name);
   }
 
   #warn(name: string): void {
@@ -171,7 +161,7 @@ function reordered(list: string): Fail {
   );
 }
 
-function swapped(name: string, owner: string): Fail {
+function swapped({ name, owner }: Swap): Fail {
   return new Fail(
     "CHILDREN_REORDERED",
     `${quote(name)} now has the function and payload with which the child ${quote(owner)} was started: ` +

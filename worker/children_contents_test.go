@@ -55,6 +55,7 @@ func TestStartAll_ListChanges_EachItemGetsItsOwnResult(t *testing.T) {
 		"longer":         {"ab", "xab", "xab", 0},
 		"one twice":      {"aa", "ba", "ba", 0},
 		"merely differs": {"abc", "axy", "abc", 1},
+		"today's date":   {"ab", "bbb", "abb", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			items := itemsOfPass(c.first, c.later)
@@ -104,6 +105,10 @@ func TestStart_NamesAndContentsAreSwapped_Fails(t *testing.T) {
 		"one was started":  {"a", "ba", true},
 		"merely differs":   {"ab", "xy", false},
 		"now like another": {"ab", "aa", false},
+		"like a later one": {"ab", "bb", false},
+		"today's date":     {"abb", "bbbb", false},
+		"content, name":    {"ab", "bx", true},
+		"name, content":    {"ab", "xa", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			items := itemsOfPass(c.first, c.later)

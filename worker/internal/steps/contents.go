@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 
 	"reparto/gen/reason"
@@ -23,65 +21,55 @@ func Digest(t *pb.EnqueueTask) uint64 {
 // contents knows what the children were started with, so that no call gets the result of another's content. The
 // run's mutex guards it.
 type contents struct {
-	// digests has those that are known, by name.
+	// digests has those of the children, by name. 0: unknown.
 	digests map[string]uint64
-	// unclaimed has, by digest, the children that no call of this pass has found with their content.
-	unclaimed map[uint64]map[string]bool
-	// displaced has, by digest, one of those whose name a call has used with other content.
+	// displaced has, by digest, a child whose name a call of this pass has used with other content.
 	displaced map[uint64]string
+	// moved has, by digest, a name with which a call of this pass has used that content, and whose child lacked it.
+	moved map[uint64]string
 	// manual has the children that only an answer ends.
 	manual map[string]bool
 }
 
-func (cs *contents) add(name string, digest uint64) {
-	if digest == 0 {
-		return
+func newContents() contents {
+	return contents{
+		digests: map[string]uint64{}, displaced: map[uint64]string{}, moved: map[uint64]string{}, manual: map[string]bool{},
 	}
-	if cs.digests == nil {
-		cs.digests, cs.unclaimed, cs.displaced = map[string]uint64{}, map[uint64]map[string]bool{}, map[uint64]string{}
-	}
-	if cs.unclaimed[digest] == nil {
-		cs.unclaimed[digest] = map[string]bool{}
-	}
-	cs.digests[name] = digest
-	cs.unclaimed[digest][name] = true
 }
 
 func (cs *contents) setManual(c *pb.Child) {
-	if !c.GetTask().GetManual() {
-		return
+	if c.GetTask().GetManual() {
+		cs.manual[c.GetName()] = true
 	}
-	if cs.manual == nil {
-		cs.manual = map[string]bool{}
-	}
-	cs.manual[c.GetName()] = true
 }
 
-// checkContent returns an error if a single call has the content of another child, and its name has not.
+// checkContent returns an error if a single call completes the proof of a swap: the content of a child has come under
+// another name, and its name with other content. One half alone is what a payload with today's date does.
 func (r *Run) checkContent(name string, digest uint64) error {
 	cs := &r.contents
-	own, known := cs.digests[name]
-	if own == digest {
-		delete(cs.unclaimed[digest], name)
-		return nil
-	}
+	own := cs.digests[name]
 	_, exists := r.saved[name]
-	if exists && !known {
+	if own == digest || exists && own == 0 {
 		return nil
 	}
-	other := cs.displaced[digest]
-	if exists && len(cs.unclaimed[digest]) > 0 {
-		other = slices.Min(slices.Collect(maps.Keys(cs.unclaimed[digest])))
+	if child := cs.displaced[digest]; child != "" {
+		return swapError(name, child, name)
 	}
-	if other != "" {
-		return Misuse(name, reason.ChildrenReordered, fmt.Sprintf("the call has the function and payload of the child "+
-			"%.128q, so its name has come to stand for another item: sort the items, or compute them in a step", other))
+	if other := cs.moved[own]; other != "" && other != name {
+		return swapError(name, name, other)
 	}
+	cs.moved[digest] = name
 	if exists {
 		cs.displaced[own] = name
 		r.warnOfContent(name)
 	}
 	return nil
+}
+
+// swapError is the error of the call name, if the content of a child has come under another name.
+func swapError(name, child, other string) error {
+	return Misuse(name, reason.ChildrenReordered, fmt.Sprintf("the function and payload of the child %.128q have moved "+
+		"to %.128q, and its name stands for another item: sort the items, or compute them in a step", child, other))
 }
 
 func (r *Run) warnOfContent(name string) {
@@ -122,7 +110,6 @@ func (r *Run) match(l *list) []string {
 	for i, item := range l.items {
 		switch {
 		case names[i] != "":
-			delete(r.contents.unclaimed[l.digests[i]], names[i])
 		case reordered:
 			names[i], next = r.freeName(l, next)
 		default:
@@ -196,10 +183,7 @@ func (r *Run) matchAgain(l *list) error {
 	for i, name := range names {
 		if name == "" {
 			r.warnOfContent(candidates[i])
-			continue
-		}
-		delete(r.contents.unclaimed[l.digests[i]], name)
-		if name != candidates[i] {
+		} else if name != candidates[i] {
 			l.items[i] = &pb.Child{Name: name} // its save may still be in a frame
 		}
 	}

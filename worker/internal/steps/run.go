@@ -142,7 +142,7 @@ type Run struct {
 func NewRun(host Host, steps []*pb.Step, children []*pb.Input, records [][]byte) *Run {
 	r := &Run{
 		host: host, saved: make(map[string]entry, len(steps)+len(children)), used: make(map[string]bool, len(steps)),
-		tries: map[journal.ID]int{}, journal: journal.Load(records), lineages: lineages{},
+		tries: map[journal.ID]int{}, journal: journal.Load(records), lineages: lineages{}, contents: newContents(),
 	}
 	r.origins.byPlace = map[uint64]origin{}
 	r.order = journal.NewOrder(&r.mu, r.journal)
@@ -171,7 +171,7 @@ func (r *Run) keepStep(s *pb.Step) {
 
 func (r *Run) keepChild(c *pb.Input) {
 	if _, known := r.saved[c.GetName()]; !known {
-		r.contents.add(c.GetName(), c.GetDigest())
+		r.contents.digests[c.GetName()] = c.GetDigest()
 	}
 	r.saved[c.GetName()] = entry{kind: child, child: c}
 }

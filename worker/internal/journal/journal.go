@@ -56,12 +56,22 @@ type Failure struct {
 	Rehearsed bool
 	// Postponed, until the failure is first replayed, is an encoded TaskResult with the waits of the pass before.
 	Postponed []byte
-	Mode      Mode
+	// Trail, for as long, has the calls that have followed the failure in that pass.
+	Trail []Call
+	Mode  Mode
 	// Eclipsed says whether an attempt has since ended with the error of an independent call.
 	Eclipsed Eclipse
 
 	stored bool // a record may have it
 	queued bool // the next record will have it
+}
+
+// Call is a call with the digest of the children that it starts, or 0.
+type Call struct {
+	ID      ID
+	Content uint64
+	// Differed means that Content is from a rehearsal, and that the pass before had another.
+	Differed bool
 }
 
 // LongestTook limits Failure.Took.
@@ -238,6 +248,14 @@ func (j *Journal) Changed(call ID) {
 	j.outdated = j.outdated || f.stored && (f.Mode != Replay || f.Eclipsed != NotEclipsed)
 	j.unconfirmed = append(j.unconfirmed, item{op: opFailed, call: call, failure: f})
 	j.needAll()
+}
+
+// DropRehearsal removes Postponed and Trail from the failure of a call, also if this pass fails.
+func (j *Journal) DropRehearsal(call ID) {
+	f := j.failures[call]
+	f.Postponed, f.Trail = nil, nil
+	j.outdated = true
+	j.Changed(call)
 }
 
 // Forget removes the failure of a call, if it has one.

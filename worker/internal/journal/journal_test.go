@@ -10,7 +10,8 @@ import (
 func TestLoad_EachItem_ComesBack(t *testing.T) {
 	f := &Failure{
 		Error: []byte("e"), Panicked: true, Cancel: TimedOut, Took: time.Minute, Then: 3, Acted: true, Mode: RunAgain,
-		Eclipsed: ByFailure, Rehearsed: true, Postponed: []byte("w"), stored: true,
+		Eclipsed: ByFailure, Rehearsed: true, Postponed: []byte("w"), Trail: []Call{{4, 5, true}, {6, 0, false}},
+		stored: true,
 	}
 	items := []item{
 		{op: opCalled, call: 1, inside: []ID{7, 8}}, {op: opReceived, call: 1}, {op: opVoided, call: 1},

@@ -15,6 +15,7 @@ import (
 //	rest    = for opCalled and opReceived: count call...     the steps around the call
 //	          for opFailed: flags mode cancel eclipsed took then size error
 //	              and with flagPostponed: size postponed
+//	              and with flagTrail: count (call content differed)...     content has 8 bytes; differed is 0 or 1
 //	          otherwise nothing
 //
 // first is how many items precede the record, so that one which is sent twice changes nothing. A record whose first
@@ -41,6 +42,7 @@ const (
 	flagPanicked  = 1 << 1
 	flagRehearsed = 1 << 2
 	flagPostponed = 1 << 3
+	flagTrail     = 1 << 4
 )
 
 type item struct {
@@ -84,12 +86,30 @@ func appendFailure(b []byte, f *Failure) []byte {
 	if f.Postponed != nil {
 		flags |= flagPostponed
 	}
+	if f.Trail != nil {
+		flags |= flagTrail
+	}
 	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Eclipsed))
 	b = binary.AppendUvarint(b, uint64(f.Took.Milliseconds()))
 	b = appendID(b, f.Then)
 	b = appendSized(b, f.Error)
 	if f.Postponed != nil {
 		b = appendSized(b, f.Postponed)
+	}
+	if f.Trail != nil {
+		b = appendTrail(b, f.Trail)
+	}
+	return b
+}
+
+func appendTrail(b []byte, trail []Call) []byte {
+	b = binary.AppendUvarint(b, uint64(len(trail)))
+	for _, c := range trail {
+		var differed byte
+		if c.Differed {
+			differed = 1
+		}
+		b = append(binary.BigEndian.AppendUint64(appendID(b, c.ID), c.Content), differed)
 	}
 	return b
 }
@@ -160,7 +180,7 @@ func (in *reader) item() item {
 }
 
 func (in *reader) failure() *Failure {
-	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed)
+	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed | flagTrail)
 	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0, Rehearsed: flags&flagRehearsed != 0}
 	f.Mode = Mode(in.number(int(RunAgain)))
 	f.Cancel = Cancel(in.number(int(TimedOut)))
@@ -170,6 +190,11 @@ func (in *reader) failure() *Failure {
 	f.Error = in.sized()
 	if flags&flagPostponed != 0 {
 		f.Postponed = in.sized()
+	}
+	if flags&flagTrail != 0 {
+		for range in.number(len(in.rest)) {
+			f.Trail = append(f.Trail, Call{in.id(), binary.BigEndian.Uint64(in.bytes(8)), in.number(1) == 1})
+		}
 	}
 	return f
 }

@@ -6,6 +6,7 @@ package standin
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ const (
 var wellKnown = []error{
 	context.Canceled, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF, fs.ErrNotExist, fs.ErrExist,
 	fs.ErrPermission, fs.ErrClosed, os.ErrDeadlineExceeded, net.ErrClosed, errors.ErrUnsupported,
+	sql.ErrNoRows, sql.ErrTxDone, sql.ErrConnDone, fs.ErrInvalid, io.ErrClosedPipe,
 }
 
 // node is one error of a tree. Its JSON is stored as a part of the journal's format.

@@ -142,6 +142,9 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	r.waits.running++
 	r.identify(c)
 	r.follow(c, ctx.Err() == nil)
+	if r.trail.add(c) {
+		r.signalChange()
+	}
 	if c.id == 0 {
 		return nil, false, nil
 	}

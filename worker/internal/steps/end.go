@@ -41,6 +41,9 @@ func (r *Run) End(err error) Ending {
 		}
 		return Ending{}
 	}
+	if r.host.Attempt.Err() == nil {
+		r.judgeRehearsal()
+	}
 	var end Ending
 	switch {
 	case r.verdict != nil:
@@ -98,6 +101,7 @@ func (r *Run) suspension() (end Ending) {
 	}
 	// The waits may depend on what a goroutine that was cut off does next, and a replay reaches that sooner.
 	if len(end.Waits) == 0 || r.waits.turnedAway && r.advanced && r.journal.Parallel() {
+		r.postpone(nil)
 		return Ending{Again: true}
 	}
 	if r.postpone(end.Waits) {

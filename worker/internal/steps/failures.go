@@ -138,6 +138,9 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 		return
 	}
 	r.takePostponed(f)
+	if o.replay != nil && !f.echo && (!f.entry.Rehearsed || r.trail.second) {
+		r.trail.copies = append(r.trail.copies, f)
+	}
 	if !f.entry.Acted {
 		r.failures.unacted = append(r.failures.unacted, f)
 	}

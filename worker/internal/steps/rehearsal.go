@@ -12,12 +12,13 @@ import (
 
 // After a wait, nothing tells a handler that does not understand the copy of an error from one that a deploy has
 // changed. So a handler that has acted on a failure gets the copy before it is suspended, in a pass of its own: a
-// rehearsal. If it understands the copy, later passes trust it. If not, the task is suspended as it would have been.
+// rehearsal. If it makes the same calls with the copy (trail.go), later passes trust that. If not, the task is
+// suspended as it would have been.
 
 // maxPostponedLen limits journal.Failure.Postponed. Without it, a failed rehearsal repeats the step at once.
 const maxPostponedLen = 4 << 10
 
-// postpone reports whether a rehearsal comes before these waits, and then keeps them for it.
+// postpone reports whether a rehearsal comes before these waits, and then keeps them and the calls for it.
 func (r *Run) postpone(waits []*pb.Suspend) bool {
 	if !r.advanced { // the journal may be full, so that a failure is new in each pass
 		return false
@@ -26,13 +27,18 @@ func (r *Run) postpone(waits []*pb.Suspend) bool {
 	if first < 0 {
 		return false
 	}
+	f := r.failures.all[first]
+	r.keepForRehearsal(f, r.callsAfter(f), waits)
+	return true
+}
+
+func (r *Run) keepForRehearsal(f *received, calls []journal.Call, waits []*pb.Suspend) {
+	f.entry.Trail = calls
 	encoded, err := proto.Marshal(&pb.TaskResult{Suspend: waits})
 	if err == nil && len(encoded) <= maxPostponedLen {
-		f := r.failures.all[first]
 		f.entry.Postponed = encoded
-		r.journal.Changed(f.call.id)
 	}
-	return true
+	r.journal.Changed(f.call.id)
 }
 
 // needsRehearsal reports whether the handler has acted on a new failure, of which later passes get a mere copy.
@@ -40,33 +46,36 @@ func (r *Run) needsRehearsal(f *received) bool {
 	if f.entry == nil || f.replay != nil || f.echo || f.resumed || r.journal.Failure(f.call.id) != f.entry {
 		return false
 	}
-	if !f.entry.Acted || f.entry.Mode != journal.Replay || r.insideSaved(f.call) {
+	if !f.entry.Acted || f.entry.Mode != journal.Replay || r.insideEnded(f.call) {
 		return false
 	}
 	return !standin.Rebuild(f.entry.Error).Recognized()
 }
 
-// insideSaved reports whether a step around the call is saved, so that no later pass makes the call.
-func (r *Run) insideSaved(c *call) bool {
+// insideEnded reports whether a step around the call is saved or has failed, so that a replay does not make the call.
+func (r *Run) insideEnded(c *call) bool {
 	for parent := c.parent; parent != nil; parent = parent.parent {
 		if _, saved := r.saved[parent.name]; saved {
+			return true
+		}
+		if f := r.journal.Failure(parent.id); f != nil && f.Mode != journal.RunAgain {
 			return true
 		}
 	}
 	return false
 }
 
-// takePostponed moves the waits of a failure to this pass, the only one for which they hold.
+// takePostponed moves the waits and the trail of a failure to this pass, the only one for which they hold.
 func (r *Run) takePostponed(f *received) {
-	if f.entry.Postponed == nil {
+	if f.entry.Postponed == nil && f.entry.Trail == nil {
 		return
 	}
+	r.trail.expect(f, f.entry.Trail)
 	var kept pb.TaskResult
 	if proto.Unmarshal(f.entry.Postponed, &kept) == nil {
 		r.failures.postponed = kept.GetSuspend()
 	}
-	f.entry.Postponed = nil
-	r.journal.Changed(f.call.id)
+	r.journal.DropRehearsal(f.call.id)
 }
 
 // setRehearsed notes that the copy of a failure has led to the same call as the original.

@@ -115,20 +115,24 @@ func (r *Run) trusted(f *received) bool {
 // first gives those time to make their next calls.
 func (r *Run) diverges(ctx context.Context, c *call) bool {
 	fs := &r.failures
-	if len(fs.doubts) == 0 {
+	if len(fs.doubts) == 0 && len(r.misleading()) == 0 {
 		return fs.diverged
 	}
 	suspects := func() []*received { return slices.DeleteFunc(r.inDoubt(fs.all), r.trusted) }
+	leavesTrail := func() bool { return !r.trail.expects(c) && len(r.trail.missing) > 0 && len(r.misleading()) > 0 }
 	if r.journal.Parallel() {
 		patience, cancel := context.WithTimeout(ctx, grace)
 		defer cancel()
-		for r.phase == live && len(suspects()) > 0 && r.awaitChange(patience) {
+		for r.phase == live && (len(suspects()) > 0 || leavesTrail()) && r.awaitChange(patience) {
 		}
 	}
 	if r.phase != live || ctx.Err() != nil {
 		return false
 	}
 	r.distrust(suspects())
+	if !r.trail.expects(c) {
+		r.judgeRehearsal()
+	}
 	if !r.journal.Parallel() {
 		for _, f := range r.inDoubt(fs.all) {
 			delete(fs.doubts, f.entry.Then)

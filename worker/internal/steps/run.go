@@ -125,6 +125,7 @@ type Run struct {
 	lineages lineages
 	contents contents
 	failures failures
+	trail    trail
 	waits    waits
 
 	// interrupted is why a call was ended by the end of the assignment.

@@ -72,3 +72,17 @@ test("checkReplay passes a correct handler, and calls none of its steps twice", 
   await c.idle();
   expect([charge, flaky, count].map(({ mock }) => mock.calls.length)).toEqual([1, 2, 4]);
 });
+
+test("checkReplay passes a loop that counts before its sleep", async () => {
+  const client = new FakeClient({ checkReplay: true });
+  client.task("poll", async (_, { saved, step, checkpoint, sleep }) => {
+    for (let n = (await saved<number>("n")) ?? 0; n < 3; n++) {
+      await step(`page/${n}`, () => n);
+      await checkpoint("n", n + 1);
+      await sleep(`nap/${n}`, "1m");
+    }
+  });
+  await client.enqueue("poll", "");
+  await client.advance("1h");
+  expect(client.recorded[0]!.state).toBe("succeeded");
+});

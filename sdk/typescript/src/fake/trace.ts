@@ -43,14 +43,18 @@ export class Trace implements RunObserver {
     return calls.filter((call) => !call.outer && isStored(call));
   }
 
-  /** Returns the calls that this pass lacks. What came before a checkpoint that it has read may be left out. */
+  /**
+   * Returns the calls that this pass lacks. What came before a checkpoint that it has read may be left out, and so may
+   * the sleep that ends that round of a loop.
+   */
   missing(calls: readonly Call[]): Call[] {
     const start = calls.findLastIndex(
       ({ kind, name }) => kind === "checkpoint" && this.resumedFrom.has(name),
     );
     const isCursor = ({ kind }: Call) => kind === "checkpoint" && this.resumedFrom.size > 0;
     const keys = new Set(Array.from(this.calls.values(), ({ call }) => call.key));
-    return calls.slice(start + 1).filter((call) => !keys.has(call.key) && !isCursor(call));
+    const skipped = start >= 0 && calls[start + 1]?.kind === "sleep" ? start + 2 : start + 1;
+    return calls.slice(skipped).filter((call) => !keys.has(call.key) && !isCursor(call));
   }
 
   /** Describes how this pass differs from an earlier one, which had `begun` these calls. */

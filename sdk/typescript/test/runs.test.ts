@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { json, Retry, Snooze, Worker, type DurableHandler } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { encodeValue } from "../src/worker/steps/stored.js";
 import { all, balancer, client, directory, echo, gate, logger, node, proxy, worker } from "./setup.js";
 
 class Declined extends Error {}
@@ -124,6 +125,16 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       '["1970-01-01T00:00:00.000Z"]',
     ]);
   });
+});
+
+test("what 0.4.0 could save is still stored as plain JSON", () => {
+  class Tags extends Set<string> {
+    toJSON = () => [...this];
+  }
+  const chart = { [Symbol.toStringTag]: "Map", zoom: 3 };
+  const lookalikes = ["js1:1", { $js: "Map", of: [] }, chart];
+  for (const value of [...lookalikes, new Tags("a"), Buffer.from("a"), new Date(0)])
+    expect(String(encodeValue([value]).bytes)).toBe(JSON.stringify([value]));
 });
 
 test("a failure keeps its class in a child process", async () => {

@@ -139,7 +139,7 @@ function kindOf(object: object): string {
 
 function collectionOf(object: object): string | undefined {
   const kind = kindOf(object);
-  return kind === "Map" || kind === "Set" ? kind : undefined;
+  return (kind === "Map" || kind === "Set") && Symbol.iterator in object ? kind : undefined;
 }
 
 function isPlain(object: object): boolean {

@@ -72,10 +72,12 @@ describe("a caught failure", () => {
     const run = simulate(
       async ({ step }) => {
         const sibling = pause(50).then(() => step("other", fx.of("other")));
-        const charge = step("charge", () => pause(40).then(fx.of("charge", declined))).catch(async () => {
-          await pause(30);
-          await step("release", fx.of("release"));
-        });
+        const charge = step("charge", () => pause(40).then(fx.of("charge", declined))).catch(
+          async (error) => {
+            if (error instanceof Error) await pause(30);
+            await step("release", fx.of("release"));
+          },
+        );
         await Promise.all([sibling, charge]);
       },
       { kills: (point, what) => run.passes === 1 && point === "after a save" && what.startsWith("record") },
@@ -94,6 +96,62 @@ describe("a caught failure", () => {
     });
     await run.run();
     expect(fx.done).toEqual(["charge", "release", "new"]);
+  });
+
+  test.each([
+    ["adds a call", (attempt: number) => (attempt > 1 ? ["new", "work"] : ["work"]), "charge work new"],
+    ["removes a call", (attempt: number) => (attempt > 1 ? ["work"] : ["old", "work"]), "charge old work"],
+    ["skips calls", (attempt: number) => [`page/${attempt}`], "charge page/1 page/2"],
+  ])("of an unknown class stays if a replay %s, and has not asked for that", async (_, names, done) => {
+    const fx = new Effects();
+    const run = simulate(async ({ step, sleep }, { attempt }) => {
+      await step("charge", fx.of("charge", declined)).catch((error: Declined) => error.code);
+      for (const name of names(attempt)) await step(name, fx.of(name));
+      await sleep("nap", 100);
+    });
+    expect([await run.run(), fx.done.join(" ")]).toEqual(["", done]);
+  });
+
+  test.each([
+    ["a crash", 5, true],
+    ["a wait", 50, false],
+  ])(
+    "that the handler does not recognize many calls later is not retried silently after %s",
+    async (_, calls, crashes) => {
+      const fx = new Effects();
+      const handler = async ({ step, sleep }: DurableContext) => {
+        const error = await step("charge", fx.of("charge", declined)).catch((error: unknown) => error);
+        for (let i = 0; i < calls; i++) await step(`log/${i}`, () => {});
+        const action = isDeclined(error) ? "release" : "ship";
+        await step(action, fx.of(action));
+        await sleep("nap", 100);
+      };
+      const run = simulate(handler, {
+        kills: (point, what) => crashes && point === "after a save" && what === "release",
+      });
+      expect([await run.run(), fx.done]).toEqual([
+        "failed: STEP_OUTCOME_CHANGED",
+        ["charge", "release", "charge"],
+      ]);
+    },
+  );
+
+  test.each([
+    [Error, "", "charge release a/0/b a/1/b a/0/b"],
+    [TypeError, "failed: HANDLER_ERROR", "charge release a/0/b a/1/b"],
+  ])("in a loop outlasts one retry after a new %o, and all if that is a bug", async (Thrown, end, done) => {
+    const fx = new Effects();
+    const run = simulate(async ({ step }) => {
+      await step("charge", fx.of("charge", down)).catch(() => step("release", fx.of("release")));
+      let failed = 0;
+      for (const i of [0, 1]) await step(`a/${i}/b`, fx.of(`a/${i}/b`, down, 1 - i)).catch(() => failed++);
+      if (failed > 0) throw new Thrown(`${failed} failed`);
+    });
+    const ends = [await run.run(), await run.run(), await run.run()];
+    expect([ends, fx.done.join(" ")]).toEqual([
+      ["failed: HANDLER_ERROR", "failed: HANDLER_ERROR", end],
+      done,
+    ]);
   });
 
   test("stays when the step that undoes it fails, and when a bug follows", async () => {
@@ -174,6 +232,7 @@ describe("a step runs again", () => {
     ["the first", 0, 1, 2],
     ["the first, among successes", 0, 2, 4],
     ["the last", -1, 1, 4],
+    ["the last, among successes", -1, 2, 4],
   ])("if the handler collects 20 failures and throws %s", async (_, index, every, passes) => {
     for (const [prefix, most] of [["s", passes] as const, ["item/", index === 0 ? 2 : passes] as const]) {
       const fx = new Effects();

@@ -29,7 +29,7 @@ export interface JournalRecord {
 
 /** What has followed a failure. */
 export interface FailureNote {
-  /** The first calls that the handler has made after it. */
+  /** The first calls that the handler has made after it, and perhaps a later step or child. */
   next?: string[];
   /** The handler has gone on to another step, or to a child. */
   acted?: true;
@@ -37,6 +37,8 @@ export interface FailureNote {
   again?: number;
   /** An attempt has ended with another failure: 1, or 2 if that one was kept too. */
   kept?: number;
+  /** An attempt has ended with an error that names no failure, after so many calls that followed the first failure. */
+  stalled?: number;
   /** The handler has not recognized the copy of the error, so the step must run and fail again. */
   doubted?: true;
 }

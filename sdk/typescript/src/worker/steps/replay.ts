@@ -17,6 +17,8 @@ const LONGEST_POLLING_MS = 10_000;
 
 /** The reasons of a `Fail` that the SDK throws for a bug, and that so is no decision of the handler. */
 const BUGS = ["STEP_VALUE_INVALID", "INVALID_PAYLOAD"];
+/** The errors that JavaScript throws for a bug. */
+const BUG_CLASSES = [TypeError, ReferenceError, RangeError, SyntaxError];
 
 /** Gives a handler the failures of earlier passes again, and records those of this one. */
 export class Replay {
@@ -97,6 +99,7 @@ export class Replay {
       received.copy = source;
       received.replayed = received.failure?.acted ? "acted" : "idle";
       if (source.unknown && source.unknown === Object(thrown).constructor?.name) this.#advise(received);
+      source.consulted = false; // so far only the SDK has looked at it
     }
     const trail = this.trailOf(call.outer) ?? new Trail(this.failures);
     this.#trails.set(call.outer, trail);
@@ -129,10 +132,17 @@ export class Replay {
     this.#runAgain(this.trailOf(scope)?.doubts.filter(({ copy }) => !copy!.exact) ?? []);
   }
 
+  /** Call it when a wait has unwound the handler. */
+  noteSuspension(): void {
+    for (const trail of this.#trails.values()) trail.noteSuspension();
+  }
+
   /** Forgets what must run again after the handler, or the function of that step, has thrown. */
   forget(scope: Call | undefined, thrown: unknown): void {
     const isBug = isError(thrown) && thrown instanceof Fail && BUGS.includes(thrown.reason);
-    this.trailOf(scope)?.forget(thrown, !isBug && (!isUnexpected(thrown) || !!this.host.retries?.(thrown)));
+    const isVerdict = !isBug && (!isUnexpected(thrown) || !!this.host.retries?.(thrown));
+    const mayBeVerdict = !isBug && !BUG_CLASSES.some((each) => isError(thrown) && thrown.name === each.name);
+    this.trailOf(scope)?.forget(thrown, isVerdict ? "verdict" : mayBeVerdict ? "unclear" : "bug");
   }
 
   /** Gives up failures after which the handler has gone another way, so that the next pass runs their steps. */

@@ -7,6 +7,13 @@ import type { Copy } from "./saved-error.js";
 
 /** So many calls after a failure are noted, to see whether a replay goes the same way. */
 const NEXT_CALLS = 3;
+/** So many failures, the latest, also note the last call before a suspension. */
+const FOLLOWED_FAILURES = 8;
+/** The latest also notes each of so many calls at once, in case of a crash. Each costs a record. */
+const FOLLOWED_CALLS = 32;
+
+/** What an error means that names no failure: the code has decided about its task, has a bug, or either. */
+export type Meaning = "verdict" | "bug" | "unclear";
 
 /** A failure that the handler has received in this pass. */
 export interface Received {
@@ -43,12 +50,25 @@ export class Trail {
   #begunAt = 0;
   #fruitAt = 0;
   #waitAt = 0;
+  /** The number of calls since the first failure. */
+  #calls = 0;
+  /** The failures whose copies are inexact, and `#calls` at the latest of them. */
+  readonly #inexact: Received[] = [];
+  #inexactAt = 0;
+  /** The failed call after which the code has made no other, and the shapes of the loops that went on after one. */
+  #justFailed?: Call;
+  readonly #loops = new Set<string>();
+  /** The ID of the latest step or child. It stays `null` after a checkpoint, from which a replay may skip calls. */
+  #lastAction?: string | null;
 
   constructor(private readonly failures: Failures) {}
 
   /** The replayed failures after which the code has not yet done what it did the first time. */
   get doubts(): Received[] {
-    return [...this.#doubts.keys()];
+    // Code that has seen no difference in a copy has other reasons for another way, such as a deploy.
+    const mayMislead = ({ replayed, copy }: Received) =>
+      replayed !== "acted" || copy!.partial || copy!.consulted;
+    return [...this.#doubts.keys()].filter(mayMislead);
   }
 
   add(received: Received): void {
@@ -56,6 +76,11 @@ export class Trail {
     this.#received.push(received);
     const { call, failure, copy, replayed } = received;
     if (!failure) return;
+    this.#justFailed = call;
+    if (!copy?.exact) {
+      this.#inexact.push(received);
+      this.#inexactAt = this.#calls;
+    }
     this.#latest.set(call.key, received);
     if (!failure.acted) {
       const tries = this.#unacted.get(call.key) ?? [];
@@ -74,16 +99,27 @@ export class Trail {
   follow(call: Call, id: string, inTurn: boolean): void {
     if (call.acts || call.kind === "sleep" || call.kind === "checkpoint") this.#begunAt = call.madeAt;
     if (call.kind !== "step" && this.#begunAt === call.madeAt) this.#fruitAt = call.madeAt;
+    if (call.kind === "checkpoint") this.#lastAction = null;
+    if (call.acts && this.#lastAction !== null) this.#lastAction = id;
+    this.#calls++;
+    this.#noteLoop(call);
     this.#noteRetry(call, inTurn);
     if (call.acts) this.#noteAction(call);
     for (const received of this.#unfollowed) {
       const failure = received.failure!;
       const next = failure.next ?? [];
       if (this.#doubts.has(received) || next.includes(id)) continue;
-      if (next.length === NEXT_CALLS || (failure.acted && received.copy?.exact))
+      if (next.length >= NEXT_CALLS || (failure.acted && received.copy?.exact))
         this.#unfollowed.delete(received);
       else if (call.journaled || !failure.acted) this.#change(received, { next: [...next, id] });
     }
+    const latest = this.#inexact.at(-1);
+    const isRecent = this.#calls - this.#inexactAt <= FOLLOWED_CALLS;
+    if (latest && isRecent && !this.#doubts.has(latest)) this.#noteLastAction(latest);
+  }
+
+  noteSuspension(): void {
+    for (const received of this.#inexact.slice(-FOLLOWED_FAILURES)) this.#noteLastAction(received);
   }
 
   /** Notes that the code has made a call, or need not make it. */
@@ -116,15 +152,18 @@ export class Trail {
     return !lacksWinner(thrown) && this.#nearestIn(thrown).some(({ at }) => at > this.#waitAt);
   }
 
-  /**
-   * Forgets the failures whose calls must run again after the code has thrown. `isVerdict` means that it has decided
-   * about its task itself.
-   */
-  forget(thrown: unknown, isVerdict: boolean): void {
+  /** Forgets the failures whose calls must run again after the code has thrown. */
+  forget(thrown: unknown, meaning: Meaning): void {
+    const isVerdict = meaning === "verdict";
     const nearest = this.#nearestIn(thrown);
     const escaped = nearest.length > 0 || isVerdict ? nearest : this.#quotedIn(thrown);
+    // One retry keeps all decisions, for a bug that is mended. If it gets no further, the error may sum up a loop.
+    const stalls = escaped.length === 0 && meaning === "unclear";
+    const isStuck = stalls && this.#received.some(({ failure }) => failure?.stalled === this.#calls);
     const goes = escaped.length === 0 && isVerdict ? () => true : this.#ruleFor(escaped);
-    const gone = this.#received.filter(goes);
+    const gone = this.#received.filter(
+      (each) => goes(each) || (isStuck && this.#loops.has(shapeOf(each.call))),
+    );
     const kept = escaped.some(({ failure }) => failure?.kept) ? 2 : 1;
     const goneIds = new Set(gone.map(({ call }) => call.id));
     for (const received of this.#received) {
@@ -134,6 +173,7 @@ export class Trail {
       const end = failure.next?.findIndex((id) => goneIds.has(id)) ?? -1;
       if (end >= 0) this.#change(received, { next: failure.next!.slice(0, end + 1) });
       if (escaped.length > 0 && (failure.kept ?? 0) < kept) this.#change(received, { kept });
+      if (stalls) this.#change(received, { stalled: this.#calls });
     }
     for (const { call } of gone) this.failures.forget(call);
   }
@@ -146,11 +186,16 @@ export class Trail {
     const fruitBefore = escaped[0]?.fruitBefore ?? 0;
     // The third attempt in a row ends with a failure of the first, so the code collects them.
     const collects = escaped.some(({ failure }) => failure?.kept === 2);
-    return ({ call, at, failure }) => {
+    // One earlier failure of the same kind may be a decision, and costs one more retry at most.
+    const kinds = new Set(escaped.map(kindOf));
+    const alike = new Set(this.#received.filter((each) => each.at < first && kinds.has(kindOf(each))));
+    return (received) => {
+      const { call, at, failure } = received;
       if (keys.has(call.key) || at > this.#begunAt) return true;
       const stem = stemOf(call);
       const isOfLoop = !!stem && stems.has(stem);
-      if (collects && failure?.kept) return isOfLoop || at > fruitBefore;
+      if (collects && failure?.kept)
+        return isOfLoop || at > fruitBefore || (alike.size > 1 && alike.has(received));
       // An earlier failure may have led to the one that has escaped. A later one can't.
       return at > first && (isOfLoop || at > this.#fruitAt);
     };
@@ -183,6 +228,23 @@ export class Trail {
     if (!received || received.failure!.again !== undefined) return;
     const paused = !inTurn && !received.failure!.next;
     this.#change(received, { again: paused ? Math.ceil(performance.now() - received.time) : 0 });
+  }
+
+  /** Makes a replay with an inexact copy get as far as this pass: the code may look at an error long after it. */
+  #noteLastAction(received: Received): void {
+    const { call, failure } = received;
+    const { next = [], acted } = failure!;
+    const last = this.#lastAction;
+    if (!acted || next.length < NEXT_CALLS || this.failures.of(call) !== failure) return;
+    if (last ? next.includes(last) : next.length === NEXT_CALLS) return;
+    this.#change(received, { next: next.slice(0, NEXT_CALLS).concat(last ?? []) });
+  }
+
+  #noteLoop(call: Call): void {
+    const failed = this.#justFailed;
+    this.#justFailed = undefined;
+    if (failed && failed.key !== call.key && shapeOf(failed) === shapeOf(call))
+      this.#loops.add(shapeOf(call));
   }
 
   #noteAction(call: Call): void {
@@ -218,4 +280,19 @@ function lacksWinner(thrown: unknown): boolean {
 /** Returns what the names of a loop have in common, such as "mail" for "mail/7". */
 function stemOf({ name }: Call): string | undefined {
   return /^(\D+)[/:][^/:]+$/.exec(String(name))?.[1] ?? /^(\D+)[-_ .]\d+$/.exec(String(name))?.[1];
+}
+
+/** Like `stemOf`, but also for a number in any other place, as in "user/7/mail". */
+function shapeOf(call: Call): string {
+  return stemOf(call) ?? call.key.replace(/\d+/g, "0");
+}
+
+/** Returns what the failures of one outage have in common. */
+function kindOf({ thrown }: Received): string {
+  try {
+    const { constructor, code, reason } = Object(thrown) as { code?: unknown; reason?: unknown };
+    return `${constructor?.name} ${String(code ?? reason)}`;
+  } catch {
+    return ""; // a getter or a proxy has thrown
+  }
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/client"
 	"reparto/internal/core/task"
 	"reparto/internal/server"
 	"reparto/internal/store/faultfs"
@@ -21,6 +22,7 @@ type balancer struct {
 	address string
 	skew    time.Duration
 	store   storeFaults
+	peeker  *client.Client            // nil unless the plan has peeks
 	disk    atomic.Pointer[vfs.MemFS] // of a lone balancer
 	faulty  atomic.Pointer[faultfs.Disk]
 	server  atomic.Pointer[server.Server] // nil unless it serves

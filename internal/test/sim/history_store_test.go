@@ -75,6 +75,7 @@ func (b *balancer) observeWrite(ctx context.Context, l *life, changes []task.Cha
 		return write(ctx, changes)
 	}
 	versions := h.beginWrite(l, changes)
+	b.peek(changes)
 	verdicts, err := write(ctx, changes)
 	h.endWrite(versions, verdicts, err == nil && !l.isDead())
 	if err == nil && !l.isDead() {

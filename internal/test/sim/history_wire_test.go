@@ -25,6 +25,14 @@ type session struct {
 type delivery struct {
 	at   moment
 	from *life
+	over *stream
+}
+
+// A stream is what a worker has read in one session. The history's mutex guards it.
+type stream struct {
+	opened moment
+	frames []moment
+	ended  moment // or never
 }
 
 // attemptKey names an attempt at a worker.
@@ -43,6 +51,7 @@ type tap struct {
 	w      *world
 	worker *process
 	life   *life
+	stream *stream
 
 	mu       sync.Mutex        // guards what follows
 	balancer *balancer         // nil before the first frame
@@ -57,16 +66,24 @@ func (w *world) tapStreams(worker *process, l *life) grpc.StreamClientIntercepto
 		ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption,
 	) (grpc.ClientStream, error) {
 		s, err := open(ctx, desc, cc, method, o...)
-		return &tap{ClientStream: s, w: w, worker: worker, life: l, saving: map[uint64]string{}}, err
+		t := &tap{ClientStream: s, w: w, worker: worker, life: l, saving: map[uint64]string{}}
+		w.history.locked(func() { t.stream = &stream{opened: w.history.now(), ended: never} })
+		return t, err
 	}
 }
 
 func (t *tap) RecvMsg(m any) error {
 	err := t.ClientStream.RecvMsg(m)
 	frame, is := m.(*pb.WorkResponse)
-	if err != nil || !is || t.life.isDead() {
+	if !is || t.life.isDead() {
 		return err
 	}
+	h := t.w.history
+	if err != nil {
+		h.locked(func() { t.stream.ended = h.now() })
+		return err
+	}
+	h.locked(func() { t.stream.frames = append(t.stream.frames, h.now()) })
 	b := t.receive(frame)
 	switch {
 	case len(frame.GetCancelTasks()) > 0:
@@ -93,7 +110,7 @@ func (t *tap) receive(frame *pb.WorkResponse) *balancer {
 		t.served = t.balancer.life.Load()
 	}
 	for _, a := range frame.GetAssignTasks() {
-		t.w.history.delivered(a, t.worker.name, t.served)
+		t.w.history.delivered(a, t.worker.name, delivery{from: t.served, over: t.stream})
 		if a.GetTakesSaves() && t.w.plan.has(lateSaves) {
 			t.saving[a.GetToken()] = a.GetTaskId()
 		}
@@ -150,10 +167,11 @@ func (t *tap) SendMsg(m any) error {
 }
 
 // delivered records an assignment, and the digests of the children in it.
-func (h *history) delivered(a *pb.AssignTask, worker string, from *life) {
+func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.deliveries[attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}] = delivery{h.now(), from}
+	d.at = h.now()
+	h.deliveries[attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}] = d
 	s := h.byID[a.GetTaskId()]
 	for _, in := range a.GetInputs() {
 		if s != nil && in.GetName() != "" {

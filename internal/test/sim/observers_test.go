@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 )
 
@@ -97,4 +98,19 @@ func (w *world) visit() {
 	sleep(w.ctx, time.Second)
 	w.writeAuth(false)
 	h.locked(func() { h.revoked = h.now() })
+}
+
+// peek reads a task whose outcome this balancer is writing, in a plan with peeks. No outcome may be shown
+// before it is stored.
+func (b *balancer) peek(changes []task.Change) {
+	w := b.w
+	i := slices.IndexFunc(changes, func(c task.Change) bool { return c.Record != nil && c.Record.State.Terminal() })
+	if i < 0 || !w.plan.has(peeks) {
+		return
+	}
+	var stories []*story
+	w.history.locked(func() { stories = w.history.storiesOf(changes[i].Record.ID) })
+	for _, s := range stories {
+		w.processes.Go(func() { w.get(b.peeker, s) })
+	}
 }

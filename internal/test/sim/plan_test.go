@@ -66,6 +66,7 @@ const (
 	surges       feature = "surges"     // nearly all tasks are delayed, and many are due at once
 	floods       feature = "floods"     // one key and one owner have a backlog, beside which the others need their turns
 	lateSaves    feature = "late saves" // of attempts that have ended
+	peeks        feature = "peeks"      // reads of a task during the write of its outcome
 	options      feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
 )
 
@@ -74,7 +75,7 @@ var allFeatures = []feature{
 }
 
 // rarerFeatures have dice of their own, so that a new one leaves the rest of each plan as it is.
-var rarerFeatures = []feature{runs, questions, floods, lateSaves, options}
+var rarerFeatures = []feature{runs, questions, floods, lateSaves, options, peeks}
 
 // The functions. Each of the last five has the limits that its name says.
 const (

@@ -21,6 +21,7 @@ var (
 	deadlineStays    = newCheck(inItsTime, "the deadline does not move")
 	expiresInTime    = newCheck(inItsTime, "a task ends at its deadline")
 	lostDoesNotStart = newCheck(noStaleStart, "an attempt that was lost does not start much later")
+	startsInContact  = newCheck(noStaleStart, "an attempt starts while its worker hears from the balancer")
 	handlerIsStopped = newCheck(cancelArrives, "a handler learns of its cancel")
 	outputIsWhole    = newCheck(wholeOutput, "a reader has the output of the attempt that counts")
 )
@@ -188,6 +189,9 @@ func (f *findings) outageAt(deadline moment) bool {
 // checkNoStaleStart: a worker starts no attempt once it must assume that its session was given up.
 func (f *findings) checkNoStaleStart(s *story) {
 	for _, a := range s.attempts {
+		if f.judges(startsInContact, false) && !a.delivery.over.allowsStart(a.from, f.plan.Heartbeat) {
+			f.report(noStaleStart, []*story{s}, "attempt %d starts after a silence, or after the end of its session", a.number)
+		}
 		lost := f.history.lossOf(a)
 		if lost == never {
 			continue
@@ -198,6 +202,23 @@ func (f *findings) checkNoStaleStart(s *story) {
 			f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-lost)
 		}
 	}
+}
+
+// allowsStart applies STARTING of worker.proto: no task starts after two intervals without a frame, until a frame
+// arrives an interval after that gap.
+func (s *stream) allowsStart(at moment, interval time.Duration) bool {
+	const atOnce = time.Millisecond // the worker decides just before the handler begins
+	heard, doubtUntil := s.opened, moment(0)
+	for _, frame := range s.frames {
+		if frame > at {
+			break
+		}
+		if frame-heard > 2*interval+atOnce && heard != s.opened {
+			doubtUntil = frame + interval - atOnce
+		}
+		heard = frame
+	}
+	return at-heard <= 2*interval+atOnce && heard >= doubtUntil && at <= s.ended+atOnce
 }
 
 // checkCancelArrives: a cancel reaches the handler wherever it runs. The checks of order and of limits

@@ -26,8 +26,12 @@ var themes = []theme{
 		func(p *plan, d dice) { p.several(d); p.Keys = pick(d, 1, 30) },
 	},
 	{
-		"cancels", []feature{longHandlers, graphs}, []string{strict, limited}, []actionKind{cancelOne, cancelAll}, []faultKind{killBalancer, restartBalancer},
-		func(p *plan, _ dice) { p.ClaimWindow, p.Link = 20*time.Second, false; p.enoughWorkers() },
+		"cancels", []feature{longHandlers, graphs, deadlines}, []string{strict, limited}, []actionKind{cancelOne, cancelAll}, []faultKind{killBalancer, restartBalancer},
+		func(p *plan, _ dice) {
+			p.ClaimWindow, p.Link, p.LongShare = 20*time.Second, false, 40
+			p.FaultTime, p.FaultsApart = loadTime, 20*time.Second
+			p.enoughWorkers()
+		},
 	},
 	{
 		"replacements", []feature{submits, priorities, deadlines, backlogs}, []string{latest, debounced}, []actionKind{pause, retryAll}, nil,
@@ -35,7 +39,10 @@ var themes = []theme{
 	},
 	{
 		"room", []feature{backlogs, reminders}, []string{strict, plain}, []actionKind{pause}, []faultKind{killBalancer, restartBalancer, failReads},
-		func(p *plan, d dice) { p.several(d); p.MaxWarm = pick(d, 12, 24, 60) },
+		func(p *plan, d dice) {
+			p.several(d)
+			p.MaxWarm, p.Keys = pick(d, 12, 24, 60), pick(d, 1, 2, p.Keys) // with few keys, lines have cold ends
+		},
 	},
 	{
 		"lost workers", []feature{output, longHandlers}, []string{plain, strict}, nil, []faultKind{freezeWorker, stallWorker},

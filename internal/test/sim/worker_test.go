@@ -45,7 +45,7 @@ func (w *world) newWorker(number int) *process {
 			Log: slog.New(logHandler{history: w.history, life: l}), Reconnecting: true,
 		}
 		token, _ := dial.Token(w.token("workers"), proxyAddress)
-		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(l.freezeStream, w.tapStreams(p, l)))
+		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(w.tapStreams(p, l), l.freezeStream))
 		l.ready()
 		if plan.Serves == everyBalancer {
 			_ = worker.RunAll(l.ctx, worker.Balancers{Target: "localhost:9090", DialOptions: options, Resolver: w}, handlers, o)

@@ -81,6 +81,11 @@ func (w *world) start() {
 	for number := range w.plan.Balancers {
 		w.balancers = append(w.balancers, w.newBalancer(number))
 	}
+	for number, b := range w.balancers {
+		if w.plan.has(peeks) {
+			b.peeker = w.dial("peeker at "+b.name, "ops", number)
+		}
+	}
 	for number := range w.plan.Workers {
 		w.workers = append(w.workers, w.newWorker(number))
 	}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,14 +14,6 @@ func digestSave(name string, digest uint64) Save {
 	s := childSave("c", name)
 	s.Children[0].Digest = digest
 	return s
-}
-
-// slowReads makes each read of a task take a second.
-func (w *stepper) slowReads() {
-	w.store.OnGet(func(context.Context, string) error {
-		time.Sleep(time.Second)
-		return nil
-	})
 }
 
 func TestChildren_NameIsStartedAgain_KeepsItsFirstDigest(t *testing.T) {
@@ -50,7 +43,10 @@ func TestChildren_NameIsStartedAgain_KeepsItsFirstDigest(t *testing.T) {
 func TestChildren_StoredButNotNamed_NextAttemptGetsItsDigest(t *testing.T) {
 	withRun(t, Options{}, func(t *testing.T, w *stepper) {
 		w.save(manySteps(1))
-		w.slowReads()
+		w.store.OnGet(func(context.Context, string) error {
+			time.Sleep(time.Second)
+			return nil
+		})
 		w.send(digestSave("a", 1))
 		w.endWith(task.Failure{Reason: "X", Retry: true, RetryAfter: time.Minute}, task.JournalChange{})
 		w.want("p: s0=")
@@ -71,7 +67,13 @@ func TestChildren_StoredAfterTheParentsEnd_NeverStart(t *testing.T) {
 					t.Fatal(err)
 				}
 				origin := w.wantState("p", task.Running, "").Origin()
-				w.slowReads()
+				var parentReads atomic.Int32
+				w.store.OnGet(func(_ context.Context, id string) error {
+					if id != "p" || parentReads.Add(1) == 1 { // that of the children, and the tracker's
+						time.Sleep(time.Second)
+					}
+					return nil
+				})
 				s := childSave("c", "late", "detached")
 				s.Children[1].Detach = true
 				w.send(s)

@@ -158,10 +158,11 @@ func (s *session) acceptSaves() *session {
 	return s.accept()
 }
 
-// run assigns a new task that makes these calls, with the steps and inputs of saved.
+// run assigns a new task that makes these calls, with the steps, inputs and journal of saved.
 func (s *session) run(saved *pb.AssignTask, calls ...script.Action) *pb.AssignTask {
 	t := s.x.task(script.Action{Do: "run", Calls: calls})
 	t.TakesSaves, t.Steps, t.Inputs = true, saved.GetSteps(), saved.GetInputs()
+	t.Journal = saved.GetJournal()
 	s.assign(t)
 	return t
 }

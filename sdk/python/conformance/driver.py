@@ -133,6 +133,8 @@ async def make_call(ctx: reparto.Context, call: Op, children: dict[str, reparto.
 
     def step() -> str:
         emit("step", task=ctx.task_id, text=name)
+        if "reason" in call:
+            raise reparto.Fail("the step has failed", reason=call["reason"])
         return value
 
     match call["do"]:
@@ -253,7 +255,7 @@ async def run_client(connect: Op) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig()
-    emit("hello", sdk="Python", features=["steps", "manual"])
+    emit("hello", sdk="Python", features=["steps", "journal", "manual"])
     match json.loads(sys.stdin.readline() or "{}"):
         case {"op": "start"} as first:
             run_worker(first)

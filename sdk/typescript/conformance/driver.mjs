@@ -38,8 +38,12 @@ function released(task, value, signal) {
 class ExamError extends Error {}
 
 const durableCalls = {
-  step: ({ name, value = "" }, { step }, _, task) =>
-    step(name, () => (emit("step", { task: task.id, text: name }), value)),
+  step: ({ name, value = "", reason }, { step }, _, task) =>
+    step(name, () => {
+      emit("step", { task: task.id, text: name });
+      if (reason) throw new Fail(reason, "the step has failed");
+      return value;
+    }),
   checkpoint: ({ name, value = "" }, { checkpoint }) => checkpoint(name, value),
   saved: ({ name }, { saved }) => saved(name),
   sleep: ({ name, after_ms = 0 }, { sleep }) => sleep(name, after_ms),
@@ -193,7 +197,7 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-emit("hello", { sdk: "TypeScript", features: ["steps", "manual"] });
+emit("hello", { sdk: "TypeScript", features: ["steps", "journal", "manual"] });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

@@ -3,6 +3,7 @@ package godriver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,6 +39,9 @@ func (r run) call(ctx context.Context, c script.Action) (string, error) {
 	case "step":
 		return worker.Step(ctx, c.Name, func(context.Context) (string, error) {
 			r.driver.emit(script.Event{Ev: "step", Task: r.task, Text: c.Name})
+			if c.Reason != "" {
+				return "", worker.Fail(c.Reason, errors.New("the step has failed"))
+			}
 			return c.Value, nil
 		})
 	case "checkpoint":

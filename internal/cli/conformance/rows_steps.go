@@ -36,7 +36,11 @@ var stepRows = []Row{
 		again := s.store(t)
 		x.check(proto.Equal(again, lost), "the repeat is {%v}; want {%v}", again, lost)
 		s.answer(again, &pb.Saved{}) // the first one may be answered too
-		equal(x, "the third number", s.store(t).GetNumber(), 3)
+		third := s.store(t)
+		if proto.Equal(third, &pb.Save{Token: t.GetToken(), Number: 3}) { // it asks whether the assignment is still current
+			equal(x, "the fourth number", s.store(t).GetNumber(), 4)
+		}
+		equal(x, "the third number", third.GetNumber(), 3)
 		s.returned(t, "one,two,three")
 		x.wantSteps(t, "a", "b", "c")
 	}},

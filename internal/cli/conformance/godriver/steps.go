@@ -40,7 +40,7 @@ func (r run) call(ctx context.Context, c script.Action) (string, error) {
 		return worker.Step(ctx, c.Name, func(context.Context) (string, error) {
 			r.driver.emit(script.Event{Ev: "step", Task: r.task, Text: c.Name})
 			if c.Reason != "" {
-				return "", worker.Fail(c.Reason, errors.New("the step has failed"))
+				return "", worker.Fail(c.Reason, errors.New("the step "+c.Name+" has failed"))
 			}
 			return c.Value, nil
 		})

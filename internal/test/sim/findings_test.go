@@ -69,6 +69,8 @@ type finding struct {
 	// line and during are set if a task has waited for too long.
 	line   line
 	during span
+	// share is set if another key has had too many turns meanwhile.
+	share *keyShare
 }
 
 func (f *findings) report(p promise, stories []*story, format string, args ...any) {
@@ -77,8 +79,12 @@ func (f *findings) report(p promise, stories []*story, format string, args ...an
 
 // reportWait is report for a stored task that has waited for too long.
 func (f *findings) reportWait(p promise, t *storedTask, during span, why string) {
+	f.add(f.longWait(p, t, during, why))
+}
+
+func (f *findings) longWait(p promise, t *storedTask, during span, why string) finding {
 	text := fmt.Sprintf("while %s waits during %v, %s", t.id, during, why)
-	f.add(finding{p, text, f.history.storiesOf(t.id), t.line, during})
+	return finding{promise: p, text: text, stories: f.history.storiesOf(t.id), line: t.line, during: during}
 }
 
 func (f *findings) add(next finding) {

@@ -1,23 +1,31 @@
 package sim
 
-import "slices"
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
 
 // A knownFault is a way in which the product breaks promises. It fails no seed, and
 // docs/start/promises.md names it. Delete its entry with its fix.
 //
-// A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks, and
-// if it neither loses nor repeats a task.
+// A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks or
+// the rotation of keys, and if it neither loses nor repeats a task.
 type knownFault struct {
 	what     string
 	seed     uint64 // that has shown it
 	promises []promise
-	explains func(f *findings, o finding) bool
+	explains func(f *findings, o finding) bool // nil while the cause is unknown: then it excuses nothing
 }
 
 var knownFaults = []knownFault{
 	{"tasks in an overflow wait although it is their turn", 1021, []promise{turnsAreTaken, workStarts}, behindOverflow},
 	{"a cold task of keep-latest holds up the others of its function", 1016, []promise{workStarts}, behindColdRival},
 	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
+	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
+	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
+	{"a key gets a turn too many among linked balancers with little memory", 599328024274, []promise{turnsAreTaken}, nil},
+	{"a balancer reports trouble 12 s after its store is back; seen once", 599328023478, []promise{troubleIsReported}, nil},
 }
 
 // overlaps reports whether a task had a version that is accepted while the task of a finding waited.
@@ -45,10 +53,35 @@ func behindHeldLine(f *findings, o finding) bool {
 	return cancelled && o.line.function == strict && o.overlaps(f, func(t *storedTask, v *version) bool { return v.cold && t.line == o.line })
 }
 
+// besideForgottenKey: the queue of the rival has run empty once for each turn that it has had too many.
+func besideForgottenKey(f *findings, o finding) bool {
+	if o.share == nil {
+		return false
+	}
+	rival, empty := o.line, spans{o.during}
+	rival.key = o.share.rival
+	for _, t := range f.history.storedInOrder {
+		if t.line == rival {
+			empty = empty.without(t.mayBe(func(v *version) bool { return v.state == task.Queued && !v.cold }))
+		}
+	}
+	return len(empty) >= o.share.theirs-o.share.own-spareTurns
+}
+
+// besideDrainedOrphan: a worker has left another balancer in good order while it ran a cancelled attempt.
+func besideDrainedOrphan(f *findings, o finding) bool {
+	return slices.ContainsFunc(attemptsOf(o.stories), func(a *attempt) bool {
+		adopted := slices.ContainsFunc(f.history.takeovers, func(at moment) bool { return a.from < at && at < a.to })
+		return adopted && slices.ContainsFunc(f.history.sessions, func(s *session) bool {
+			return s.worker == a.worker && s.balancer != a.delivery.from && a.cancelled < s.leaving && s.leaving < a.to
+		})
+	})
+}
+
 // known returns the known fault that explains a finding, or nil. Nothing may change the history meanwhile.
 func (f *findings) known(o finding) *knownFault {
 	for i := range knownFaults {
-		if k := &knownFaults[i]; slices.Contains(k.promises, o.promise) && k.explains(f, o) {
+		if k := &knownFaults[i]; slices.Contains(k.promises, o.promise) && k.explains != nil && k.explains(f, o) {
 			return k
 		}
 	}

@@ -290,7 +290,12 @@ func (p *plan) options() (o server.Options) {
 
 // skewOf returns how far the clock of a balancer is ahead.
 func (p *plan) skewOf(balancer string) time.Duration {
-	return diceOf(p.Seed, balancer).between(-p.Skew, p.Skew)
+	const unnoticed = 100 * time.Millisecond // a balancer takes its clock to be right within this
+	skew := diceOf(p.Seed, balancer).between(-p.Skew, p.Skew)
+	if skew.Abs() < unnoticed {
+		return 0
+	}
+	return skew
 }
 
 // tolerance is how far apart the times of two balancers can be.

@@ -68,7 +68,27 @@ func (f *findings) turnsByBalancer() map[*life][]turn {
 			}
 		}
 	}
+	if f.plan.Link {
+		f.addLentTurns(turns)
+	}
 	return turns
+}
+
+// addLentTurns adds the submitted tasks that a balancer may have sent over the link. The history does not
+// say which balancer has taken such a task from its caller.
+func (f *findings) addLentTurns(turns map[*life][]turn) {
+	for _, s := range f.history.stories {
+		if !s.submitted || s.task.Function != plain {
+			continue
+		}
+		for _, a := range s.attempts {
+			for l := range turns {
+				if l != a.delivery.from {
+					turns[l] = append(turns[l], turn{a.delivery.at, s.line(), true})
+				}
+			}
+		}
+	}
 }
 
 // checkShare compares the turns that others have had during the wait of a task with those of its own key
@@ -85,6 +105,16 @@ func (f *findings) checkShare(c *check, t *storedTask, wait span, turns map[stri
 	}
 	short := len(spans{wait}.within(f.history.shortagesOf(plain))) > 0
 	if f.judges(c, short || !f.undisturbed(wait, (*fault).hitsStore)) && most > turns[own]+spareTurns {
-		f.reportWait(turnsAreTaken, t, wait, fmt.Sprintf("%q gets %d turns and %q gets %d", other, most, own, turns[own]))
+		o := f.longWait(turnsAreTaken, t, wait, fmt.Sprintf("%q gets %d turns and %q gets %d", other, most, own, turns[own]))
+		if c == keysTakeTurns {
+			o.share = &keyShare{other, most, turns[own]}
+		}
+		f.add(o)
 	}
+}
+
+// A keyShare compares the turns of a rival key with those of the key whose task waits.
+type keyShare struct {
+	rival       string
+	theirs, own int
 }

@@ -257,6 +257,8 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.GetTaskRequest.steps": "its tasks have none", "reparto.v1.ListTasksRequest.previews": "the same tasks are listed",
 	"reparto.v1.Register.saves": ability, "reparto.v1.WorkRequest.saves": "only sent if the balancer asks", "reparto.v1.TaskResult.suspend": "it follows a save",
 
+	"reparto.v1.Save.journal": journals, "reparto.v1.TaskResult.journal": journals, "reparto.v1.TaskResult.replaces_journal": journals,
+
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",
 	"reparto.v1.GetTaskRequest.blobs": ability, "reparto.v1.WaitTaskRequest.blobs": ability, "reparto.v1.SubmitRequest.download_result": ability,
@@ -274,6 +276,8 @@ var harmless = map[protoreflect.FullName]string{
 }
 
 const ability = "it offers an ability, which the balancer need not use"
+
+const journals = "only sent if the balancer announces journals; without them a run behaves as it did"
 
 func TestNeeds_FieldNewerThanTheLastRelease_HasAFeature(t *testing.T) {
 	raw, err := os.ReadFile("../proto/released.binpb")

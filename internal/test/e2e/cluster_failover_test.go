@@ -77,7 +77,7 @@ func TestFailover_SynchronousStandby_LosesNothing(t *testing.T) {
 	load := startEnqueuing(f.a, 4)
 	testkit.Eventually(t, "tasks are accepted", func() bool { return load.accepted.Load() > 100 })
 	f.over(t)
-	load.clients.Wait()
+	load.stop() // a quick failover refuses no call
 	for i := range load.unanswered {
 		f.b.accepts(load.unanswered[i].Load())
 	}

@@ -142,11 +142,13 @@ func (b *balancer) accepts(task *pb.EnqueueTask) (existed bool) {
 	return existed
 }
 
-// enqueuing is clients that each enqueue one task after the other, until one is refused.
+// enqueuing is clients that each enqueue one task after the other, until one is refused or they
+// are stopped.
 type enqueuing struct {
 	accepted   atomic.Int64
 	unanswered []atomic.Pointer[pb.EnqueueTask] // the present task of each client
 	clients    sync.WaitGroup
+	stopped    atomic.Bool
 }
 
 func startEnqueuing(b *balancer, clients int) *enqueuing {
@@ -156,6 +158,9 @@ func startEnqueuing(b *balancer, clients int) *enqueuing {
 			for n := 0; ; n++ {
 				task := &pb.EnqueueTask{Function: "count", TaskId: fmt.Sprintf("t%d.%d", i, n)}
 				l.unanswered[i].Store(task)
+				if l.stopped.Load() {
+					return
+				}
 				resp, err := pb.NewTaskServiceClient(b.conn).Enqueue(b.t.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{task}})
 				if err != nil || resp.GetResults()[0].GetError() != nil {
 					return
@@ -165,6 +170,12 @@ func startEnqueuing(b *balancer, clients int) *enqueuing {
 		})
 	}
 	return l
+}
+
+// stop ends the clients that no fault has ended. Each is left with a task that it has not sent.
+func (l *enqueuing) stop() {
+	l.stopped.Store(true)
+	l.clients.Wait()
 }
 
 // stored reports whether the database has a task that is still unanswered. It takes

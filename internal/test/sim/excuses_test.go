@@ -73,9 +73,21 @@ func (f *findings) mayBeGivenUp(a *attempt) moment {
 		case f.unmarked(a, fault):
 			first = min(first, fault.from)
 		case !fault.hitsWorker() && (fault.kind == down || fault.hitsStore()) && !f.plan.Link:
-			first = min(first, fault.from+f.plan.ClaimWindow) // the next holder of the task waits for the worker
+			// The next holder of the task waits for the worker, unless that says that it has no such attempt.
+			first = min(first, fault.from+f.plan.ClaimWindow, f.history.firstTakeover(span{max(fault.from, f.assigned(a)), a.delivery.at}))
 		default:
 			first = min(first, fault.from)
+		}
+	}
+	return first
+}
+
+// firstTakeover returns when tasks first changed hands within a span, or never.
+func (h *history) firstTakeover(within span) moment {
+	first := never
+	for _, at := range h.takeovers {
+		if within.from <= at && at <= within.to {
+			first = min(first, at)
 		}
 	}
 	return first
@@ -113,15 +125,10 @@ func (f *findings) firstLoss(a *attempt, assigned moment) moment {
 	if assigned == 0 {
 		assigned = a.story.sent.from
 	}
-	first := never
+	first := f.history.firstTakeover(span{assigned, never})
 	for _, s := range f.history.sessions {
 		if s.worker == a.worker && s.to >= assigned {
 			first = min(first, s.to)
-		}
-	}
-	for _, at := range f.history.takeovers {
-		if at >= assigned {
-			first = min(first, at)
 		}
 	}
 	return first

@@ -102,7 +102,8 @@ func (j *job) endSteps(err error) (suspended bool, _ error) {
 	if !end.GivesBack() && end.Err == nil {
 		return false, err
 	}
-	if j.answer.ResultRef = ""; end.Err != nil {
+	j.answer.ResultRef = ""
+	if end.Err != nil {
 		return false, end.Err
 	}
 	if j.answer.Failure = givenBack("the handler waits"); end.Again {

@@ -132,7 +132,8 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 	}
 	name := s.GetWait().GetSleepName()
 	if _, known := l.sleeps[name]; name != "" && !known {
-		if saved.Error = l.admit(name, 0); saved.GetError() == nil {
+		saved.Error = l.admit(name, 0)
+		if saved.GetError() == nil {
 			l.sleeps[name] = l.now + time.Duration(s.GetWait().GetSleepMs())*time.Millisecond
 		}
 	}

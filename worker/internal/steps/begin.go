@@ -26,7 +26,8 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 		return r.block(ctx, c, &wait{})
 	}
 	var except journal.ID
-	if c.retries = r.triesAgainLater(c); c.retries {
+	c.retries = r.triesAgainLater(c)
+	if c.retries {
 		except = c.group
 	}
 	if err := r.commit(c, except); err != nil {

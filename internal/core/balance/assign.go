@@ -224,13 +224,7 @@ func (s *State) fillFreeSlots(now time.Time, ses *Session) {
 
 func (s *State) assignTo(now time.Time, ses *Session) {
 	for ses.free() > 0 && !ses.draining {
-		var oldest *entry
-		for i := range ses.offers {
-			head := s.next(ses.offers[i].fn, ses.acceptedQueues(ses.offers[i].fn), ses.capacity())
-			if head != nil && (oldest == nil || s.goesBefore(head, oldest)) && (!ses.remote() || s.mayHandOver(now, head)) {
-				oldest = head
-			}
-		}
+		oldest := s.nextFor(now, ses)
 		if oldest != nil && !s.mayStart(now, oldest) || len(s.bidding.bidders) > 0 && s.reserve(now, ses, oldest) {
 			continue
 		}
@@ -246,6 +240,7 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 func (s *State) assign(now time.Time, e *entry, ses *Session) {
 	k := e.key
 	e.fn.queue.charge(k, e)
+	s.passUrgentTurns(e, ses)
 	s.countAttempt(now, k, e)
 	s.leaveState(e)
 	s.startAttempt(now, e, ses)

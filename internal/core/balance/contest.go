@@ -1,14 +1,20 @@
 package balance
 
+import "reparto/internal/core/task"
+
 // Bids and the tasks of this balancer compete for a slot by the rules of one queue. Submitted tasks
 // get their share. Within a function, different owners and keys take turns. Otherwise the lower
-// rank goes first. A bidder that wins chooses the task itself, by the same rules.
+// rank goes first, unless an urgent task has its turn. A bidder that wins chooses the task itself,
+// by the same rules.
 
 // winner returns the bidder that gets a free slot instead of own, and its bid; nil if none does.
 // A slot that nobody else wants stays free: a single bidder gets it without a reservation.
 func (s *State) winner(ses *Session, own *entry) (best *bidder, bestBid *openBid) {
 	if own == nil && len(s.bidding.bidders) < 2 {
 		return nil, nil
+	}
+	if best, bestBid = s.urgentBid(ses, own); best != nil {
+		return best, bestBid
 	}
 	byTurn := false
 	for _, b := range s.bidding.bidders {
@@ -31,7 +37,7 @@ func (s *State) winner(ses *Session, own *entry) (best *bidder, bestBid *openBid
 // challenge returns the best bid of b that goes before own, and whether that costs b a turn.
 func (s *State) challenge(b *bidder, ses *Session, own *entry) (_ *openBid, byTurn bool) {
 	if bid := s.bestBid(b, func(bid *openBid) bool {
-		return (own == nil || s.bidGoesBefore(bid, own)) && ses.mayRun(bid.fn, bid.PayloadBytes)
+		return (own == nil || s.bidGoesBefore(bid, own, ses)) && ses.mayRun(bid.fn, bid.PayloadBytes)
 	}); bid != nil || own == nil || b.turns < 1 {
 		return bid, false
 	}
@@ -60,12 +66,19 @@ func (s *State) bestBid(b *bidder, eligible func(*openBid) bool) (best *openBid)
 }
 
 // bidGoesBefore reports whether a bid goes before own without a turn of its own.
-func (s *State) bidGoesBefore(bid *openBid, own *entry) bool {
+func (s *State) bidGoesBefore(bid *openBid, own *entry, ses *Session) bool {
 	if s.submittedFirst() && bid.Durable != (own.d != nil) {
 		return !bid.Durable
 	}
-	sameTurns := bid.Owner == own.task.Owner && bid.Key == own.task.Key
-	return (bid.fn != own.fn || sameTurns) && bid.rank < own.rank
+	if own.task.Priority == task.Urgent && ses.urgent.overtakes(bid.Priority, bid.class()) {
+		return false
+	}
+	return bid.competesByRank(own) && bid.rank < own.rank
+}
+
+// competesByRank reports whether no turns of owners or keys stand between the bid and own.
+func (bid *openBid) competesByRank(own *entry) bool {
+	return bid.fn != own.fn || bid.Owner == own.task.Owner && bid.Key == own.task.Key
 }
 
 // outbids reports whether a bid goes before that of a bidder that was served less recently.

@@ -289,12 +289,12 @@ func (s *fairQueue) unlink(h *ownerQueue) {
 	h.prev, h.next = nil, nil
 }
 
-// head returns the next task, or nil; see priorityQueues.head.
+// head returns the next task, or nil; see keyQueue.next.
 func (s *fairQueue) head(of queueSet, limit capacity) *entry {
 	for h := s.first; h != nil; h = h.next {
 		var e *entry
 		if len(h.byKey) == 0 {
-			e = h.keyless.head(of, limit)
+			e = h.keyless.next(of, limit)
 		} else {
 			e = h.turns.head(of, limit)
 		}

@@ -29,10 +29,11 @@ type gate struct {
 	// answered, and the attempts that a disconnected worker may reclaim. It changes only
 	// where these begin and end, and Check counts them again.
 	running   int
-	throttled bool      // there is no token; Tick clears it
-	timer     int32     // its place in gateTimers, from 1; 0: the bucket is full
-	fullAt    time.Time // when the bucket is full again
-	lastTaker Ref       // the task that took the latest token
+	throttled bool       // there is no token; Tick clears it
+	urgent    urgentTurn // only of a key; as a field of keyQueue, it would cost each key 64 bytes
+	timer     int32      // its place in gateTimers, from 1; 0: the bucket is full
+	fullAt    time.Time  // when the bucket is full again
+	lastTaker Ref        // the task that took the latest token
 }
 
 func (g *gate) closed(r *rule) bool {

@@ -96,7 +96,7 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 	}
 }
 
-// head returns the next task of the first key that has one; see priorityQueues.head.
+// head returns the next task of the first key that has one; see keyQueue.next.
 func (t *keyTurns) head(of queueSet, limit capacity) *entry {
 	var best *keyQueue
 	for c := range t.heaps {
@@ -107,7 +107,7 @@ func (t *keyTurns) head(of queueSet, limit capacity) *entry {
 	if best == nil {
 		return nil
 	}
-	return best.head(of, limit)
+	return best.next(of, limit)
 }
 
 func (k *keyQueue) before(other *keyQueue) bool {

@@ -17,7 +17,8 @@ import (
 // rank is the time from which a task may run, plus Options.Aging for each step of
 // priority. So an IDLE task goes before an URGENT one that came more than four agings
 // later, and no task starves. A retry after a failure gets a new rank; a task that was
-// lost or returned unfinished keeps its rank, and with it its place.
+// lost or returned unfinished keeps its rank, and with it its place. URGENT tasks also get
+// every second assignment; see urgentTurn.
 type priorityQueues struct {
 	plain      [2 * priorities]queue
 	restricted *[6 * priorities]queue // for big tasks and suspects; nil until there is one
@@ -182,6 +183,31 @@ func (s *State) next(f *function, of queueSet, limit capacity) *entry {
 		return s.nextBesideCold(e, of, limit)
 	}
 	return e
+}
+
+// nextFor returns the task that a free slot of ses should get, or nil.
+func (s *State) nextFor(now time.Time, ses *Session) *entry {
+	var oldest, urgent *entry
+	better := func(e, best *entry) bool {
+		return e != nil && (best == nil || s.goesBefore(e, best)) && (!ses.remote() || s.mayHandOver(now, e))
+	}
+	for i := range ses.offers {
+		f := ses.offers[i].fn
+		head := s.next(f, ses.acceptedQueues(f), ses.capacity())
+		if head == nil {
+			continue
+		}
+		if better(head, oldest) {
+			oldest = head
+		}
+		if e := s.urgentBeside(head, ses); better(e, urgent) {
+			urgent = e
+		}
+	}
+	if urgent != nil && oldest != nil && s.urgentGoesFirst(ses, urgent, oldest) {
+		return urgent
+	}
+	return oldest
 }
 
 // creditPerTask is one task in the unit of State.submitCredit.

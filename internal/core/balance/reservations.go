@@ -143,6 +143,7 @@ func (s *State) reserve(now time.Time, ses *Session, own *entry) bool {
 		return false
 	}
 	bid.take()
+	ses.urgent.pass(bid.Priority, bid.class(), s.submittedFirst() && !bid.Durable)
 	s.updateSubmitCredit(bid.Durable)
 	b.reservations = append(b.reservations, reservation{ses, bid.fn, now.Add(ReservationTime)})
 	if ses.reserved++; ses.free() == 0 {

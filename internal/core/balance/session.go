@@ -71,6 +71,7 @@ type Session struct {
 	pendingResults []*assignment          // finished before the session joined; their results follow
 	adopted        map[uint64]*assignment // held under a token of an earlier session
 	draining       bool
+	urgent         urgentTurn  // between its functions
 	available      bool        // the rings have it as free
 	group          *offerGroup // nil for a remote session
 	done           int64

@@ -1,0 +1,67 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Reschedule changes the time of a durable task that waits only for that: for the end of a delay, a
+// debounce, a backoff or a snooze. The task then behaves as if that time had been its own. Its
+// record has the new time, so nothing else is stored. ref must be a result of Find.
+//
+// It returns a *task.NotReschedulableError for any other task, and a *task.PastDeadlineError if the
+// task would expire first. A queued task that is to run at once stays as it is, without an error.
+func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
+	e := s.tasks.get(ref)
+	defer s.assignReopened(now)
+	if !e.state.Terminal() && e.state != task.Running && e.awaitedAttempt == 0 {
+		s.overdue(now, e)
+	}
+	at := to.From(now.Add(s.wall.ahead())).Add(-s.wall.ahead())
+	state, _ := s.Where(ref)
+	if state == task.Queued && !at.After(now) {
+		return nil
+	}
+	if err := s.checkReschedulable(e, state); err != nil {
+		return err
+	}
+	if to.TTL == 0 && !at.Before(e.task.Deadline) {
+		return &task.PastDeadlineError{Deadline: e.task.Deadline.Add(s.wall.ahead())}
+	}
+	s.setOwnTime(e, at, to)
+	if at.After(now) {
+		e.keepsPlace = false
+		s.schedule(e, at)
+		return nil
+	}
+	e.due = now
+	s.due(now, e)
+	return nil
+}
+
+// checkReschedulable returns an error unless e waits only for its time. state is the result of Where.
+func (s *State) checkReschedulable(e *entry, state task.State) error {
+	if state != task.Scheduled {
+		return &task.NotReschedulableError{State: state}
+	}
+	if err := s.Record(e.ref).CheckReschedulable(); err != nil {
+		return err
+	}
+	if e.behind() {
+		return &task.NotReschedulableError{State: state, WaitsFor: "an earlier task of its key"}
+	}
+	return nil
+}
+
+// setOwnTime changes the options of e that depend on when it may run. RunAt is about the first attempt.
+func (s *State) setOwnTime(e *entry, at time.Time, to task.NewTime) {
+	d := *e.task.Durable // the original is shared
+	if e.attempt == 0 {
+		d.RunAt, d.Delayed = at.Add(s.wall.ahead()), to.At.IsZero()
+	}
+	if to.TTL > 0 {
+		d.TTL, e.task.Deadline = to.TTL, at.Add(to.TTL)
+	}
+	e.task.Durable = &d
+}

@@ -78,7 +78,7 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 		return nil, err
 	}
 	o.Store, o.Peers = p, s.cluster
-	o.Cold, o.Contents, o.Survives = p, p, s.alone
+	o.Cold, o.Contents, o.Survives = p, p, func() bool { return s.untrusted.Load() || s.alone() }
 	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
 	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 } // 0.3.0 and before
 	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
@@ -89,6 +89,7 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 	s.o.API.Scheduler.Serves = s.servesTicks
 	if s.metrics != nil {
 		watched := metrics.Cluster{Sharing: s.cluster.Sharing, Connections: func() (int, int, time.Duration) { return 0, 0, 0 }}
+		watched.WentBack = s.wentBack
 		if pool, is := p.(*postgres.Store); is {
 			watched.Connections = pool.Connections
 		}

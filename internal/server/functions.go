@@ -34,7 +34,7 @@ func CheckFunctions(ctx context.Context, path string) ([]byte, error) {
 
 // openFunctions reads the file of Options.Functions, if there is one.
 func (s *Server) openFunctions(ctx context.Context) (err error) {
-	if s.o.Functions == "" {
+	if s.o.Functions == "" || s.wentBack > 0 {
 		return nil
 	}
 	if s.functions, err = readFunctions(ctx, s.o.Functions); err != nil {
@@ -61,6 +61,7 @@ func (s *Server) watchFunctions(ctx context.Context) {
 			s.o.Log.Error("the file of functions can't be used; the previous limits stay in force", "error", err)
 			return
 		}
+		s.functions = functionsFile{text, all}
 		s.dispatch.SetFileLimits(all)
 		s.o.Log.Info("limits of functions changed", "file", path, "functions", len(all))
 	})

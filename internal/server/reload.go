@@ -5,6 +5,17 @@ package server
 // calls stay, even if they exceed the new limits. If o.Dispatch is invalid, nothing
 // changes. Reload may be called while the Server runs, and does not block.
 func (s *Server) Reload(o Options) error {
+	line := s.succession
+	line.mu.Lock()
+	defer line.mu.Unlock()
+	err := line.current.setLimits(o)
+	if err == nil {
+		line.limits = &o
+	}
+	return err
+}
+
+func (s *Server) setLimits(o Options) error {
 	if err := s.dispatch.SetLimits(o.Dispatch); err != nil {
 		return err
 	}

@@ -36,6 +36,8 @@ func (s *Server) openSchedules(ctx context.Context) (err error) {
 		s.metrics.WatchSchedules(s.services.Scheduler().Stats, s.o.MeasuredSchedules)
 	}
 	switch {
+	case s.o.Schedules != "" && s.wentBack > 0:
+		err = s.setSchedules(s.scheduleFile)
 	case s.o.Schedules != "":
 		if s.scheduleFile, err = smallfile.Read(ctx, s.o.Schedules); err == nil {
 			err = s.setSchedules(s.scheduleFile)
@@ -77,7 +79,9 @@ func (s *Server) runSchedules(ctx context.Context) {
 		}
 		if err != nil {
 			s.o.Log.Error("the file of schedules can't be used; the schedules stay as they are", "error", err)
+			return
 		}
+		s.scheduleFile = text
 	})
 }
 

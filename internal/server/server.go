@@ -22,6 +22,7 @@ import (
 	"reparto/internal/border/httpport"
 	"reparto/internal/border/textport"
 	"reparto/internal/border/textport/inprocess"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
@@ -93,6 +94,9 @@ type Options struct {
 	// DrainTimeout is how long Run waits for running tasks after its context has ended.
 	// Default: 30 s.
 	DrainTimeout time.Duration
+	// Reopen replaces all fields that hold something opened, such as Listener and Cluster.Store, when
+	// the balancer starts again; see Server.Run. It is required with Cluster.Store.
+	Reopen func(*Options) error
 	// Log receives warnings for operators, and a line per task at level debug. Default:
 	// none.
 	Log *slog.Logger
@@ -105,7 +109,6 @@ type Server struct {
 	dispatch *dispatch.Dispatcher
 	services *api.Services
 	rpc      *grpcport.Server
-	auth     *auth.Directory // nil if callers are not identified
 	listener net.Listener
 	legacy   *textport.Adapter // nil if the text protocol is off
 	web      net.Listener      // nil if there is no HTTP port
@@ -115,21 +118,25 @@ type Server struct {
 	link     *exchange        // nil unless tasks are exchanged with other balancers
 	blobs    *blobs           // nil without a blob store
 
-	functions functionsFile // as it was at the start
+	inheritance
+	succession *succession
+	// untrusted means that the store has gone back, and that this Server is about to be replaced.
+	untrusted atomic.Bool
+	// keptGRPC and keptHTTP are its ports from then on; nil if they can't be kept open.
+	keptGRPC, keptHTTP *listen.Kept
 
-	// scheduleFile is the content of Options.Schedules at the start.
-	scheduleFile []byte
 	// closeStore closes the store. Call it after closing the dispatcher.
 	closeStore func() error
 	border     atomic.Pointer[grpcport.Server] // the same as rpc; set once OnStore may use it
 }
 
 // Listen is ListenContext with a context that never ends.
-func Listen(o Options) (*Server, error) { return openServer(context.Background(), o) }
+func Listen(o Options) (*Server, error) { return openServer(context.Background(), o, inheritance{}) }
 
 // openServer implements ListenContext, except that it does not return early if the disk
 // hangs.
-func openServer(ctx context.Context, o Options) (*Server, error) {
+func openServer(ctx context.Context, o Options, from inheritance) (*Server, error) {
+	given := o
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = defaultDrainTimeout
 	}
@@ -155,7 +162,8 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	if err := o.Check(o.TLS != nil); err != nil {
 		return nil, err
 	}
-	s := &Server{o: o}
+	s := &Server{o: o, inheritance: from}
+	s.succession = &succession{given: given, current: s}
 	err := cmp.Or(s.openAuth(), s.openFunctions(ctx))
 	if err != nil {
 		return nil, err
@@ -168,8 +176,8 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 			return nil, errors.Join(err, s.listener.Close())
 		}
 	}
-	if o.BypassScheduler {
-		s.bypassScheduler()
+	if o.BypassScheduler && s.legacy != nil {
+		s.legacy.WrapListeners(rawsocket.Listener)
 	}
 	if err := s.listenHTTP(); err != nil {
 		return nil, errors.Join(err, s.closePorts())
@@ -197,12 +205,12 @@ func openPort(given net.Listener, address string) (net.Listener, error) {
 	return listen.Open(address)
 }
 
-// bypassScheduler wraps the listeners of the gRPC and text ports.
-func (s *Server) bypassScheduler() {
-	s.listener = rawsocket.Listener(s.listener)
-	if s.legacy != nil {
-		s.legacy.WrapListeners(rawsocket.Listener)
+// grpcListener returns the listener that the gRPC border serves.
+func (s *Server) grpcListener() net.Listener {
+	if s.o.BypassScheduler {
+		return rawsocket.Listener(s.listener)
 	}
+	return s.listener
 }
 
 // openAuth opens the file of principals.
@@ -210,7 +218,9 @@ func (s *Server) openAuth() (err error) {
 	if s.o.Auth == "" {
 		return nil
 	}
-	s.auth, err = auth.Open(s.o.Auth, auth.Options{Interval: authInterval, Log: s.o.Log})
+	if s.auth == nil {
+		s.auth, err = auth.Open(s.o.Auth, auth.Options{Interval: authInterval, Log: s.o.Log})
+	}
 	if err != nil {
 		return err
 	}
@@ -329,19 +339,18 @@ func (s *Server) HTTPAddr() net.Addr {
 // Inspect returns the dispatcher's totals and stalls, and an error if its state breaks an invariant.
 // It blocks the balancer while it reads every task in memory.
 func (s *Server) Inspect() (dispatch.Info, error) {
-	return s.dispatch.Info(), s.dispatch.Check()
+	d := s.serving().dispatch
+	return d.Info(), d.Check()
 }
 
 // Memory returns what counts against the memory account.
-func (s *Server) Memory() account.Usage { return s.dispatch.Account().Usage() }
+func (s *Server) Memory() account.Usage { return s.serving().dispatch.Account().Usage() }
 
 // Legacy returns the text adapter; nil if it is off.
-func (s *Server) Legacy() *textport.Adapter { return s.legacy }
+func (s *Server) Legacy() *textport.Adapter { return s.serving().legacy }
 
-// Run serves until ctx ends, then drains: the health becomes NOT_SERVING, new tasks are
-// refused, and running tasks may finish within the drain timeout. Run waits for
-// everything that it started. It returns nil if all tasks finished in time.
-func (s *Server) Run(ctx context.Context) (err error) {
+// serve is Run for one Server. If the store has gone back, it returns task.ErrWentBack after the drain.
+func (s *Server) serve(ctx context.Context) (err error) {
 	s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
 	// Draining continues after ctx has ended.
 	outlive, cut := context.WithCancel(context.WithoutCancel(ctx))
@@ -349,7 +358,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	failed := make(chan error, 6)
 	var serving sync.WaitGroup
 	serving.Go(func() {
-		if err := s.rpc.Serve(s.listener); err != nil {
+		if err := s.rpc.Serve(s.grpcListener()); err != nil {
 			failed <- fmt.Errorf("gRPC: %w", err)
 		}
 	})
@@ -381,6 +390,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	select {
 	case <-ctx.Done():
 	case err = <-failed:
+		if errors.Is(err, task.ErrWentBack) {
+			s.distrust(ctx)
+		}
 	}
 	stop()
 	s.o.Log.Info("stopping", "within", s.o.DrainTimeout)

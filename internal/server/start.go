@@ -21,7 +21,7 @@ func ListenContext(ctx context.Context, o Options) (*Server, error) {
 	}
 	done := make(chan result)
 	go func() {
-		s, err := openServer(ctx, o)
+		s, err := openServer(ctx, o, inheritance{})
 		select {
 		case done <- result{s, err}:
 		case <-ctx.Done():

@@ -174,7 +174,7 @@ type Setting struct {
 }
 
 // SettingKind is the meaning of a Setting. The numbers are stored: never reuse one for
-// another kind. A balancer ignores kinds that it does not know.
+// another kind. A balancer ignores kinds that it does not know. The PostgreSQL store uses 102 itself.
 type SettingKind uint8
 
 // PausedFunction: tasks of the function Name are not assigned to workers. Body is empty.

@@ -9,6 +9,19 @@ import (
 // store rejects its writes. The process must end; its supervisor starts it again.
 var ErrFenced = errors.New("another balancer has taken over the tasks of this one")
 
+// ErrWentBack means that a shared store lacks changes which it has confirmed to this balancer, as
+// after a failover to a standby that lagged. It is an ErrFenced, since the store rejects all writes.
+// But the process need not end: it must forget all it has in memory, and open the store again.
+var ErrWentBack error = wentBackError{}
+
+type wentBackError struct{}
+
+func (wentBackError) Error() string {
+	return "the store has gone back in time, and the balancer is about to read its tasks again"
+}
+
+func (wentBackError) Is(target error) bool { return target == ErrFenced }
+
 // JournalInfo describes a journal of a store that several balancers share.
 type JournalInfo struct {
 	Journal
@@ -28,9 +41,6 @@ type JournalInfo struct {
 	Since time.Time
 	// Tasks is the approximate number of unfinished tasks; -1 if unknown.
 	Tasks int
-	// Server identifies the running server of the store. Another one, such as a promoted
-	// standby, may lack the latest changes.
-	Server string
 	// Session identifies this balancer's connection to the server. Whatever broke the last
 	// one may have broken those of the other balancers too.
 	Session string

@@ -132,16 +132,6 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 		if !j.Mine {
 			continue
 		}
-		if c.server != j.Server && !first {
-			// A standby has lost the outcomes that it had not received. These tasks are
-			// unfinished again, and this balancer no longer has them.
-			c.log.Info("the store's server was replaced or restarted; looking for tasks whose outcome it has lost")
-			for id := range c.held {
-				c.held[id] = false
-			}
-			c.Reload() // also a journal that is being loaded now
-		}
-		c.server = j.Server
 		if c.own == 0 {
 			c.own = j.ID
 		}

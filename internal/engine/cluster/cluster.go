@@ -101,7 +101,6 @@ type Cluster struct {
 	mu       sync.Mutex // guards what follows
 	rule     adoptionRule
 	journals []task.JournalInfo // as of the last beat
-	server   string             // of the store, as of the last beat
 	own      uint32             // a journal that this balancer holds, for answers; 0 before the first beat
 	held     map[uint32]bool    // the journals that this balancer holds, and whether their tasks are loaded
 	// previous holds each adopted journal's state before adoption, until its tasks are loaded.
@@ -175,7 +174,8 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 
 // Run renews the journals of this balancer, adopts those of others, and answers messages,
 // until ctx ends. It returns task.ErrFenced if another balancer has adopted a journal of
-// this one: then the process must end, since the store rejects its writes.
+// this one: then the process must end, since the store rejects its writes. That error may be
+// task.ErrWentBack, after which the process may open the store again.
 func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
@@ -194,7 +194,12 @@ func (c *Cluster) Run(ctx context.Context) error {
 	running.Go(func() { c.follows.run(ctx, c.local) })
 	running.Wait()
 	defer stop(nil)
-	if err := context.Cause(ctx); errors.Is(err, task.ErrFenced) {
+	switch err := context.Cause(ctx); {
+	case errors.Is(err, task.ErrWentBack):
+		c.log.Error("the store has gone back in time, as after a failover or a restore; " +
+			"the balancer starts again from what the store has, and the work of the last moment is lost or repeated")
+		return err
+	case errors.Is(err, task.ErrFenced):
 		c.mu.Lock()
 		c.counts.Fenced = true
 		c.mu.Unlock()

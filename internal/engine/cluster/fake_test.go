@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -32,7 +31,6 @@ type sharedStore struct {
 	queries atomic.Int64 // calls of GetMany
 	others  atomic.Int64 // calls of Write and Get
 	sent    atomic.Int64 // messages
-	server  atomic.Int64 // identifies the server
 }
 
 var errCut = errors.New("no connection to the database")
@@ -73,11 +71,7 @@ func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	if err := s.reach(); err != nil || s.mute.Load() {
 		return nil, cmp.Or(err, errCut)
 	}
-	journals, err := s.Store.Beat(ctx)
-	for i := range journals {
-		journals[i].Server = fmt.Sprint(s.server.Load())
-	}
-	return journals, err
+	return s.Store.Beat(ctx)
 }
 
 func (s *sharedStore) Send(ctx context.Context, messages []task.Message) error {

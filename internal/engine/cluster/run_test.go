@@ -192,30 +192,6 @@ func TestSubmit_SharedStore_IsNotUsed(t *testing.T) {
 	})
 }
 
-// A standby that has become the server has the task as it was before its outcome.
-func TestRun_ServerHasLostAnOutcome_TaskRunsAgain(t *testing.T) {
-	pair(t, func(t *testing.T, a, _ *balancer) {
-		a.enqueue(t, "t")
-		before, err := a.store.Get(t.Context(), "t")
-		if err != nil {
-			t.Fatal(err)
-		}
-		w := a.attach(t, "w")
-		w.answer(<-w.assigned, "first")
-		if r, err := a.WaitTask(t.Context(), "t"); err != nil || r.State != task.Succeeded {
-			t.Fatalf("%+v, %v", r, err)
-		}
-		if _, err := a.store.Write(t.Context(), []task.Change{{Record: before, Was: task.Succeeded}}); err != nil {
-			t.Fatal(err)
-		}
-		a.store.server.Add(1)
-		w.answer(<-w.assigned, "second")
-		if r, err := a.WaitTask(t.Context(), "t"); err != nil || string(r.Outcome.Result) != "second" {
-			t.Errorf("%+v, %v", r, err)
-		}
-	})
-}
-
 // The clock of the balancer that accepted a task was an hour ahead or behind.
 func TestRun_ClocksDiffer_AdoptedTaskRunsAtOnce(t *testing.T) {
 	for _, by := range []time.Duration{-time.Hour, time.Hour} {

@@ -184,6 +184,7 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 	d.settle()
 	if len(pending) > 0 {
 		g = d.committer.join()
+		g.checks = g.checks || d.shared() // a repeat changes nothing, but the store may have lost its task
 	}
 	return g, pending
 }

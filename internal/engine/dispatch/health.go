@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"cmp"
+	"context"
 	"errors"
 
 	"reparto/internal/core/task"
@@ -29,3 +30,13 @@ func (h *storeHealth) notAssigning() error {
 
 // losesResults reports whether the store may be unable to take a result.
 func (h *storeHealth) losesResults() bool { return h.err != nil || h.postponed.why != nil }
+
+// CheckStore tests the store now. It returns a *StoreError if that fails, and durable tasks are then
+// refused with it.
+func (d *Dispatcher) CheckStore(ctx context.Context) error {
+	d.mu.Lock()
+	g := d.committer.join()
+	g.checks = true
+	d.mu.Unlock()
+	return g.await(ctx)
+}

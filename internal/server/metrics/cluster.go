@@ -15,6 +15,7 @@ var (
 	beatAge      = describe("beat_age_seconds", "Time since the shared store last confirmed that this balancer holds its journals.")
 	adoptions    = describe("adoptions_total", "Journals adopted from other balancers, by what had happened to these.", "reason")
 	isFenced     = describe("fenced", "1 after another balancer has adopted the tasks of this one, else 0.")
+	wentBack     = describe("store_went_back_total", "Times that the database had lost writes of this balancer, which then read its tasks again.")
 	connections  = describe("store_connections", "Open connections to the database.", "state")
 	connWait     = describe("store_connection_wait_seconds_total", "Time that reads waited for a connection to the database.")
 )
@@ -56,6 +57,8 @@ func (state linkCollector) Collect(to chan<- prometheus.Metric) {
 // Cluster is the source of the metrics of a store that several balancers share.
 type Cluster struct {
 	Sharing func() dispatch.Sharing
+	// WentBack is how often the store has gone back in time since the process began.
+	WentBack int
 	// Connections returns the connections to the database that are in use and idle, and for how
 	// long reads have waited for one in all.
 	Connections func() (busy, idle int, waited time.Duration)
@@ -82,6 +85,7 @@ func (c *clusterCollector) Collect(to chan<- prometheus.Metric) {
 	send(to, adoptions, prometheus.CounterValue, float64(s.AdoptedReleased), []string{"released"})
 	send(to, adoptions, prometheus.CounterValue, float64(s.AdoptedSilent), []string{"silent"})
 	send(to, isFenced, prometheus.GaugeValue, one(s.Fenced), nil)
+	send(to, wentBack, prometheus.CounterValue, float64(c.from.WentBack), nil)
 	busy, idle, waited := c.from.Connections()
 	send(to, connections, prometheus.GaugeValue, float64(busy), []string{"busy"})
 	send(to, connections, prometheus.GaugeValue, float64(idle), []string{"idle"})

@@ -69,8 +69,11 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fenced {
-		return nil, task.ErrFenced
+	if s.fenced != nil {
+		return nil, s.fenced
+	}
+	if len(changes) > 0 {
+		s.writes++
 	}
 	var removed bool
 	for i := range changes {

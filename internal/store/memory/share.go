@@ -1,7 +1,9 @@
 package memory
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -21,8 +23,9 @@ type inbox struct {
 	wake            chan struct{}
 	settingsChanged bool
 	swapped         bool
-	fenced          bool // another Store has adopted a journal of this one
+	fenced          error // why the Store must not write any more: a task.ErrFenced, or nil
 	disconnected    bool
+	writes          uint64 // how many calls of Write had changes
 }
 
 func (i *inbox) notify(change func(*inbox)) {
@@ -63,8 +66,8 @@ func (s *Store) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fenced {
-		return nil, task.ErrFenced
+	if s.fenced != nil {
+		return nil, s.fenced
 	}
 	tasks := map[uint32]int{}
 	for _, r := range s.tasks {
@@ -96,36 +99,44 @@ func (s *Store) Adopt(ctx context.Context, seen task.JournalInfo) (bool, error) 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fenced {
-		return false, task.ErrFenced
+	if s.fenced != nil {
+		return false, s.fenced
 	}
 	j := s.journals[seen.ID]
 	if j == nil || j.Epoch != seen.Epoch || j.Beat != seen.Beat || j.holder == s {
 		return false, nil
 	}
+	s.take(j)
+	return true, nil
+}
+
+// take makes s the holder of a journal. The caller holds s.mu.
+func (s *Store) take(j *journal) {
 	if j.holder != nil {
-		j.holder.notify(func(i *inbox) { i.fenced = true })
+		j.holder.notify(func(i *inbox) { i.fenced = cmp.Or(i.fenced, task.ErrFenced) })
 	}
 	j.holder, j.Since = s, time.Now()
 	j.Epoch++
 	s.notify(func(*inbox) {}) // it has the journal's mail now
-	return true, nil
 }
 
-// Release gives all journals back. Write fails afterwards.
+// Release gives all journals back. Write fails afterwards. After task.ErrWentBack, they stay for TakeBack.
 func (s *Store) Release(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if errors.Is(s.fenced, task.ErrWentBack) {
+		return nil
+	}
 	for _, j := range s.journals {
 		if j.holder == s {
 			j.holder = nil
 			j.HolderName, j.Address, j.Build = s.Name, s.Address, s.Build
 		}
 	}
-	s.fenced = true
+	s.fenced = task.ErrFenced
 	return nil
 }
 
@@ -169,9 +180,9 @@ func (s *Store) send(m task.Message) {
 func (s *Store) Receive(ctx context.Context) (task.Inbox, error) {
 	for {
 		s.mu.Lock()
-		if s.fenced {
+		if err := s.fenced; err != nil {
 			s.mu.Unlock()
-			return task.Inbox{}, task.ErrFenced
+			return task.Inbox{}, err
 		}
 		in := task.Inbox{Settings: s.settingsChanged, Swapped: s.swapped}
 		s.settingsChanged, s.swapped = false, false

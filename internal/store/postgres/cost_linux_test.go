@@ -35,8 +35,8 @@ func TestCost_OneTaskAtATime_DoesNotRise(t *testing.T) {
 		recorded cost
 		run      func(*cluster, int)
 	}{
-		{"plain", cost{5, 1748}, (*cluster).runInTurn},
-		{"chain", cost{8, 4308}, (*cluster).runChain},
+		{"plain", cost{5, 1892}, (*cluster).runInTurn},
+		{"chain", cost{8, 4452}, (*cluster).runChain},
 	} {
 		t.Run(shape.name, func(t *testing.T) {
 			for range rounds { // timers only add to a round, so one within the limits is enough

@@ -66,7 +66,7 @@ func (f *Filling) claim(ctx context.Context) error {
 			return err
 		}
 		const claim = `UPDATE reparto.meta SET cluster = $1 WHERE NOT EXISTS (SELECT FROM reparto.task)
-	AND NOT EXISTS (SELECT FROM reparto.outcome) AND NOT EXISTS (SELECT FROM reparto.setting)`
+	AND NOT EXISTS (SELECT FROM reparto.outcome) AND NOT EXISTS (SELECT FROM reparto.setting WHERE kind <> ` + writeCountKind + `)`
 		if tag, err := conn.Exec(ctx, claim, unfinishedCopy); err != nil || tag.RowsAffected() == 1 {
 			return err
 		}

@@ -48,10 +48,7 @@ SELECT count(*) FROM renewed WHERE id = ANY($1)`, held, s.holder).QueryRow(func(
 		return nil, s.explain(ctx, "renew the journals", err)
 	}
 	if renewed < int64(len(held)) {
-		s.mu.Lock()
-		s.fenced = true
-		s.mu.Unlock()
-		return nil, task.ErrFenced
+		return nil, s.explain(ctx, "renew the journals", s.fenceForLoss(ctx, s.session))
 	}
 	return s.dropEmpty(ctx, all), nil
 }
@@ -114,12 +111,12 @@ const selectJournals = `SELECT j.id, j.epoch, j.name, j.beat, j.holder, j.holder
 	EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND l.granted
 		AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
 		AND l.classid::bigint << 32 | l.objid::bigint = j.holder),
-	pg_postmaster_start_time()::text, pg_postmaster_start_time()::text || ' ' || pg_backend_pid()
+	pg_postmaster_start_time()::text || ' ' || pg_backend_pid()
 FROM reparto.journal j ORDER BY j.id`
 
 func (s *Store) journalInfo(row pgx.CollectableRow) (j task.JournalInfo, err error) {
 	var holder *int64
-	err = row.Scan(&j.ID, &j.Epoch, &j.Name, &j.Beat, &holder, &j.HolderName, &j.Address, &j.Build, &j.Since, &j.Tasks, &j.Connected, &j.Server, &j.Session)
+	err = row.Scan(&j.ID, &j.Epoch, &j.Name, &j.Beat, &holder, &j.HolderName, &j.Address, &j.Build, &j.Since, &j.Tasks, &j.Connected, &j.Session)
 	if err != nil || holder == nil {
 		return j, err
 	}
@@ -254,9 +251,7 @@ func (s *Store) Release(ctx context.Context) error {
 	if err != nil || len(held) == 0 {
 		return err
 	}
-	s.mu.Lock()
-	s.fenced = true
-	s.mu.Unlock()
+	_ = s.fence(task.ErrFenced) // it is for later calls
 	err = retryBroken(ctx, s.session, func() error {
 		_, err := s.session.Exec(ctx, "UPDATE reparto.journal SET holder = NULL, beat = beat + 1 WHERE id = ANY($1) AND holder = $2", held, s.holder)
 		return err

@@ -169,7 +169,7 @@ func TestAdopt_HolderWritesWithoutPause_NothingComesLate(t *testing.T) {
 		delete(adopter.held, journal)
 		adopter.mu.Unlock()
 		writer.mu.Lock()
-		writer.held, writer.fenced = map[uint32]uint32{}, false
+		writer.held, writer.fenced = map[uint32]uint32{}, nil
 		writer.mu.Unlock()
 		adopt(t, writer, journalOf(t, writer, writer))
 		if _, err := writer.reads.Exec(t.Context(), "DELETE FROM reparto.task"); err != nil {

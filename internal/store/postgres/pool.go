@@ -38,6 +38,9 @@ func (s *Store) newPool(ctx context.Context, size int, ready func(context.Contex
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		registerArrays(conn.TypeMap())
 		_, err := conn.PgConn().Exec(ctx, s.settings()).ReadAll()
+		if err == nil { // the server may be another one
+			_, err = s.verify(ctx, conn)
+		}
 		if err == nil && ready != nil {
 			err = ready(ctx, conn)
 		}
@@ -53,6 +56,7 @@ func (s *Store) configure(_ context.Context, c *pgx.ConnConfig) error {
 		return err
 	}
 	*c = *current
+	s.follower.Add(&c.Config)
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = strings.TrimSpace("reparto " + s.o.Node)
 	}

@@ -164,6 +164,10 @@ func (s *Store) Forgettable(ctx context.Context, _ time.Time, _ task.Page) ([]ta
 	return nil, "", nil
 }
 
+// selectSettings steps over the marks, from the kind $1 on, and the counts of writes that follow them.
+const selectSettings = `SELECT kind, name, body FROM reparto.setting WHERE kind < $1
+UNION ALL SELECT kind, name, body FROM reparto.setting WHERE kind > ` + writeCountKind
+
 // Settings returns all settings except marks.
 func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	ctx, end, err := s.begin(ctx)
@@ -172,7 +176,7 @@ func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	}
 	defer end()
 	err = retryBroken(ctx, s.reads, func() error {
-		rows, err := s.reads.Query(ctx, "SELECT kind, name, body FROM reparto.setting WHERE kind < $1 OR kind > $2", int16(task.OrphanMark), int16(task.StartMark))
+		rows, err := s.reads.Query(ctx, selectSettings, int16(task.OrphanMark))
 		if err != nil {
 			return err
 		}

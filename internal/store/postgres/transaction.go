@@ -101,7 +101,7 @@ func (t *transaction) journalOf(c *task.Change) (id int32, held bool) {
 }
 
 func (t *transaction) begin() {
-	t.batch.Queue("SELECT reparto.fence($1, $2)", t.journals, t.epochs)
+	t.s.count.queueFence(&t.batch, t.journals, t.epochs)
 	t.counts.QueueBefore(&t.batch, t.journals)
 }
 

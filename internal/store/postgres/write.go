@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"sync"
 
 	"github.com/google/uuid"
@@ -105,7 +107,7 @@ func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
 	if isCode(err, duplicateKey) { // a new task has the ID of another; find out which
 		err = s.transact(ctx, conn, entries, true)
 	}
-	if s.unsure = err != nil && !refuses(err) && !mayRefuse(err) && err != task.ErrFenced; s.unsure {
+	if s.unsure = err != nil && !refuses(err) && !mayRefuse(err) && !errors.Is(err, task.ErrFenced); s.unsure {
 		_ = conn.Conn().Close(ctx) // it may have failed too
 	}
 	return err
@@ -113,10 +115,13 @@ func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
 
 // renew gives the journals of this Store new epochs, after a Write has failed. That one may
 // still be on its way to the server: either it has ended when renew returns, or the fence
-// stops it.
+// stops it. renew also finds out which of the two it is.
 func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 	ids, _, err := s.journals()
 	if err != nil {
+		return err
+	}
+	if _, err := s.verify(ctx, conn); err != nil { // new epochs would hide that earlier ones are lost
 		return err
 	}
 	epochs := map[uint32]uint32{}
@@ -136,16 +141,17 @@ func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 	if err := conn.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, epoch := range epochs {
-		s.held[id] = epoch
-	}
 	if len(epochs) < len(ids) {
-		s.fenced = true
-		return task.ErrFenced
+		return s.fenceForLoss(ctx, conn)
 	}
-	return nil
+	s.mu.Lock()
+	maps.Copy(s.held, epochs)
+	s.mu.Unlock()
+	written, err := s.verify(ctx, conn)
+	if err == nil {
+		s.count.stored = written
+	}
+	return err
 }
 
 // transact stores the entries in one transaction and one round trip. It fails if the ID of
@@ -179,10 +185,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
 	t.counts.QueueAfter(&t.batch, t.journals)
-	if len(entries) == 0 { // find out whether the server is read-only
-		t.batch.Queue("UPDATE reparto.journal SET beat = beat WHERE id = ANY($1)", t.journals)
-	}
-	if err := conn.SendBatch(ctx, &t.batch).Close(); err != nil {
+	if err := t.commit(ctx, conn, len(entries) > 0); err != nil {
 		return err
 	}
 	if !*missing {
@@ -199,7 +202,16 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
 	t.counts.QueueAfter(&t.batch, t.journals)
-	return conn.SendBatch(ctx, &t.batch).Close()
+	return t.commit(ctx, conn, true)
+}
+
+// commit sends the statements since begin.
+func (t *transaction) commit(ctx context.Context, conn *pgxpool.Conn, hasChanges bool) error {
+	err := conn.SendBatch(ctx, &t.batch).Close()
+	if err == nil {
+		t.s.count.committed(hasChanges)
+	}
+	return err
 }
 
 // probe takes a task through the tables, and rolls that back. It tells a fault that affects

@@ -1,8 +1,14 @@
 package e2e
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -10,6 +16,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
+	"reparto/worker"
 )
 
 // failover is balancers on a primary and its standby.
@@ -87,6 +94,9 @@ func TestFailover_SynchronousStandby_LosesNothing(t *testing.T) {
 			t.Errorf("task %s has run %d times: %v", id, n, got)
 		}
 	}
+	if n := f.a.Count(wentBack) + f.b.Count(wentBack); n > 0 {
+		t.Errorf("the balancers have started again %d times, although nothing is lost", n)
+	}
 }
 
 // waits waits for the outcome of a task while the balancer returns nothing final. The code
@@ -112,11 +122,7 @@ func TestFailover_AsynchronousStandby_LosesWhatItHadNotReceived(t *testing.T) {
 	t.Parallel()
 	f := startFailover(t, false)
 	finished := f.enqueue("finished", 5)
-	position := f.primary.Execute(t, "SELECT pg_current_wal_lsn()")
-	testkit.Eventually(t, "the standby has the first tasks", func() bool {
-		return f.standby.Execute(t, "SELECT pg_last_wal_replay_lsn() >= '"+position+"'") == "t"
-	})
-	f.replication.Set(servers.Hang)
+	f.lag(t)
 	r := newRuns(t)
 	r.worker(f.a, "w1")
 	for _, id := range finished {
@@ -150,3 +156,79 @@ func TestFailover_AsynchronousStandby_LosesWhatItHadNotReceived(t *testing.T) {
 		}
 	}
 }
+
+// lag returns once the standby has everything so far. It receives nothing afterwards.
+func (f *failover) lag(t *testing.T) {
+	t.Helper()
+	position := f.primary.Execute(t, "SELECT pg_current_wal_lsn()")
+	testkit.Eventually(t, "the standby has caught up", func() bool {
+		return f.standby.Execute(t, "SELECT pg_last_wal_replay_lsn() >= '"+position+"'") == "t"
+	})
+	f.replication.Set(servers.Hang)
+}
+
+// TestFailover_StandbyLacksAnAttemptAndAStep_TasksEnd: later changes of both tasks are differences
+// to what the standby lacks.
+func TestFailover_StandbyLacksAnAttemptAndAStep_TasksEnd(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	f := startFailover(t, false)
+	lagging, promoted := make(chan struct{}), make(chan struct{})
+	await := func(ctx context.Context, event chan struct{}) {
+		select {
+		case <-event:
+		case <-ctx.Done():
+		}
+	}
+	var priced, reserved, sent atomic.Int32
+	step := func(ctx context.Context, name string, runs *atomic.Int32) error {
+		_, err := worker.Step(ctx, name, func(context.Context) (int32, error) { return runs.Add(1), nil })
+		return err
+	}
+	var waiting atomic.Int32 // how often a handler has come to a wait
+	handlers := worker.Handlers{
+		"order": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			err := step(ctx, "price", &priced)
+			waiting.Add(1)
+			await(ctx, lagging)
+			err = cmp.Or(err, step(ctx, "reserve", &reserved))
+			waiting.Add(1)
+			await(ctx, promoted)
+			return []byte("ordered"), cmp.Or(err, worker.Sleep(ctx, "pause", 10*time.Millisecond))
+		},
+		"mail": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			waiting.Add(1)
+			if sent.Add(1) == 1 {
+				await(ctx, lagging)
+				return nil, worker.Retry(errors.New(strings.Repeat("the mail server is busy; ", 20)), 0)
+			}
+			await(ctx, promoted)
+			return []byte("sent"), ctx.Err()
+		},
+	}
+	testkit.Background(t, func(ctx context.Context) error {
+		return worker.Run(ctx, f.a.conn, handlers, worker.Options{Slots: 4, DrainTimeout: time.Second})
+	})
+	f.a.accepts(&pb.EnqueueTask{Function: "order", TaskId: "order"})
+	f.a.accepts(&pb.EnqueueTask{Function: "mail", TaskId: "mail"})
+	testkit.Eventually(t, "both tasks run", func() bool { return waiting.Load() == 2 })
+	f.lag(t)
+	close(lagging)
+	testkit.Eventually(t, "both tasks have gone on", func() bool { return waiting.Load() == 4 })
+	f.over(t)
+	close(promoted)
+
+	for id, want := range map[string]string{"order": "ordered", "mail": "sent"} {
+		if got := f.b.finished(id); string(got.GetResult()) != want {
+			t.Errorf("task %s: %v", id, got)
+		}
+	}
+	if priced.Load() != 1 || reserved.Load() != 2 {
+		t.Errorf("the kept step has run %d times and the lost one %d times, want 1 and 2", priced.Load(), reserved.Load())
+	}
+	if a, b := f.a.Count(wentBack), f.b.Count(wentBack); a != 1 || b != 0 {
+		t.Errorf("the balancers have started again %d and %d times; only the first has lost writes", a, b)
+	}
+}
+
+const wentBack = "has read its tasks from the store again"

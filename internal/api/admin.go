@@ -121,8 +121,10 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 	info, l := s.backend.Info(), s.backend.Limits()
 	var missing []string
 	var coverage *pb.Coverage
+	var missingForAdoption map[string]int
 	if req.GetCluster() && s.opt.ClusterLoad != nil {
 		all := s.opt.ClusterLoad(ctx, "", 0)
+		missingForAdoption = all.MissingForAdoption
 		info.Counts, missing, coverage = all.Totals, all.Missing, s.loadCoverage(all.Missing)
 		info.Stalls = all.Stalls
 	} else if req.GetCluster() || admission.From(ctx).SeesAll() {
@@ -149,6 +151,10 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 		resp.Limits.MinBlobBytes, resp.Limits.MaxBlobBytes = p.Min(), p.Max()
 	}
 	if admission.From(ctx).SeesAll() {
+		resp.MissingForAdoption = make(map[string]int64, len(missingForAdoption))
+		for name, bytes := range missingForAdoption {
+			resp.MissingForAdoption[name] = int64(bytes)
+		}
 		for _, x := range info.Stalls {
 			resp.Stalls = append(resp.Stalls, &pb.Stall{
 				Kind: string(x.Kind), Function: x.Function, Problem: strings.ToValidUTF8(x.Problem, "\uFFFD"), Remedy: x.Remedy,

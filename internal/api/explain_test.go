@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
@@ -77,8 +76,6 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: slept},
 		"It waits for a worker; it is the next of its queue. Its balancer is stopping, and starts no more tasks. Once its running ones have ended, the next balancer takes it over.": {
 			Record: record(task.Queued), Stopping: true},
-		"It waits for the turn of its key among the adopted tasks that don't fit into memory. No connected worker offers the function sum.": {
-			Record: record(task.Scheduled), Line: balance.LinePlace{Unverified: true}},
 	} {
 		if got := explain(&x); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

@@ -3009,9 +3009,12 @@ type GetServerInfoResponse struct {
 	Stalls []*Stall `protobuf:"bytes,21,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	// The balancer's --node, or else the name of its host. With `store`, it identifies the balancer
 	// across restarts. It may be empty if the store is in memory, or the balancer is older.
-	Node          string `protobuf:"bytes,30,opt,name=node,proto3" json:"node,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Node string `protobuf:"bytes,30,opt,name=node,proto3" json:"node,omitempty"`
+	// With `cluster`: the balancers whose tasks no other one has the memory to adopt now, each with the
+	// bytes that are missing. Empty if the caller may not observe.
+	MissingForAdoption map[string]int64 `protobuf:"bytes,31,rep,name=missing_for_adoption,json=missingForAdoption,proto3" json:"missing_for_adoption,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -3191,10 +3194,17 @@ func (x *GetServerInfoResponse) GetNode() string {
 	return ""
 }
 
+func (x *GetServerInfoResponse) GetMissingForAdoption() map[string]int64 {
+	if x != nil {
+		return x.MissingForAdoption
+	}
+	return nil
+}
+
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "adoption", "memory", "backlog", "home", "payloads", "dependencies" or "mail".
+	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail" or "runs".
 	// Later versions may add others.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The only function that it concerns; empty: any.
@@ -4310,7 +4320,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xe3\x05\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\x97\a\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -4335,7 +4345,11 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfeatures\x18\x12 \x03(\tR\bfeatures\x120\n" +
 	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\x12)\n" +
 	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\x12\x12\n" +
-	"\x04node\x18\x1e \x01(\tR\x04node\"\xb9\x01\n" +
+	"\x04node\x18\x1e \x01(\tR\x04node\x12k\n" +
+	"\x14missing_for_adoption\x18\x1f \x03(\v29.reparto.v1.GetServerInfoResponse.MissingForAdoptionEntryR\x12missingForAdoption\x1aE\n" +
+	"\x17MissingForAdoptionEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb9\x01\n" +
 	"\x05Stall\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +
@@ -4472,7 +4486,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: reparto.v1.Scope
 	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
@@ -4528,29 +4542,30 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*NodeLink)(nil),                   // 51: reparto.v1.NodeLink
 	(*Journal)(nil),                    // 52: reparto.v1.Journal
 	nil,                                // 53: reparto.v1.Worker.LabelsEntry
-	nil,                                // 54: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 55: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 56: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 57: google.protobuf.MethodOptions
+	nil,                                // 54: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 55: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 56: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 57: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 58: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	9,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	8,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	5,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	55, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	56, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
 	53, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	55, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	55, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	56, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	56, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	55, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	56, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
 	13, // 9: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
 	5,  // 10: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	55, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	56, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
 	14, // 12: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
 	14, // 13: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
 	19, // 14: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	55, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	55, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	56, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	56, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
 	22, // 17: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
 	22, // 18: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
 	23, // 19: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
@@ -4558,81 +4573,82 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	3,  // 21: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
 	0,  // 22: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
 	1,  // 23: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	55, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	56, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	20, // 25: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	55, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	55, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	55, // 29: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	56, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	56, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	56, // 29: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
 	22, // 30: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	55, // 31: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	56, // 31: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
 	19, // 32: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
 	19, // 33: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
 	30, // 34: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
 	5,  // 35: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	55, // 36: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	55, // 37: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	56, // 36: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	56, // 37: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
 	5,  // 38: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
 	37, // 39: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
 	5,  // 40: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
 	4,  // 41: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	55, // 42: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	55, // 43: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	56, // 42: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	56, // 43: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
 	37, // 44: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	55, // 45: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	56, // 45: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
 	43, // 46: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	56, // 47: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	57, // 47: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
 	47, // 48: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
 	5,  // 49: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
 	42, // 50: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	55, // 51: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	55, // 52: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	55, // 53: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	55, // 54: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	55, // 55: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	46, // 56: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	47, // 57: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	50, // 58: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	55, // 59: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	52, // 60: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	51, // 61: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	54, // 62: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	55, // 63: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	55, // 64: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	57, // 65: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 66: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 67: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 68: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 69: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 70: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 71: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 72: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 73: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 74: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 75: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	48, // 76: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	44, // 77: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 78: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 79: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 80: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 81: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 82: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 83: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 84: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 85: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 86: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 87: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 88: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 89: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	49, // 90: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	45, // 91: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 92: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 93: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	80, // [80:94] is the sub-list for method output_type
-	66, // [66:80] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	65, // [65:66] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	54, // 51: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	56, // 52: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	56, // 53: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	56, // 54: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	56, // 55: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	56, // 56: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	46, // 57: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	47, // 58: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	50, // 59: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	56, // 60: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	52, // 61: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	51, // 62: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	55, // 63: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	56, // 64: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	56, // 65: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	58, // 66: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 67: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 68: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 69: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 70: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 71: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 72: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 73: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 74: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 75: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 76: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	48, // 77: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	44, // 78: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 79: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 80: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 81: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 82: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 83: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 84: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 85: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 86: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 87: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 88: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 89: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 90: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	49, // 91: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	45, // 92: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 93: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 94: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	81, // [81:95] is the sub-list for method output_type
+	67, // [67:81] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	66, // [66:67] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4646,7 +4662,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

@@ -3,6 +3,8 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	pb "reparto/gen/reparto/v1"
 )
@@ -16,6 +18,7 @@ func (e *examination) stalls(ctx context.Context) {
 		defer cancel()
 		if info, err := pb.NewAdminServiceClient(e.conn).GetServerInfo(ctx, &pb.GetServerInfoRequest{Cluster: true}); err == nil {
 			all = info.GetStalls()
+			e.adoptions(info.GetMissingForAdoption())
 		}
 	}
 	for _, s := range all {
@@ -26,6 +29,20 @@ func (e *examination) stalls(ctx context.Context) {
 		e.found(Finding{
 			Check: "stalled", Status: Warn, Said: oneLine(said), Do: s.GetRemedy(),
 			Values: map[string]any{"kind": s.GetKind(), "stalled_ms": millis(s.GetStalledFor().AsDuration())},
+		})
+	}
+}
+
+// adoptions warns of each balancer whose loss would leave its tasks waiting for another one to start.
+func (e *examination) adoptions(missing map[string]int64) {
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		mebibytes := (missing[name] + 1<<20 - 1) >> 20
+		said := fmt.Sprintf("if %s were lost, no other balancer could adopt its tasks: %d MiB are missing for those that can't become cold",
+			name, mebibytes)
+		e.found(Finding{
+			Check: "adoption", Status: Warn, Said: oneLine(said),
+			Do:     "raise --memory or add a balancer; otherwise its tasks wait until a balancer starts in its place",
+			Values: map[string]any{"node": name, "missing_bytes": missing[name]},
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"strings"
 	"testing"
 
 	"reparto/internal/api"
@@ -12,4 +13,13 @@ func TestStalls_BalancerReportsOne_Warns(t *testing.T) {
 	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	b.d.Stalls().Set(stall.Backlog, stall.Stall{Problem: "the disk is gone", Remedy: "repair it"})
 	b.examine(t, Options{Largest: -1}).want(t, "stalled", Warn, "the disk is gone")
+}
+
+func TestAdoptions_NoOtherBalancerHasTheMemory_Warns(t *testing.T) {
+	var found []Finding
+	e := &examination{notify: func(f Finding) { found = append(found, f) }}
+	e.adoptions(map[string]int64{"a": 3<<20 + 1})
+	if len(found) != 1 || found[0].Status != Warn || !strings.Contains(found[0].Said, "if a were lost") || !strings.Contains(found[0].Said, "4 MiB") {
+		t.Errorf("found %+v", found)
+	}
 }

@@ -65,7 +65,8 @@ func TestAnswer_AmongOtherTasksAndLimits_OnlyAnswersSucceed(t *testing.T) {
 			}
 			if q := pick(rng, questions...); r.outcomes[q.ID] == task.None {
 				_, early := errors.AsType[*task.EarlyAnswerError](r.answerTask(q))
-				if answered[q.ID] = !early; !early && q.Durable.RunAt.After(r.now) {
+				answered[q.ID] = !early && r.outcomes[q.ID] != task.Cancelled // a cold one may turn out to be overtaken
+				if answered[q.ID] && q.Durable.RunAt.After(r.now) {
 					t.Errorf("seed %d: %s was answered before its time", seed, q.ID)
 				}
 			}

@@ -33,6 +33,8 @@ type assignmentExtra struct {
 	durable          bool
 	progress         Progress
 	cancelled        time.Time // when the worker was asked to stop
+	noRoom           bool      // see Saver.NoteNoRoom
+	overdrawn        bool      // see Saver.TakeOverdraft
 }
 
 // ensureExtra returns a.extra and allocates it if necessary.
@@ -131,6 +133,9 @@ func (s *State) leaveState(e *entry) {
 			s.leftQueue(e)
 		}
 	case task.Scheduled:
+		if e.d != nil {
+			e.d.holdsForCancel = false
+		}
 		s.counts.scheduled--
 		e.fn.waiting--
 		s.uncount(e.key)

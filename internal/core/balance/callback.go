@@ -48,7 +48,7 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 	if r.Due = s.Wall(now); r.Payload == nil {
 		r.Payload = []byte{} // nil would mean that it must be read from the store
 	}
-	e := s.tasks.get(s.Restore(now, &r, now))
+	e := s.restore(now, &r, now)
 	s.countSubmitted(now, e.fn)
 	s.makeAbsent(e)
 	s.offer(e)

@@ -26,6 +26,7 @@ type coldRig struct {
 	forget  []task.Change
 	query   *task.ColdQuery
 	pages   *task.ColdPages
+	lookup  *StartLookup
 
 	running  []Effect
 	started  map[string][]string // task IDs by function, in order
@@ -61,6 +62,7 @@ func (r *coldRig) reset() {
 	r.s, r.workers = New(r.opt), map[string]*Session{}
 	r.held, r.writing, r.forget, r.query, r.pages, r.running = nil, nil, nil, nil, nil, nil
 	r.s.UseShelves()
+	r.s.KeepMarks(0)
 	for name, l := range r.limits {
 		r.s.LimitFunction(r.now, name, l)
 	}
@@ -71,9 +73,11 @@ func (r *coldRig) restart() {
 	r.reset()
 	for p := (task.Page{Limit: 5}); ; {
 		page, next, _ := r.store.Load(r.t.Context(), p)
+		lookup := r.lookUp(page)
 		for i := range page {
 			r.s.Offer(r.s.Restore(r.now, &page[i], r.now))
 		}
+		lookup.End()
 		r.write()
 		if p.After = next; next == "" {
 			break
@@ -82,6 +86,19 @@ func (r *coldRig) restart() {
 	r.s.Restored()
 	r.s.SetShelves(r.now, must(r.store.Shelves(r.t.Context())))
 	r.step()
+}
+
+// lookUp reads the marks that may overtake a page of tasks.
+func (r *coldRig) lookUp(page []task.Record) *StartLookup {
+	var records []*task.Record
+	for i := range page {
+		records = append(records, &page[i])
+	}
+	lookup := r.s.LookUpStarts(records)
+	if len(lookup.Names) > 0 {
+		lookup.Found(must(r.store.ReadSettings(r.t.Context(), task.SettingRange{Kind: task.StartMark, Names: lookup.Names})))
+	}
+	return lookup
 }
 
 // step takes the effects of the last fact.
@@ -103,6 +120,7 @@ func (r *coldRig) step() {
 }
 
 func (r *coldRig) beginWrite() {
+	r.forget = r.s.TakeMarks(r.forget)
 	r.writing = &coldWrite{changes: r.s.Changes(slices.Clone(r.forget)), extra: len(r.forget), effects: r.held}
 	r.held = nil
 }
@@ -183,12 +201,18 @@ func (r *coldRig) write() []string {
 func (r *coldRig) applyRead() {
 	if r.pages == nil {
 		r.pages = must(r.store.ReadCold(r.t.Context(), r.query))
+		var records []task.Record
+		for _, cold := range slices.Concat(slices.Concat(r.pages.Shelves...), r.pages.ByWake, r.pages.ByID) {
+			records = append(records, cold.Record)
+		}
+		r.lookup = r.lookUp(records)
 	}
 }
 
 func (r *coldRig) endRead() {
 	r.applyRead()
 	r.s.Loaded(r.now, r.pages)
+	r.lookup.End()
 	r.query, r.pages = nil, nil
 	r.step()
 }

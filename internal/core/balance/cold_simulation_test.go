@@ -204,7 +204,6 @@ func TestCold_OverlappingAndFailingCalls_EachTaskEndsOnce(t *testing.T) {
 }
 
 func TestCold_DueTasksOverfillTheMemory_EachTaskEndsOnce(t *testing.T) {
-	lagged, searched := false, false
 	for seed := range testkit.Scale[uint64](10, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 16}), rng: rand.New(rand.NewPCG(seed, 1)), acknowledged: map[string]bool{}}
@@ -214,14 +213,9 @@ func TestCold_DueTasksOverfillTheMemory_EachTaskEndsOnce(t *testing.T) {
 			}
 			for range 2500 {
 				c.act()
-				w := &c.s.cold.byWake
-				lagged, searched = lagged || len(w.lagging) > 1, searched || w.next == &w.expiry.wakeScan
 			}
 			c.windDown()
 		})
-	}
-	if !lagged || !searched {
-		t.Errorf("both functions have lagged: %t; deadlines were searched: %t", lagged, searched)
 	}
 }
 

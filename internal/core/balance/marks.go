@@ -46,25 +46,18 @@ func (s *State) TakeMarks(changes []task.Change) []task.Change {
 		changes = append(changes, s.marks.pending[name])
 	}
 	s.marks.pending = nil
+	s.overtaking.beginWrite()
 	return changes
 }
 
 // PendingMark returns a mark that TakeMarks has yet to return, or nil.
 func (s *State) PendingMark(name string) *task.Setting { return s.marks.pending[name].Setting }
 
-// markStart records the first start of a rival. A bulk retry needs that once the task is gone. Cold
-// tasks need the later starts too, since the first may have preceded the limit; see StartsToRead.
+// markStart records the first start of a rival. A bulk retry needs that once the task is gone.
 func (s *State) markStart(now time.Time, r *rival) {
-	e, since := r.entry, now
-	if !s.marks.enabled || e.attempt > 1 && len(e.fn.shelves) == 0 || r.standing == reporting || e.d == nil && !s.marks.hasRoom() {
+	e := r.entry
+	if !s.marks.enabled || e.attempt > 1 || r.standing == reporting || e.d == nil && !s.marks.hasRoom() {
 		return
 	}
-	if !r.retried {
-		since = s.mayRunSince(now, e)
-	}
-	mark := task.StartOf(&e.task, s.wall.wallTime(since), e.seq)
-	s.marks.put(task.Change{Setting: mark})
-	if rd := s.cold.read; rd != nil {
-		rd.starts[mark.Name] = task.Start{TaskID: e.task.ID, Since: task.ListTime(s.wall.wallTime(since)), Seq: e.seq}
-	}
+	s.marks.put(task.Change{Setting: task.StartOf(&e.task, s.newestSince(now, r), e.seq)})
 }

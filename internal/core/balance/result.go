@@ -65,6 +65,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	if a.key != nil && a.key.owner.fn.queue.limits != nil {
 		a.measure(took)
 	}
+	noRoom := a.endsForLackOfRoom(r.Failure)
 	s.release(a)
 	ses.done++
 	switch {
@@ -74,7 +75,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 		if !e.foreign() {
 			e.fn.measure.busy.add(now, took)
 		}
-		s.settle(now, worker, e, attempt, r)
+		s.settle(now, e, r, endedAttempt{attempt, worker, noRoom})
 	case e != nil:
 		e.removeLate(a)
 		s.answerLate(now, &ses.Registration, e, r)
@@ -150,10 +151,16 @@ func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r
 	}, task.CancelSuperseded)
 }
 
-// settle handles the answer of the running attempt. The attempt's number is the one
-// that was assigned; the worker's is ignored.
-func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *Result) {
-	f := r.Failure
+// endedAttempt is what the balancer knows of an attempt that its worker has answered.
+type endedAttempt struct {
+	number int // as it was assigned; the worker's is ignored
+	worker string
+	noRoom bool // see assignment.endsForLackOfRoom
+}
+
+// settle handles the answer of the running attempt.
+func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
+	f, attempt, worker := r.Failure, ended.number, ended.worker
 	if f == nil {
 		e.ended(s.Wall(now), r.Token, nil)
 		s.succeed(now, worker, e, attempt, r)
@@ -171,7 +178,11 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 	case len(r.Suspend) > 0 && e.maySave():
 		s.suspend(now, e, r, failed)
 	case f.Snoozes():
-		s.snooze(now, e, r.Token, failed)
+		snoozed := &task.Failure{Reason: task.ReasonSnoozed, Message: f.Message, Retry: true, RetryAfter: f.RetryAfter}
+		failed.Failure = snoozed
+		s.putOff(now, e, r.Token, failed, max(f.RetryAfter, firstPause))
+	case ended.noRoom:
+		s.putOff(now, e, r.Token, failed, e.noRoomPause())
 	case f.Reason == task.ReasonCancelled && f.Retry:
 		// It was not asked to stop: the worker returns the task.
 		e.ended(s.Wall(now), r.Token, f)
@@ -265,14 +276,15 @@ func (s *State) backoffBefore(e *entry, n int) time.Duration {
 		wait = times(wait, by)
 	}
 	wait = min(wait, most)
-	// The jitter depends only on the task, so that the same facts always lead to the
-	// same state.
 	if b.Jitter > 0 {
-		chance := float64(mix(e.seq<<8+uint64(n))>>11) / (1 << 53) // 0 to 1
-		wait = times(wait, 1+b.Jitter*(2*chance-1))
+		wait = times(wait, 1+b.Jitter*(2*e.jitter(n)-1))
 	}
 	return wait
 }
+
+// jitter returns a number from 0 to 1 for the nth pause of e. It depends only on the task, so that the same
+// facts always lead to the same state.
+func (e *entry) jitter(n int) float64 { return float64(mix(e.seq<<8+uint64(n))>>11) / (1 << 53) }
 
 // The pause before a task that was returned or lost is assigned again.
 const firstPause, longestPause = 100 * time.Millisecond, 10 * time.Second
@@ -308,13 +320,9 @@ func (s *State) due(now time.Time, e *entry) {
 		return
 	}
 	s.leaveState(e)
-	if !e.fn.keepsLatest() || e.attempt > 0 || e.task.After() != nil || e.due.After(now) {
-		e.due = now // else it keeps its time, which shows its age in the index of cold tasks
-	}
+	e.due = now
 	e.rank = s.rankOf(&e.task, e.due)
-	if s.enqueue(e); e.due.Before(now) && e.state == task.Queued && !e.parked() {
-		e.resort(nil)
-	}
+	s.enqueue(e)
 	s.assignDue(now, e)
 }
 

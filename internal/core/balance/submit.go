@@ -54,6 +54,10 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	}
 	e := s.tasks.add()
 	e.task = *t
+	if t.Overdraft { // it takes none of the headroom
+		e.task.Overdraft = false
+		s.surplus++
+	}
 	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
 	e.task.Function = f.name // one string for all
 	if t.Priority == 0 {
@@ -175,6 +179,9 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		if err := s.admit(now, t, f, free); err != nil {
 			return err
 		}
+	}
+	if t.Overdraft {
+		return nil
 	}
 	if t.Owner != "" {
 		if err := s.checkOwnerLimits(t.Owner, bytes); err != nil {

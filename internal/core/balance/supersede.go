@@ -63,7 +63,7 @@ func (e *entry) waiting() bool {
 // likelier to expire.
 func (e *entry) mayReplace(old *entry, starts bool) bool {
 	switch {
-	case !e.standing().covers(old.standing()), e.d == nil && old.d != nil, e.d != nil && (e.d.stored == task.None || e.reviving()):
+	case !e.standing().covers(old.standing()), e.d == nil && old.d != nil, e.d != nil && !e.confirmed():
 		return false
 	case starts:
 		return true

@@ -9,16 +9,17 @@ import (
 
 // taskTable owns the entries, and finds them by Ref, by ID, by token and by time.
 type taskTable struct {
-	entries    []*entry          // by Ref.Index
-	unused     []uint32          // free indices of entries
-	pool       []*entry          // empty entries for reuse
-	byID       map[string]*entry // entries that can be found by task ID; see index
-	foreign    map[uint64]*entry // tasks of other balancers that lost their worker's session, by token
-	timers     timers
-	kept       queue  // finished entries that a client may repeat, oldest first
-	charged    Memory // the sum of the durable tasks' charges
-	lastSeq    uint64 // the highest entry.seq so far
-	generation uint32 // the last one given to a task or an assignment
+	entries     []*entry          // by Ref.Index
+	unused      []uint32          // free indices of entries
+	pool        []*entry          // empty entries for reuse
+	byID        map[string]*entry // entries that can be found by task ID; see index
+	foreign     map[uint64]*entry // tasks of other balancers that lost their worker's session, by token
+	timers      timers
+	kept        queue  // finished entries that a client may repeat, oldest first
+	charged     Memory // the sum of the durable tasks' charges
+	pinnedBytes int    // the sum of their charge.pinnedBytes
+	lastSeq     uint64 // the highest entry.seq so far
+	generation  uint32 // the last one given to a task or an assignment
 }
 
 func newTaskTable() taskTable {

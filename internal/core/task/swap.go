@@ -48,4 +48,6 @@ type SettingRange struct {
 	Kind  SettingKind
 	From  string
 	Limit int // at least 1
+	// Names selects the settings with these names instead, unless it is empty. It is sorted.
+	Names []string
 }

@@ -32,6 +32,8 @@ type Task struct {
 	// HasSaves means that the handler of this durable task has saved a step, slept or started a child,
 	// which is in its notes.
 	HasSaves bool
+	// Overdraft lets a new child exceed the limits, because its run has been refused one for long. It is not stored.
+	Overdraft bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and

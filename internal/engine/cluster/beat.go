@@ -96,12 +96,14 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	// before others adopt the journals of this balancer.
 	limited, cancel = context.WithTimeout(ctx, c.opt.Lease/2)
 	defer cancel()
+	adopt, pinned := c.room.choose(adopt)
 	for _, j := range adopt {
 		adopted, err := c.store.Adopt(limited, j)
 		if err != nil {
 			return next, err
 		}
 		if adopted {
+			c.room.adopted(j.ID, pinned[j.ID])
 			c.adopting(j)
 		}
 	}
@@ -238,6 +240,7 @@ func (c *Cluster) loaded(journal uint32, tasks int, took time.Duration) {
 	from, adopted := c.previous[journal]
 	delete(c.previous, journal)
 	c.mu.Unlock()
+	c.room.loaded(journal)
 	c.watcher.Loaded(journal)
 	name := cmp.Or(from.HolderName, from.Name)
 	if !adopted {

@@ -96,6 +96,7 @@ type Cluster struct {
 	features  features
 	ranks     ranks
 	loader    loader
+	room      adoptionRoom
 	newcomer  chan struct{} // wakes runBeats
 
 	mu       sync.Mutex // guards what follows
@@ -139,6 +140,10 @@ func New(s Store, o Options) (*Cluster, error) {
 		ranks:    ranks{told: map[string]*scheduledWorkers{}},
 		features: features{beat: make(chan struct{}, 1)},
 	}
+	c.room = adoptionRoom{
+		patience: o.Lease / 2, wanted: make(chan struct{}, 1), loading: map[uint32]int{},
+		measured: func() { loop.Wake(c.newcomer) },
+	}
 	c.mail = mail.NewBox(s, roster{c}, o.AnswerLimit, o.Log)
 	c.watcher = watch.New(s, c.mail, func(id string) bool { return c.local.Holds(id) }, o.Log)
 	c.follows = follows{watcher: c.watcher, tasks: map[string]*followed{}, ready: make(chan struct{}, 1)}
@@ -165,6 +170,7 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 // the Backend for clients. Call it once, before Run.
 func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
+	c.room.local = d
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
 	c.homes = home.New(d, c.mail, home.Options{AnswerLimit: c.opt.AnswerLimit, BeatInterval: c.rule.interval(), Log: c.log})
 	c.backend = &Backend{c.homes, c}
@@ -180,7 +186,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runReports, c.runFeatures, c.runRanks, c.feed.Run,
+		c.runBeats, c.runAdoptions, c.runReports, c.runFeatures, c.runRanks, c.feed.Run, c.room.run,
 		func(ctx context.Context) error { return c.mail.Run(ctx, c.local.Stalls(), c.settingsChanged) },
 	} {
 		running.Go(func() {

@@ -98,12 +98,18 @@ type balancer struct {
 // startBalancer starts a balancer that is stopped at the end of the test.
 func startBalancer(t *testing.T, s *memory.Store, o Options, beforeRun ...func(*Cluster)) *balancer {
 	t.Helper()
+	return startBalancerWith(t, s, o, dispatch.Options{}, beforeRun...)
+}
+
+func startBalancerWith(t *testing.T, s *memory.Store, o Options, local dispatch.Options, beforeRun ...func(*Cluster)) *balancer {
+	t.Helper()
 	b := &balancer{store: &sharedStore{Store: s}}
 	c, err := New(b.store, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dispatch.Open(dispatch.Options{Store: b.store, Cold: s, Peers: c})
+	local.Store, local.Cold, local.Peers = b.store, s, c
+	d, err := dispatch.Open(local)
 	if err != nil {
 		t.Fatal(err)
 	}

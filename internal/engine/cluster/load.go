@@ -13,7 +13,9 @@ import (
 
 // load is what a balancer reports of itself.
 type load struct {
-	Balancer  string // identifies the process
+	Balancer  string                // identifies the process
+	Name      string                `json:",omitempty"`
+	Room      dispatch.AdoptionRoom `json:",omitzero"`
 	Totals    dispatch.Counts
 	Functions []dispatch.FunctionInfo `json:",omitempty"`
 	Features  []string                `json:",omitempty"`
@@ -25,8 +27,9 @@ type load struct {
 func (c *Cluster) load(after string, limit int) *load {
 	info := c.local.Info()
 	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names(), Topics: true, Stalls: info.Stalls}
+	l.Name, l.Room = c.holderName(c.ownJournal()), info.Room
 	for i := range l.Stalls {
-		l.Stalls[i].Balancer = c.holderName(c.ownJournal())
+		l.Stalls[i].Balancer = l.Name
 	}
 	if limit > 0 {
 		l.Functions = c.local.Functions(after, limit)
@@ -51,6 +54,7 @@ func (c *Cluster) Load(ctx context.Context, after string, limit int) dispatch.Cl
 		loads[l.Balancer] = l // it may have adopted the journal of another, and answer twice
 	})
 	sum := sumOf(loads, limit)
+	sum.MissingForAdoption = missingForAdoption(loads)
 	sum.Missing = slices.Sorted(maps.Values(asked))
 	sum.Missing = append(sum.Missing, missing...)
 	return sum

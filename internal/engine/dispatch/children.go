@@ -51,6 +51,9 @@ func (r *runs) startChildren(v balance.Saver, h *handlerSaves, x *saving) {
 		h.refuse(x, err)
 		return
 	}
+	if len(l.children) > 0 {
+		l.children[0].Task.Overdraft = v.TakeOverdraft()
+	}
 	h.starting = []*saving{x}
 	for room := min(MaxFrameChildren, task.MaxSteps-l.parent.Names); len(h.queued) > 0; {
 		next := h.queued[0]

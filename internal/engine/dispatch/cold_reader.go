@@ -21,8 +21,8 @@ type coldHolder interface {
 	// query returns what must be read, with the cold tasks among ids; nil if that is nothing. It
 	// returns an error if these tasks can't be read now.
 	query(ids []string) (*task.ColdQuery, error)
-	// readStarts reads the marks that loaded needs for the pages.
-	readStarts(ctx context.Context, pages *task.ColdPages) error
+	// lookUpStarts reads the marks that loaded needs for the pages. Call end after loaded.
+	lookUpStarts(ctx context.Context, pages *task.ColdPages) (end func(), _ error)
 	// loaded adds the tasks. It returns those of the IDs that are neither in memory nor cold, and
 	// the write that makes room for the next read, or nil.
 	loaded(pages *task.ColdPages) (absent map[string]bool, room *group)
@@ -118,8 +118,9 @@ func (c *coldReader) read(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, c.limit)
 	defer cancel()
 	pages, err := c.store.ReadCold(limited, q)
+	var endLookup func()
 	if err == nil {
-		err = c.holder.readStarts(ctx, pages)
+		endLookup, err = c.holder.lookUpStarts(ctx, pages)
 	}
 	if err != nil {
 		c.holder.notLoaded()
@@ -131,6 +132,7 @@ func (c *coldReader) read(ctx context.Context) error {
 	}
 	c.stalls.Set(stall.Backlog)
 	absent, room := c.holder.loaded(pages)
+	endLookup()
 	if answerRecalls(recalls, absent, nil); room != nil {
 		_ = room.await(ctx) // after a failed write nothing is read anyway
 	}

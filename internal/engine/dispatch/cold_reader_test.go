@@ -36,7 +36,9 @@ func (s *coldScript) query(ids []string) (*task.ColdQuery, error) {
 }
 func (s *coldScript) notLoaded() {}
 
-func (s *coldScript) readStarts(context.Context, *task.ColdPages) error { return nil }
+func (s *coldScript) lookUpStarts(context.Context, *task.ColdPages) (func(), error) {
+	return func() {}, nil
+}
 
 func (s *coldScript) loaded(*task.ColdPages) (map[string]bool, *group) {
 	return map[string]bool{"gone": true}, s.room

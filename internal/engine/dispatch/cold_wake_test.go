@@ -19,8 +19,8 @@ func delayedBy(delay time.Duration, tk task.Task) task.Task {
 	return tk
 }
 
-// openWithDueBacklog enqueues tasks of f that are due in a minute, and can't become cold again: they have
-// more owners and priorities than there may be shelves. Function g has a cold task, due in two minutes.
+// openWithDueBacklog enqueues tasks of f that are due in a minute. They have more owners and priorities
+// than there may be shelves. Function g has a cold task, due in two minutes.
 func openWithDueBacklog(t *testing.T, tasks int, limits task.FunctionLimits, change func(int, *task.Task)) (*Dispatcher, *backlogStore) {
 	t.Helper()
 	s := newBacklogStore(memory.New())
@@ -37,7 +37,7 @@ func openWithDueBacklog(t *testing.T, tasks int, limits task.FunctionLimits, cha
 	mustEnqueue(t, d, delayedBy(2*time.Minute, dependent("g")))
 	mustEnqueue(t, d, delayedBy(30*time.Minute, ofFunction("g", dependent("later"))))
 	time.Sleep(70 * time.Second)
-	if _, warm := d.find("g"); warm || len(d.stalls.Of("f")) != 1 || len(d.stalls.Of("g")) > 0 {
+	if _, warm := d.find("g"); warm || len(d.Info().Stalls) > 0 {
 		t.Fatalf("g is warm: %t; the stalls are %+v", warm, d.Info().Stalls)
 	}
 	return d, s
@@ -79,7 +79,7 @@ func TestCold_DueTasksOfOneFunctionFillTheMemory_OthersContinue(t *testing.T) {
 	}
 }
 
-func TestCold_DueTasksHaveNoRoom_ExpireInTime(t *testing.T) {
+func TestCold_DueBacklogIsCold_TasksExpireInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, deadlines := time.Now(), map[int]time.Duration{300: 80 * time.Second, 200: 90 * time.Second, 380: 90 * time.Second}
 		_, s := openWithDueBacklog(t, 4*smallWarm, task.FunctionLimits{}, func(i int, tk *task.Task) {
@@ -102,7 +102,7 @@ func TestCold_DueTasksHaveNoRoom_ExpireInTime(t *testing.T) {
 	})
 }
 
-func TestCold_SkippedTasksGetAWorker_RunInOrderWithFewReads(t *testing.T) {
+func TestCold_DueBacklogGetsAWorker_RunsInOrderWithFewReads(t *testing.T) {
 	for _, tasks := range []int{2 * smallWarm, 20 * smallWarm} {
 		synctest.Test(t, func(t *testing.T) {
 			d, s := openWithDueBacklog(t, tasks, task.FunctionLimits{}, func(_ int, tk *task.Task) { tk.Key, tk.Priority = "", task.DefaultPriority })
@@ -119,7 +119,7 @@ func TestCold_SkippedTasksGetAWorker_RunInOrderWithFewReads(t *testing.T) {
 	}
 }
 
-func TestKeepLatest_RetriesFillTheRoomForDueTasks_AllTasksEnd(t *testing.T) {
+func TestKeepLatest_EachTaskOfADueBacklogFailsOnce_AllTasksEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := openWithDueBacklog(t, 2*smallWarm, latestOnly, func(_ int, tk *task.Task) {
 			tk.MaxAttempts, tk.Durable.Backoff = 2, task.Backoff{Initial: time.Second}
@@ -142,7 +142,7 @@ func TestKeepLatest_RetriesFillTheRoomForDueTasks_AllTasksEnd(t *testing.T) {
 	})
 }
 
-func TestKeepLatest_OlderTaskWasSkipped_DoesNotStartAfterTheNewer(t *testing.T) {
+func TestKeepLatest_OlderTaskIsInAnOverflow_DoesNotStartAfterTheNewer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older := backlogID(4*smallWarm - 1)
 		d, _ := openWithDueBacklog(t, 4*smallWarm, latestOnly, func(i int, tk *task.Task) {

@@ -2,7 +2,7 @@ package dispatch
 
 import "context"
 
-// A new task may have the ID of a stored one that is cold, left out, or held by another balancer. Unless
+// A new task may have the ID of a stored one that is cold, or held by another balancer. Unless
 // findStored has found that, it hides that one in the state until its write, even if their owners differ.
 
 // lockUnhidden locks d.mu once the state hides no stored task of this ID. After an error, d.mu is not held.

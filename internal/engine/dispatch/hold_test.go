@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
@@ -34,19 +33,9 @@ func waitingJoin(after string) task.Task {
 	return join
 }
 
-func TestHoldTasks_JoinIsLeftOut_StartsOnlyAfterTheHold(t *testing.T) {
+func TestHoldTasks_JoinIsAdopted_StartsOnlyAfterTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wantHeld(t, adoptBehindBallast(t, latestOnly, waitingJoin("0-0")), "join", "0-0")
-	})
-}
-
-func TestHoldTasks_JoinIsInTheReserve_StartsOnlyAfterTheHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := adoptBehindBallast(t, latestOnly, waitingJoin("0-0"))
-		if _, err := d.ExplainTask(t.Context(), "join"); err != nil {
-			t.Fatal(err)
-		}
-		wantHeld(t, d, "join", "0-0")
 	})
 }
 
@@ -57,16 +46,5 @@ func TestHoldTasks_TaskWaitsForARival_StartsOnlyAfterTheHold(t *testing.T) {
 		newer.Durable.Submitted = true // so it may not replace the older one
 		enqueueGraph(t, d, dependent("idle"), requestFor("k", "old", "idle"), newer)
 		wantHeld(t, d, "new", "old")
-	})
-}
-
-func TestCancelTask_QueuedTaskIsLeftOut_DoesNotStartIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := adoptBehindBallast(t, latestOnly, dependent("queued"))
-		attach(t, d, "w", 5, "queued")
-		time.Sleep(roundPause / 2)
-		if r, err := d.CancelTask(t.Context(), "queued"); err != nil || r.State != task.Cancelled || len(r.Attempts) > 0 {
-			t.Errorf("got %+v, %v; want a cancelled task without an attempt", r, err)
-		}
 	})
 }

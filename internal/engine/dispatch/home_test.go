@@ -70,7 +70,7 @@ func TestHome_FailedWriteHasStoredATask_NoLaterOneOvertakesIt(t *testing.T) {
 
 func TestHomeTable_JournalIsLoaded_OpensItsHomesOnlyAfterACompleteLoad(t *testing.T) {
 	var loading bool
-	h := newHomeTable(true, func(_ string, is bool) { loading = is }, func([]uint32) {})
+	h := newHomeTable(true, func(_ string, is bool) { loading = is }, func([]uint32, bool) {})
 	var loaded func()
 	begin, end := func() { loaded = h.beginLoading(7) }, func() { loaded() }
 	for _, step := range []struct {

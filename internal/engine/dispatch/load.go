@@ -38,7 +38,9 @@ func (d *Dispatcher) load() error {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
 		waits.MarkAbandoned(d.reader.ctx, holder{d}, page)
-		d.restore(slices.DeleteFunc(page, l.setAside), &l)
+		if err := d.restore(slices.DeleteFunc(page, l.setAside), &l); err != nil {
+			return fmt.Errorf("load: %w", err)
+		}
 		d.coolLoaded()
 		if p.After, p.Reuse = next, page; next == "" {
 			break
@@ -98,7 +100,12 @@ type loading struct {
 }
 
 // restore adds a page of stored tasks to the state.
-func (d *Dispatcher) restore(page []task.Record, l *loading) {
+func (d *Dispatcher) restore(page []task.Record, l *loading) error {
+	endLookup, err := marks{d}.lookUpStarts(d.reader.ctx, pointersTo(page))
+	if err != nil {
+		return err
+	}
+	defer endLookup()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	claimUntil := l.began.Add(d.opt.ClaimWindow)
@@ -107,6 +114,7 @@ func (d *Dispatcher) restore(page []task.Record, l *loading) {
 		d.state.Offer(d.state.Restore(l.began, &page[i], claimUntil))
 		l.tasks++
 	}
+	return nil
 }
 
 // prepare prepares a stored task for the state.

@@ -108,6 +108,40 @@ func (m marks) adopt(ctx context.Context, journal uint32) error {
 	return err
 }
 
+// lookUpStarts reads the marks that may overtake a page of stored tasks; see balance.State.LookUpStarts.
+// Unless there is an error, the caller must call end, without Dispatcher.mu, once it has added the page.
+func (m marks) lookUpStarts(ctx context.Context, page []*task.Record) (end func(), _ error) {
+	m.d.mu.Lock()
+	lookup := m.d.state.LookUpStarts(page)
+	m.d.mu.Unlock()
+	end = func() {
+		m.d.mu.Lock()
+		defer m.d.mu.Unlock()
+		lookup.End()
+	}
+	if len(lookup.Names) == 0 {
+		return end, nil
+	}
+	found, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, Names: lookup.Names})
+	if err != nil {
+		end()
+		return nil, err
+	}
+	m.d.mu.Lock()
+	defer m.d.mu.Unlock()
+	lookup.Found(found)
+	return end, nil
+}
+
+// pointersTo returns a pointer to each record of a page.
+func pointersTo(page []task.Record) []*task.Record {
+	all := make([]*task.Record, len(page))
+	for i := range page {
+		all[i] = &page[i]
+	}
+	return all
+}
+
 // start returns the newest task of a key that has started under keep-latest, also one that was
 // submitted or is deleted; zero if there is none. The error is a *StoreError.
 func (m marks) start(ctx context.Context, name string) (task.Start, error) {

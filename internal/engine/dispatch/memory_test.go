@@ -156,7 +156,7 @@ func TestResolve_CopiesOfAResult_CountAgainstTheQuota(t *testing.T) {
 	}
 }
 
-func TestAdopt_TasksAreLeftOut_CountsAndQuotasHaveThem(t *testing.T) {
+func TestAdopt_TasksExceedTheLimit_CountsAndQuotasHaveThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n, payload = testWarm + 150, 1000
 		d := adoptTooMany(t, n, false, func(_ int, tk *task.Task) { tk.Owner, tk.Payload = "alice", make([]byte, payload) })
@@ -170,7 +170,6 @@ func TestAdopt_TasksAreLeftOut_CountsAndQuotasHaveThem(t *testing.T) {
 			if more := enqueueUntilRefused(t, d, "--principal-", func(_ int, tk *task.Task) { tk.Owner, tk.Function = "alice", "mail" }); more > 0 {
 				t.Errorf("%d tasks are accepted beyond %+v", more, l)
 			}
-			time.Sleep(3 * roundPause)
 		}
 		runInTurns(t, d, n)
 		if c := d.Info().Counts; c.Queued+c.Scheduled != 0 {

@@ -62,4 +62,7 @@ type ClusterLoad struct {
 	// missing.
 	Missing []string
 	Stalls  []stall.Stall
+	// MissingForAdoption has the balancers whose tasks no other has the memory to adopt, with the bytes that
+	// are missing.
+	MissingForAdoption map[string]int
 }

@@ -10,7 +10,6 @@ import (
 
 func TestEnqueue_JoinsASubmittedTaskOutsideMemory_ItOutlivesItsCaller(t *testing.T) {
 	for name, holding := range map[string]func(*testing.T, task.Task) *Dispatcher{
-		"left out": func(t *testing.T, tk task.Task) *Dispatcher { return adoptBehindBallast(t, task.FunctionLimits{}, tk) },
 		"cold": func(t *testing.T, tk task.Task) *Dispatcher {
 			d := newBacklogStore(memory.New()).open(t)
 			enqueueBacklog(t, d, 5*testWindow, nil)

@@ -123,39 +123,3 @@ func (s slowLookups) GetMany(ctx context.Context, ids []string) ([]task.Record, 
 	time.Sleep(10 * time.Millisecond)
 	return s.Store.GetMany(ctx, ids)
 }
-
-func TestChildren_ParentEndsWhileTheyAreLeftOut_NextRoundCancelsAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFamily(t, 2*testWarm)
-		d, journal := f.adopter()
-		f.adopt(d, journal)
-		attach(t, d, "w", 5, "f")
-		storedAs(t, f.store, f.children[0], task.Queued)
-		f.endParent()
-		d.Recall(t.Context(), f.children[0])
-		time.Sleep(roundPause)
-		f.wantCancelledUnstarted()
-		if n := d.Info().Queued; n != 2*testWarm {
-			t.Errorf("%d tasks count as queued, want only the ballast", n)
-		}
-		checkInvariants(t, d)
-	})
-}
-
-func TestRounds_DeadlinesOfLeftOutTasksPass_NextRoundExpiresAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const life = 3 * time.Second
-		var all []task.Task
-		for i := range testWarm {
-			all = append(all, requestFor("k", fmt.Sprint("short", i), []string{"0-0"}[:i%2]...))
-			all[i].Deadline = time.Now().Add(life)
-		}
-		d := adoptBehindBallast(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, all...)
-		time.Sleep(life + roundPause)
-		synctest.Wait()
-		for _, tk := range all {
-			storedAs(t, d.opt.Store, tk.ID, task.Expired)
-		}
-		checkInvariants(t, d)
-	})
-}

@@ -58,7 +58,7 @@ func (s *session) Saves(all []Save) {
 	defer s.d.mu.Unlock()
 	for i := range all {
 		if err := s.d.runs.accept(s, &all[i]); err != nil {
-			s.putSaved(Saved{Token: all[i].Token, Number: all[i].Number, Err: err})
+			s.d.runs.answer(s, Saved{Token: all[i].Token, Number: all[i].Number, Err: err})
 		}
 	}
 	s.d.settle()
@@ -232,7 +232,7 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 
 func (h *handlerSaves) send(x *saving) {
 	x.memory.Release()
-	h.ses.putSaved(x.answer)
+	h.ses.d.runs.answer(h.ses, x.answer)
 }
 
 func (h *handlerSaves) refuse(x *saving, err error) {

@@ -91,7 +91,8 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	d.promoter.requests++
 	for i := range batch {
 		b := &batch[i]
-		if _, has := homes[b.Task.Function]; has && b.Task.Foreign == 0 {
+		_, hasHome := homes[b.Task.Function]
+		if b.Task.Foreign == 0 && (hasHome || d.state.MustStore(b.Task.Function)) {
 			d.promoter.submit(w, b, &d.account)
 			continue
 		}

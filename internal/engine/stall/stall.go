@@ -20,19 +20,20 @@ type Kind string
 // The kinds of stalls.
 const (
 	Adoption     Kind = "adoption"     // an adopted journal can't be loaded
-	Memory       Kind = "memory"       // adopted or due tasks don't fit
+	Memory       Kind = "memory"       // a journal waits for a balancer with memory for its tasks
 	Backlog      Kind = "backlog"      // cold tasks can't be read
 	Home         Kind = "home"         // the home of a function is missing, or does not answer
 	Payloads     Kind = "payloads"     // payloads or inputs of tasks can't be read
 	Dependencies Kind = "dependencies" // the tasks that others wait for can't be read
 	Mail         Kind = "mail"         // the messages of other balancers can't be read
+	Runs         Kind = "runs"         // there is no room for the steps or children of runs
 )
 
 // RepairStore is the remedy for a read that fails.
 const RepairStore = "repair the store; the balancer tries again by itself"
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail}
+var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs}
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
 type Stall struct {

@@ -160,7 +160,9 @@ func eachStart(ctx context.Context, from Source, f func(task.Change) error) erro
 	for r := (task.SettingRange{Kind: task.StartMark, Limit: listPage}); ; {
 		page, err := from.ReadSettings(ctx, r)
 		for i := 0; i < len(page) && err == nil; i++ {
-			r.From, err = page[i].Name+"\x00", f(task.Change{Setting: &page[i]})
+			r.From = page[i].Name + "\x00"
+			page[i].Name = task.ForAllJournals(page[i].Name)
+			err = f(task.Change{Setting: &page[i]})
 		}
 		if err != nil || len(page) < r.Limit {
 			return err

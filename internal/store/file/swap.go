@@ -47,6 +47,9 @@ func (w *writer) swap(c *task.Change) error {
 // ReadSettings returns the settings of a range, ordered by name. It blocks for the disk.
 func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error) {
 	return reading(ctx, s, func(in *instance) (page []task.Setting, err error) {
+		if len(r.Names) > 0 {
+			return in.namedSettings(r.Kind, r.Names)
+		}
 		add := func(name string, body []byte) error {
 			if page = append(page, task.Setting{Kind: r.Kind, Name: name, Body: bytes.Clone(body)}); len(page) >= r.Limit {
 				return errPageFull
@@ -62,4 +65,18 @@ func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) ([]task.S
 		}
 		return page, err
 	})
+}
+
+// namedSettings returns those of the named settings that exist.
+func (in *instance) namedSettings(kind task.SettingKind, names []string) (page []task.Setting, _ error) {
+	for _, name := range names {
+		_, err := in.value(appendSettingKey(nil, kind, name), func(body []byte) error {
+			page = append(page, task.Setting{Kind: kind, Name: name, Body: bytes.Clone(body)})
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return page, nil
 }

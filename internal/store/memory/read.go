@@ -32,7 +32,8 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 	size := 0
 	for _, id := range s.ids[i:] {
 		r := s.tasks[id]
-		if _, cold := s.cold[id]; cold || r.State.Terminal() || !s.holds(r) || p.Journal != 0 && p.Journal != r.Journal.ID {
+		selected := p.Journal == 0 && s.holds(r) || p.Journal != 0 && p.Journal == r.Journal.ID
+		if _, cold := s.cold[id]; cold || r.State.Terminal() || !selected {
 			continue
 		}
 		if len(page) >= max(p.Limit, 1) || size >= task.PageBytes {

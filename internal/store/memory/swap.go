@@ -38,6 +38,15 @@ func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) (page []t
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if len(r.Names) > 0 {
+		for _, name := range r.Names {
+			if setting, found := s.settings[settingKey{r.Kind, name}]; found {
+				setting.Body = bytes.Clone(setting.Body)
+				page = append(page, setting)
+			}
+		}
+		return page, nil
+	}
 	if first, found := s.settings[settingKey{r.Kind, r.From}]; found && r.Limit == 1 {
 		first.Body = bytes.Clone(first.Body)
 		return []task.Setting{first}, nil

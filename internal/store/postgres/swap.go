@@ -99,8 +99,8 @@ func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) (page []t
 	}
 	defer end()
 	err = retryBroken(ctx, s.reads, func() error {
-		rows, err := s.reads.Query(ctx, "SELECT name, body FROM reparto.setting WHERE kind = $1 AND name >= $2 ORDER BY name LIMIT $3",
-			int16(r.Kind), []byte(r.From), r.Limit)
+		statement, args := selectSettingRange(r)
+		rows, err := s.reads.Query(ctx, statement, args...)
 		if err != nil {
 			return err
 		}
@@ -112,4 +112,17 @@ func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) (page []t
 		return err
 	})
 	return page, s.explain(ctx, "read settings", err)
+}
+
+// selectSettingRange returns the statement for a range, and its arguments.
+func selectSettingRange(r task.SettingRange) (statement string, args []any) {
+	const ofKind = "SELECT name, body FROM reparto.setting WHERE kind = $1"
+	if len(r.Names) == 0 {
+		return ofKind + " AND name >= $2 ORDER BY name LIMIT $3", []any{int16(r.Kind), []byte(r.From), r.Limit}
+	}
+	names := make([][]byte, len(r.Names))
+	for i, name := range r.Names {
+		names[i] = []byte(name)
+	}
+	return ofKind + " AND name = ANY($2) ORDER BY name", []any{int16(r.Kind), names}
 }

@@ -130,5 +130,10 @@ func marks(t T, b Backend) {
 				t.Errorf("from %q: got %v, %v", from, page, err)
 			}
 		}
+		named := task.SettingRange{Kind: mark.Kind, Names: []string{"a", mark.Name, mark.Name + "z"}}
+		page, err := b.ReadSettings(t.Context(), named)
+		if err != nil || len(page) != 1 || page[0].Name != mark.Name || string(page[0].Body) != string(mark.Body) {
+			t.Errorf("by name: got %v, %v; want only %v", page, err, mark)
+		}
 	}
 }

@@ -51,7 +51,7 @@ type history struct {
 	// takeovers are the moments at which a balancer has ended, adopted a journal, or given up a peer.
 	takeovers []moment
 	pauses    map[string]spans // when each function may have been paused
-	// shortages are the times in which a balancer has said that the tasks of a function take turns in its
+	// shortages are the times in which a balancer has said that a journal does not fit into its
 	// memory. The empty name stands for all functions.
 	shortages map[string]spans
 }

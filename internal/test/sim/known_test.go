@@ -20,7 +20,6 @@ type knownFault struct {
 
 var knownFaults = []knownFault{
 	{"tasks in an overflow wait although it is their turn", 1021, []promise{turnsAreTaken, workStarts}, behindOverflow},
-	{"a cold task of keep-latest holds up the others of its function", 1016, []promise{workStarts}, behindColdRival},
 	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
 	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
 	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
@@ -40,10 +39,6 @@ func behindOverflow(f *findings, o finding) bool {
 	return o.overlaps(f, func(t *storedTask, v *version) bool {
 		return v.overflow && t.line.function == o.line.function && t.line.owner == o.line.owner
 	})
-}
-
-func behindColdRival(f *findings, o finding) bool {
-	return o.line.function == latest && o.overlaps(f, func(t *storedTask, v *version) bool { return v.cold && t.line.function == latest })
 }
 
 func behindHeldLine(f *findings, o finding) bool {

@@ -8,7 +8,7 @@ import (
 )
 
 // unrefusable bounds what a balancer of the simulation may hold beyond its limit and the headroom: adopted
-// tasks that ran or take turns, callbacks, and the tasks that calls name.
+// tasks, callbacks, and the tasks that calls name.
 const unrefusable = 128 << 10
 
 var (

@@ -30,6 +30,7 @@ func (w *world) settle() {
 	finished := func(reminders bool) func() bool {
 		return func() bool {
 			all, ok := w.list()
+			w.makeRoomForRuns(all)
 			open = slices.DeleteFunc(all, func(t client.TaskInfo) bool { return !reminders && w.isReminder(t) })
 			return ok && len(open) == 0
 		}
@@ -104,6 +105,20 @@ func (w *world) resume() bool {
 	}
 	err := schedules.New(w.operator).Delete(w.ctx, tick)
 	return err == nil || reasonOf(err) == string(reason.ScheduleNotFound)
+}
+
+// makeRoomForRuns cancels the reminders once a run has backed off for long, since they may be what fills the memory.
+func (w *world) makeRoomForRuns(open []client.TaskInfo) {
+	if !slices.ContainsFunc(open, func(t client.TaskInfo) bool { return t.Attempt > 20 }) {
+		return
+	}
+	for _, t := range open {
+		var s *story
+		w.history.locked(func() { s = w.history.byID[t.ID] })
+		if s != nil && w.isReminder(t) {
+			w.finish(s)
+		}
+	}
 }
 
 func (w *world) isReminder(t client.TaskInfo) bool { return w.history.at(t.RunAt) > reminderDelay/2 }

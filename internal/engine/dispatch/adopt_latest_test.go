@@ -15,7 +15,7 @@ import (
 
 var latestOnly = task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1}
 
-// adoptBehindBallast adopts tasks that are all left out, since memory is full of others that never run.
+// adoptBehindBallast adopts tasks beyond the limit, after others that never run.
 // The limits are those of function f.
 func adoptBehindBallast(t *testing.T, limits task.FunctionLimits, tasks ...task.Task) *Dispatcher {
 	t.Helper()
@@ -69,9 +69,9 @@ func requestFor(key, id string, after ...string) task.Task {
 	return tk
 }
 
-func TestKeepLatest_OlderTasksAreLeftOut_NoneStartsAfterTheNewer(t *testing.T) {
+func TestKeepLatest_OlderTasksAreAdoptedIntoAFullMemory_NoneStartsAfterTheNewer(t *testing.T) {
 	many := func(change func(*task.Task), after ...string) (all []task.Task) {
-		for i := range testWarm / 4 { // more than the reserve
+		for i := range testWarm / 4 {
 			all = append(all, requestFor("k", fmt.Sprint("old", i), after...))
 			change(&all[i])
 		}
@@ -105,39 +105,6 @@ func TestKeepLatest_OlderTasksAreLeftOut_NoneStartsAfterTheNewer(t *testing.T) {
 				}
 				checkInvariants(t, d)
 			})
-		})
-	}
-}
-
-func TestKeepLatest_OnlyAnotherKeyIsLeftOut_WaitsForOneRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old := requestFor("other", "old")
-		old.Durable.RunAt = time.Now().Add(10 * time.Minute) // so that it stays left out
-		d := adoptBehindBallast(t, latestOnly, old, requestFor("third", "due"))
-		mustEnqueue(t, d, requestFor("k", "new"))
-		ids := startsWithin(t, attach(t, d, "w", 5, "f"), roundPause)
-		if slices.Sort(ids); !slices.Equal(ids, []string{"due", "new"}) {
-			t.Errorf("these tasks have started: %v", ids)
-		}
-	})
-}
-
-func TestDebounce_OlderTasksAreLeftOut_AreReplacedWhenTheyReturn(t *testing.T) {
-	for _, room := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			delayed := requestFor("k", "delayed")
-			delayed.Durable.RunAt = time.Now().Add(10 * time.Minute)
-			d := adoptBehindBallast(t, task.FunctionLimits{KeyDebounce: time.Second}, delayed, requestFor("k", "waiting", "0-0"))
-			enqueueGraph(t, d, requestFor("k", "new"), requestFor("k", "newest"))
-			for i := 1; room && i < 2*testWarm; i++ {
-				if _, err := d.CancelTask(t.Context(), fmt.Sprint("0-", i)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if ids := startsWithin(t, attach(t, d, "w", 5, "f"), 30*time.Second); !slices.Equal(ids, []string{"newest"}) {
-				t.Errorf("with room: %t; these tasks have started: %v", room, ids)
-			}
-			checkInvariants(t, d)
 		})
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
 )
 
 // unloaded is a store whose tasks only an adoption finds, and no start.
@@ -52,9 +51,7 @@ func runInTurns(t *testing.T, d *Dispatcher, n int) (ids []string) {
 		if err := ses.Next(&f); err != nil || time.Now().After(end) {
 			t.Fatalf("%d tasks of %d have run; %v", len(ids), n, err)
 		}
-		if ses.Heard(); warmTasks(d) > testWarm+testWarm/4 {
-			t.Fatalf("%d tasks are in memory, with a limit of %d", warmTasks(d), testWarm)
-		}
+		ses.Heard()
 		for _, a := range f.Assign {
 			ids = append(ids, a.TaskID)
 			answer(ses, a, "")
@@ -95,28 +92,7 @@ func TestAdopt_MemoryIsFullOfTasksThatCannotRun_OthersRun(t *testing.T) {
 	})
 }
 
-func TestAdopt_CallNamesALeftOutTask_FindsIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const n = testWarm + 150
-		d := adoptTooMany(t, n, false, nil)
-		synctest.Wait()
-		if x, err := d.ExplainTask(t.Context(), backlogID(n-2)); err != nil || len(x.Stalls) != 1 || x.Stalls[0].Kind != stall.Memory {
-			t.Errorf("got %+v, %v; want a stall for memory", x, err)
-		}
-		if r, err := d.CancelTask(t.Context(), backlogID(n-1)); err != nil || r.State != task.Cancelled {
-			t.Fatalf("got %+v, %v; want a cancelled task", r, err)
-		}
-		if ids := runInTurns(t, d, n-1); !slices.IsSorted(ids) || slices.Contains(ids, backlogID(n-1)) {
-			t.Errorf("these tasks ran: %v", ids)
-		}
-		time.Sleep(2 * roundPause)
-		if stalls := d.Info().Stalls; len(stalls) > 0 {
-			t.Errorf("these stalls remain: %+v", stalls)
-		}
-	})
-}
-
-func TestAdopt_ColdLineBesideLeftOutTasks_RunsInOrder(t *testing.T) {
+func TestAdopt_ColdLineBesideAFullMemory_RunsInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const line = 2 * testWindow
 		d := adoptTooMany(t, line+testWarm+120, true, func(i int, tk *task.Task) {
@@ -124,30 +100,13 @@ func TestAdopt_ColdLineBesideLeftOutTasks_RunsInOrder(t *testing.T) {
 				tk.Key, tk.Durable.RunAt = fmt.Sprint(i), time.Now().Add(10*time.Minute)
 			}
 		})
-		if ids := runInTurns(t, d, line); !slices.IsSorted(ids) || len(d.Info().Stalls) == 0 {
+		if ids := runInTurns(t, d, line); !slices.IsSorted(ids) || len(d.Info().Stalls) > 0 {
 			t.Errorf("the tasks ran in the order %v, with the stalls %v", ids, d.Info().Stalls)
 		}
 	})
 }
 
-func TestAdopt_ManyKeysCannotRun_DoNotSlowALineThatDoes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const idle, line = 3 * testWarm, testWarm / 2
-		d := adoptTooMany(t, idle+line+testWarm, false, func(i int, tk *task.Task) {
-			if i < testWarm || i >= testWarm+line {
-				tk.Function, tk.Key = "idle", fmt.Sprint(i)
-			}
-		})
-		if x, err := d.ExplainTask(t.Context(), backlogID(idle)); err != nil || !x.Line.Unverified {
-			t.Errorf("got %+v, %v; want a task that waits for the turn of its key", x, err)
-		}
-		if ids := runInTurns(t, d, line); !slices.IsSorted(ids) {
-			t.Errorf("the tasks ran in the order %v", ids)
-		}
-	})
-}
-
-func TestAdopt_ReadyTasksBehindManyThatWait_RunWithTheNextRounds(t *testing.T) {
+func TestAdopt_ReadyTasksBehindManyThatWait_RunAtOnce(t *testing.T) {
 	for name, wait := range map[string]func(*task.Task){
 		"for a worker":   func(tk *task.Task) { tk.Function = "a" },
 		"for their time": func(tk *task.Task) { tk.Durable.RunAt = time.Now().Add(10 * time.Minute) },
@@ -163,25 +122,10 @@ func TestAdopt_ReadyTasksBehindManyThatWait_RunWithTheNextRounds(t *testing.T) {
 					}
 				}
 				d := adoptBehindBallast(t, task.FunctionLimits{}, tasks...)
-				if ids := startsWithin(t, attach(t, d, "w", 1, "f"), 3*roundPause); len(ids) != ready {
+				if ids := startsWithin(t, attach(t, d, "w", 1, "f"), time.Second); len(ids) != ready {
 					t.Errorf("of %d tasks, only %v have started", ready, ids)
 				}
 			})
 		})
 	}
-}
-
-func TestAdopt_LinesOfAnotherServedFunctionWait_DelayNoLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const delayed, line = 4 * testWarm, 3
-		d := adoptTooMany(t, delayed+line, false, func(i int, tk *task.Task) {
-			if tk.Function = "idle"; i < delayed {
-				tk.Function, tk.Key, tk.Durable.RunAt = "f", fmt.Sprint(i), time.Now().Add(10*time.Minute)
-			}
-		})
-		synctest.Wait()
-		if ids := startsWithin(t, attach(t, d, "w", 1, "f", "idle"), 3*roundPause); len(ids) != line || !slices.IsSorted(ids) {
-			t.Errorf("of %d tasks, %v have started", line, ids)
-		}
-	})
 }

@@ -9,7 +9,6 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
 	"reparto/internal/store/memory"
 )
 
@@ -39,23 +38,7 @@ func TestCold_WaitingTasksOverfillTheMemory_DelayedTaskRuns(t *testing.T) {
 	})
 }
 
-func TestCold_DueTasksHaveNoRoom_IsAStallUntilTheyHave(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := restartOverfull(t, testWarm/4)
-		time.Sleep(2 * time.Minute)
-		if stalls := d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Memory || warmTasks(d) > 2*testWarm+testWarm/8 {
-			t.Errorf("%d tasks are in memory, with the stalls %+v", warmTasks(d), stalls)
-		}
-		if _, err := d.CancelTask(t.Context(), "idle"); err != nil {
-			t.Fatal(err)
-		}
-		if time.Sleep(5 * time.Second); len(d.Info().Stalls) > 0 {
-			t.Errorf("these stalls remain: %+v", d.Info().Stalls)
-		}
-	})
-}
-
-func TestCold_FunctionsWithoutWorkersFillTheExtraRoom_OneWithAWorkerRuns(t *testing.T) {
+func TestCold_DueTasksOfManyFunctionsHaveNoWorker_OneWithAWorkerRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, last := restartOverfull(t, testWarm/4), fmt.Sprint("f", testWarm/4-1)
 		time.Sleep(2 * time.Minute)
@@ -73,19 +56,25 @@ func TestCold_DueParentsWaitForColdChildrenOfTheirFunction_AllEnd(t *testing.T) 
 			mustEnqueue(t, w.d, delayedBy(time.Minute+time.Duration(i)*time.Second, ofFunction("f", dependent(fmt.Sprint("p", i)))))
 		}
 		w.connect()
-		for range 3 * parents {
-			if w.take(); w.Attempt > 1 || string(w.Payload) == "child" {
+		for ended := 0; ended < 2*parents; {
+			w.take()
+			if len(w.Inputs) > 0 || string(w.Payload) == "child" {
 				answer(w.ses, w.Assignment, "")
+				ended++
 				continue
 			}
 			s := childSave("f", "c")
 			child := &s.Children[0]
 			child.Task, child.Detach = delayedBy(time.Minute, child.Task), true
 			child.Task.Payload = []byte("child")
-			w.save(s)
+			if _, err := w.try(s); isFull(err) { // the parents that wait have used up the headroom
+				w.endWith(queueFull, task.JournalChange{})
+				continue
+			}
 			w.suspend(allOf("c"))
 		}
-		if synctest.Wait(); w.d.Info().Queued != 1 || len(w.d.Info().Stalls) > 0 {
+		time.Sleep(noRoomMemory)
+		if w.d.Info().Queued != 1 || len(w.d.Info().Stalls) > 0 {
 			t.Errorf("left: %+v", w.d.Info())
 		}
 	})

@@ -2,7 +2,6 @@ package balance
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,7 +14,7 @@ var latestOfKey = task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1
 func (r *coldRig) fillWarm() {
 	r.limits = map[string]task.FunctionLimits{"g": {KeyOrder: task.StrictOrder}}
 	r.s.LimitFunction(r.now, "g", r.limits["g"])
-	for n := 50_000; r.s.occupied() < r.s.opt.MaxWarmTasks; n++ {
+	for n := 50_000; r.s.unshelved() < r.s.opt.MaxWarmTasks; n++ {
 		tk := r.task(n, fmt.Sprint(n))
 		tk.Function = "g"
 		r.enqueue(tk)
@@ -27,8 +26,6 @@ func (r *coldRig) lowerMaxWarm(n int) {
 	o.MaxWarmTasks = n
 	r.s.SetLimits(o)
 }
-
-func (r *coldRig) lacksRoom() bool { return slices.Equal(r.s.LackingRoom(), []string{"f"}) }
 
 func (r *coldRig) unfinishedOfF() int { return r.s.functions["f"].tasks }
 
@@ -52,7 +49,6 @@ func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T)
 				r.enqueue(r.task(n, fmt.Sprint(n)))
 			}
 			r.join("f", slots, 0)
-			stalled := false
 			for second := range 60 {
 				for r.settle(); len(r.running) > 0; r.settle() {
 					if r.running[0].Attempt == 1 {
@@ -64,14 +60,14 @@ func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T)
 						t.Fatalf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
 					}
 				}
-				if stalled = stalled || r.lacksRoom(); c.restarts && second < 4 {
+				if c.restarts && second < 4 {
 					r.restart()
 					r.join("f", slots, 0)
 				}
 				r.advance(time.Second)
 			}
-			if r.unfinishedOfF() > 0 || r.lacksRoom() || stalled != r.s.functions["f"].keepsLatest() {
-				t.Errorf("%d tasks are left; a stall was reported: %t, and still is: %t", r.unfinishedOfF(), stalled, r.lacksRoom())
+			if r.unfinishedOfF() > 0 {
+				t.Errorf("%d tasks are left", r.unfinishedOfF())
 			}
 		})
 	}
@@ -98,29 +94,45 @@ func TestCold_LinesEndWhileMemoryIsFull_TheirTasksEnd(t *testing.T) {
 	}
 }
 
-// Callbacks can't replace the older task of their key, so they wait in memory until its retry.
-func TestKeepLatest_DueTasksWaitForARival_OnlyMemoryBoundsThem(t *testing.T) {
-	const most = 100 << 10
-	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 16, MaxMemory: most})
-	r.s.LimitFunction(r.now, "f", latestOfKey)
-	r.join("f", 1, 0)
+// Callbacks can't replace the older task of their key while that is in memory.
+func TestKeepLatest_DueCallbacksWaitForARunningTask_BecomeColdAgain(t *testing.T) {
+	const warm, callbacks = 16, 200
+	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: warm})
+	r.s.LimitFunction(r.now, "f", latest)
+	r.join("f", 2, 0)
 	r.enqueue(r.task(0, "k"))
-	r.answer(0, &task.Failure{Retry: true, RetryAfter: time.Minute})
-	for n := range 200 {
+	for n := range callbacks {
 		tk := r.task(n, "k")
 		tk.ID, tk.Durable.RunAt = task.CallbackID(tk.ID, ""), r.now.Add(10*time.Second)
 		r.enqueue(tk)
 	}
-	r.advance(20 * time.Second)
-	if used := r.s.Memory().total(); used < most || used > most+most/8 || !r.lacksRoom() {
-		t.Errorf("%d bytes are used; a stall is reported: %t", used, r.lacksRoom())
+	r.advance(time.Minute)
+	if len(r.started["f"]) != 1 || r.mostWarm > warm {
+		t.Errorf("%d tasks have started, and %d were in memory", len(r.started["f"]), r.mostWarm)
 	}
-	for range 60 {
-		r.advance(time.Second)
-		r.drain()
+	r.drain()
+	r.advance(rivalRecheck)
+	r.drain()
+	if len(r.started["f"]) != 1+callbacks {
+		t.Errorf("%d tasks have started", len(r.started["f"]))
 	}
-	if r.unfinishedOfF() > 0 {
-		t.Errorf("%d tasks are left", r.unfinishedOfF())
+}
+
+func TestCold_DueBacklogHasNoWorker_DelaysNoOtherFunction(t *testing.T) {
+	const warm = 16
+	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: warm})
+	for n := range 200 {
+		tk := r.task(n, fmt.Sprint(n))
+		tk.Owner, tk.Durable.RunAt = fmt.Sprint(n%3), r.now.Add(time.Minute)
+		r.enqueue(tk)
+	}
+	other := r.task(200, "")
+	other.Function, other.Durable.RunAt = "g", r.now.Add(time.Minute)
+	r.enqueue(other)
+	r.join("g", 1, 0)
+	r.advance(time.Minute)
+	if len(r.started["g"]) != 1 || r.mostWarm > 2*warm {
+		t.Errorf("%v have started, and %d tasks were in memory", r.started, r.mostWarm)
 	}
 }
 
@@ -172,7 +184,7 @@ func TestCold_PagesAreReadIntoAFullMemory_TakeNoHeadroom(t *testing.T) {
 	r.fillWarm()
 	r.restart() // as after an adoption, each shelf is read
 	r.settle()
-	if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < r.s.sixteenths(17) {
+	if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < r.s.opt.MaxWarmTasks+r.s.opt.headroom() {
 		t.Errorf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
 	}
 }

@@ -1,0 +1,70 @@
+package balance
+
+import (
+	"errors"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+// A run can't go on while there is no room for its child or its step. That is no fault of the task, so the
+// attempt that ends with the refusal does not count as failed. The task backs off, and may be cold meanwhile.
+
+// The pause of such a task doubles from the first to the longest.
+const firstNoRoomPause, longestNoRoomPause = time.Second, 2 * time.Minute
+
+// LacksRoom reports whether a step was refused for a limit that all tasks share. A full quota of bytes uses
+// an attempt: steps get no overdraft, so the runs of an owner could otherwise wait for each other.
+func LacksRoom(err error) bool {
+	full, is := errors.AsType[*QueueFullError](err)
+	return is && !full.Own
+}
+
+// NoteNoRoom records that the running attempt was refused a child or a step for lack of room.
+func (v Saver) NoteNoRoom() { v.e.current.ensureExtra().noRoom = true }
+
+// endsForLackOfRoom reports whether an attempt fails with the refusal that NoteNoRoom has recorded.
+func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
+	return a.extra != nil && a.extra.noRoom && f != nil && f.Retry && f.Reason == string(reason.QueueFull)
+}
+
+// noRoomPause returns how long e backs off after its last attempt has found no room. It follows from the
+// stored attempts, so that it goes on growing for a task that was cold. A jitter spreads the runs of a burst.
+func (e *entry) noRoomPause() time.Duration {
+	pause := min(max(2*e.noRoomWait(), firstNoRoomPause), longestNoRoomPause)
+	return times(pause, 1-e.jitter(int(e.attempt))/4)
+}
+
+// noRoomWait returns how long e has backed off for lack of room before its last attempt; 0 if it has not.
+func (e *entry) noRoomWait() time.Duration {
+	n := len(e.d.attempts)
+	if n < 2 {
+		return 0
+	}
+	before, last := &e.d.attempts[n-2], &e.d.attempts[n-1]
+	if before.Failure == nil || before.Failure.Reason != string(reason.QueueFull) {
+		return 0
+	}
+	return last.Started.Sub(before.Ended)
+}
+
+// TakeOverdraft reports whether the next child of the task gets task.Task.Overdraft. Parents and the tasks that
+// wait for them may fill a limit, and would then wait for each other. So a run that has backed off for long gets
+// one child beyond the limits in each attempt.
+func (v Saver) TakeOverdraft() bool {
+	if v.e.noRoomWait() < longestNoRoomPause/2 {
+		return false
+	}
+	extra := v.e.current.ensureExtra()
+	taken := extra.overdrawn
+	extra.overdrawn = true
+	return !taken
+}
+
+// overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a
+// sixteenth, or by itself. It grows with the level, so that children can't block grandchildren.
+func overdraftBytes(t *task.Task, limit, size int) int {
+	level, most := max(int(t.Parent().Depth), 1), limit/16
+	return max(most-most>>level, level*size)
+}

@@ -1,0 +1,57 @@
+package dispatch
+
+import (
+	"errors"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/engine/account"
+	"reparto/internal/engine/stall"
+)
+
+// noRoomMemory is how long a refusal counts as a stall, unless its task goes on before. It outlasts a backoff.
+const noRoomMemory = 150 * time.Second
+
+// answer sends the answer to a save. If that refuses a step or a child for lack of room, the handler's
+// failure will cost the task no attempt, so only a stall shows why runs take long. The caller holds d.mu.
+func (r *runs) answer(ses *session, saved Saved) {
+	defer ses.putSaved(saved)
+	refusal := saved.lackOfRoom()
+	if refusal == nil && len(saved.Children) == 0 {
+		return
+	}
+	v, err := r.saver(ses, saved.Token)
+	if err != nil {
+		return
+	}
+	run, _ := r.d.state.RunInfo(v.Ref())
+	if refusal == nil {
+		r.d.stalls.Mend(stall.Runs, run.ID)
+		return
+	}
+	v.NoteNoRoom()
+	r.d.stalls.Fail(stall.Stall{
+		Kind: stall.Runs, Function: run.Function,
+		Problem: "runs of function " + run.Function + " back off, because their steps or children are refused: " + refusal.Error(),
+		Remedy:  "raise that limit, or wait until other tasks have ended",
+	}, run.ID, noRoomMemory)
+}
+
+// lackOfRoom returns the first refusal after which the task should back off, or nil.
+func (s *Saved) lackOfRoom() error {
+	if _, memory := errors.AsType[*account.FullError](s.Err); memory || balance.LacksRoom(s.Err) {
+		return s.Err
+	}
+	for i := range s.Children {
+		if isFull(s.Children[i].Err) {
+			return s.Children[i].Err
+		}
+	}
+	return nil
+}
+
+func isFull(err error) bool {
+	_, queue := errors.AsType[*QueueFullError](err)
+	_, memory := errors.AsType[*account.FullError](err)
+	return queue || memory
+}

@@ -1,0 +1,67 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
+)
+
+// queueFull is how an SDK ends an attempt after that refusal.
+var queueFull = task.Failure{Reason: string(reason.QueueFull), Retry: true}
+
+func TestChildren_RefusedForLackOfRoom_ParentBacksOffAndKeepsItsAttempts(t *testing.T) {
+	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+		w.d.LimitOwners(OwnerLimits{Tasks: 1}, nil)
+		var pause time.Duration
+		for range 5 { // the parent has two attempts
+			if _, err := w.try(childSave("c", "a")); !isFull(err) {
+				t.Fatalf("got %v, want a full queue", err)
+			}
+			w.endWith(queueFull, task.JournalChange{})
+			r := w.wantState("p", task.Scheduled, "")
+			if r.FailedAttempts > 0 || time.Until(r.Due) <= pause {
+				t.Fatalf("%d attempts have failed, and the pause is %v after %v", r.FailedAttempts, time.Until(r.Due), pause)
+			}
+			if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Runs || stalls[0].Function != "f" {
+				t.Fatalf("the stalls are %+v", stalls)
+			}
+			pause = time.Until(r.Due)
+			w.take()
+		}
+		w.d.LimitOwners(OwnerLimits{}, nil)
+		w.save(childSave("c", "a"))
+		if stalls := w.d.Info().Stalls; len(stalls) > 0 {
+			t.Errorf("these stalls remain: %+v", stalls)
+		}
+	})
+}
+
+func TestChildren_ParentsAloneFillTheQuota_OneGetsItsChild(t *testing.T) {
+	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+		w.d.LimitOwners(OwnerLimits{Tasks: 1}, nil)
+		for began := time.Now(); ; w.take() {
+			if _, err := w.try(childSave("c", "a")); err == nil {
+				break
+			}
+			if time.Since(began) > 10*time.Minute {
+				t.Fatal("the parent still backs off")
+			}
+			w.endWith(queueFull, task.JournalChange{})
+		}
+		if _, err := w.try(childSave("c", "b")); !isFull(err) {
+			t.Errorf("a second child got %v, want a full queue", err)
+		}
+	})
+}
+
+func TestFailure_QueueFullWithoutARefusal_UsesAnAttempt(t *testing.T) {
+	withRun(t, Options{}, func(_ *testing.T, w *stepper) {
+		w.endWith(queueFull, task.JournalChange{})
+		w.take()
+		w.endWith(queueFull, task.JournalChange{})
+		w.wantState("p", task.Failed, string(reason.QueueFull))
+	})
+}

@@ -69,7 +69,7 @@ type BulkOptions struct {
 	Dependents bool
 }
 
-// BulkResult is the result of CancelTasks, RetryTasks and DeleteTasks.
+// BulkResult is the result of CancelTasks, RetryTasks, RescheduleTasks and DeleteTasks.
 type BulkResult struct {
 	// Matched is how many tasks were selected, and Changed how many of them were changed.
 	// Others have changed by themselves meanwhile.
@@ -85,7 +85,7 @@ type BulkResult struct {
 	Dependencies int64 `json:"dependencies,omitzero"`
 	// Refused is how many other tasks RetryTasks has left out: those with a dependency that it can't
 	// retry, children that are not detached, and those that the caller may not submit. RetryTask
-	// retries such a task, or says why it can't.
+	// retries such a task, or says why it can't. For RescheduleTasks, see there.
 	Refused int64 `json:"refused,omitzero"`
 	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
 	Needed int64 `json:"needed,omitzero"`
@@ -136,6 +136,9 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()
 			all.Refused += retried.GetRefused()
 			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
+		}
+		if moved, ok := resp.(*pb.RescheduleTasksResponse); ok {
+			all.Refused += moved.GetRefused()
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
 			all.Needed += deleted.GetNeeded()

@@ -27,6 +27,10 @@ func needs(request any) (s feature.Set) {
 			feature.TaskOrder.If(r.GetOrder() == pb.TaskOrder_TASK_ORDER_ENQUEUED || r.GetOrder() == pb.TaskOrder_TASK_ORDER_FINISHED)
 	case *pb.AnswerTaskRequest:
 		return feature.Manual
+	case *pb.RescheduleTaskRequest:
+		return feature.Reschedule
+	case *pb.RescheduleTasksRequest:
+		return feature.Reschedule | filterNeeds(r.GetFilter())
 	case *pb.RetryTaskRequest:
 		return feature.Dependents.If(r.GetIncludeDependents())
 	case *pb.RetryTasksRequest:

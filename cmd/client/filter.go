@@ -160,7 +160,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			if r.Needed > 0 {
 				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}
-			if r.Refused > 0 {
+			if r.Refused > 0 && cmd.Name() != "retry" {
+				c.noteNotMoved(cmd.Name(), r.Refused)
+			} else if r.Refused > 0 {
 				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; client list shows their IDs, and client retry ID retries one or says why it can't", count(int(r.Refused), "task", "tasks"))
 			}
 			if r.Ordered > 0 {

@@ -329,12 +329,16 @@ const (
 	TaskNotManual Reason = "TASK_NOT_MANUAL"
 	// The task has another outcome already.
 	TaskFinished Reason = "TASK_FINISHED"
-	// The task still waits for other tasks, or for its time.
+	// The task still waits for other tasks, or for its time. From RescheduleTask: for more than its time.
 	TaskWaiting Reason = "TASK_WAITING"
 	// PERMISSION_DENIED: the principal lacks the right `answer` for the function.
 	MayNotAnswer Reason = "MAY_NOT_ANSWER"
 	// A failure: somebody has rejected the task in the console. Other callers of AnswerTask may use it too.
 	Rejected Reason = "REJECTED"
+	// FAILED_PRECONDITION, as the next: the task is queued, runs or has its outcome. "state" has which.
+	TaskNotScheduled Reason = "TASK_NOT_SCHEDULED"
+	// The task's deadline is not after the new time. Give it a new `time_to_live` too.
+	TaskExpiresFirst Reason = "TASK_EXPIRES_FIRST"
 	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
 	NotDurable Reason = "NOT_DURABLE"
 	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
@@ -565,6 +569,8 @@ func (r Reason) Known() bool {
 		TaskWaiting,
 		MayNotAnswer,
 		Rejected,
+		TaskNotScheduled,
+		TaskExpiresFirst,
 		NotDurable,
 		InvalidStep,
 		StepNameReused,

@@ -90,6 +90,7 @@ type DurableTasks interface {
 	ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error)
+	RescheduleTask(ctx context.Context, id string, to task.NewTime) (*task.Record, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
 	RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error)
 	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.

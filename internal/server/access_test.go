@@ -306,6 +306,14 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.RetryTask(ctx, &pb.RetryTaskRequest{TaskId: theirs})
 			return err
 		}},
+		{"TaskService.RescheduleTask", func(ctx context.Context) error {
+			_, err := tasks.RescheduleTask(ctx, &pb.RescheduleTaskRequest{TaskId: theirs})
+			return err
+		}},
+		{"TaskService.RescheduleTasks, of that task's owner", func(ctx context.Context) error {
+			_, err := tasks.RescheduleTasks(ctx, &pb.RescheduleTasksRequest{Filter: &pb.TaskFilter{Owner: "other"}})
+			return err
+		}},
 		{"TaskService.DeleteTask", func(ctx context.Context) error {
 			_, err := tasks.DeleteTask(ctx, &pb.DeleteTaskRequest{TaskId: w.theirs()})
 			return err
@@ -332,6 +340,10 @@ func (w *town) calls(theirs string) []row {
 			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+w.question()+"/answer")
 		}},
 		{"POST /v1/tasks/ID/retry", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/retry") }},
+		{"POST /v1/tasks/ID/run-now", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/run-now") }},
+		{"POST /v1/tasks/ID/reschedule", func(ctx context.Context) error {
+			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/reschedule?delay=0")
+		}},
 		{"GET /v1/openapi.yaml", func(ctx context.Context) error { return w.get(ctx, "/v1/openapi.yaml") }},
 		{"WorkerService.Work", func(ctx context.Context) error { return w.register(ctx, "sum") }},
 		{"AdminService.ListWorkers", func(ctx context.Context) error {

@@ -2985,6 +2985,7 @@ type GetServerInfoResponse struct {
 	//	error-types     TaskFilter.error_type
 	//	keep-first      ON_LIMIT_KEEP_FIRST
 	//	manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
+	//	reschedule      RescheduleTask, RescheduleTasks
 	//	steps           TaskFilter.parent_id and no_parent; see also Ack.saves
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention

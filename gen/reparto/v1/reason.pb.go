@@ -354,12 +354,16 @@ const (
 	Reason_TASK_NOT_MANUAL Reason = 700
 	// The task has another outcome already.
 	Reason_TASK_FINISHED Reason = 701
-	// The task still waits for other tasks, or for its time.
+	// The task still waits for other tasks, or for its time. From RescheduleTask: for more than its time.
 	Reason_TASK_WAITING Reason = 702
 	// PERMISSION_DENIED: the principal lacks the right `answer` for the function.
 	Reason_MAY_NOT_ANSWER Reason = 703
 	// A failure: somebody has rejected the task in the console. Other callers of AnswerTask may use it too.
 	Reason_REJECTED Reason = 704
+	// FAILED_PRECONDITION, as the next: the task is queued, runs or has its outcome. "state" has which.
+	Reason_TASK_NOT_SCHEDULED Reason = 705
+	// The task's deadline is not after the new time. Give it a new `time_to_live` too.
+	Reason_TASK_EXPIRES_FIRST Reason = 706
 	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
 	Reason_NOT_DURABLE Reason = 710
 	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
@@ -591,6 +595,8 @@ var (
 		702: "TASK_WAITING",
 		703: "MAY_NOT_ANSWER",
 		704: "REJECTED",
+		705: "TASK_NOT_SCHEDULED",
+		706: "TASK_EXPIRES_FIRST",
 		710: "NOT_DURABLE",
 		711: "INVALID_STEP",
 		712: "STEP_NAME_REUSED",
@@ -797,6 +803,8 @@ var (
 		"TASK_WAITING":                 702,
 		"MAY_NOT_ANSWER":               703,
 		"REJECTED":                     704,
+		"TASK_NOT_SCHEDULED":           705,
+		"TASK_EXPIRES_FIRST":           706,
 		"NOT_DURABLE":                  710,
 		"INVALID_STEP":                 711,
 		"STEP_NAME_REUSED":             712,
@@ -851,7 +859,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\x89\x1e\n" +
+	"reparto.v1*\xbb\x1e\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1063,7 +1071,9 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\rTASK_FINISHED\x10\xbd\x05\x12\x11\n" +
 	"\fTASK_WAITING\x10\xbe\x05\x12\x13\n" +
 	"\x0eMAY_NOT_ANSWER\x10\xbf\x05\x12\r\n" +
-	"\bREJECTED\x10\xc0\x05\x12\x10\n" +
+	"\bREJECTED\x10\xc0\x05\x12\x17\n" +
+	"\x12TASK_NOT_SCHEDULED\x10\xc1\x05\x12\x17\n" +
+	"\x12TASK_EXPIRES_FIRST\x10\xc2\x05\x12\x10\n" +
 	"\vNOT_DURABLE\x10\xc6\x05\x12\x11\n" +
 	"\fINVALID_STEP\x10\xc7\x05\x12\x15\n" +
 	"\x10STEP_NAME_REUSED\x10\xc8\x05\x12\x17\n" +

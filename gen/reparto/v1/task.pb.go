@@ -4070,6 +4070,297 @@ func (x *RetriedDependents) GetIncomplete() bool {
 	return false
 }
 
+// RescheduleTaskRequest names a task and its new time. Without `run_at` and `delay`, that is now.
+type RescheduleTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SubmitRequest.
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// The new time; one in the past means now. Set this or `delay`, not both.
+	RunAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	// The time from this call to the new time.
+	Delay *durationpb.Duration `protobuf:"bytes,3,opt,name=delay,proto3" json:"delay,omitempty"`
+	// The time from the new time to a new deadline. Not set: the deadline stays.
+	TimeToLive    *durationpb.Duration `protobuf:"bytes,4,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTaskRequest) Reset() {
+	*x = RescheduleTaskRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTaskRequest) ProtoMessage() {}
+
+func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
+func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *RescheduleTaskRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *RescheduleTaskRequest) GetRunAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RunAt
+	}
+	return nil
+}
+
+func (x *RescheduleTaskRequest) GetDelay() *durationpb.Duration {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
+func (x *RescheduleTaskRequest) GetTimeToLive() *durationpb.Duration {
+	if x != nil {
+		return x.TimeToLive
+	}
+	return nil
+}
+
+// RescheduleTaskResponse has the task with its new time.
+type RescheduleTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTaskResponse) Reset() {
+	*x = RescheduleTaskResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTaskResponse) ProtoMessage() {}
+
+func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
+func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *RescheduleTaskResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+// RescheduleTasksRequest selects tasks, and has their new time.
+type RescheduleTasksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Must select by something: an empty filter is refused.
+	Filter *TaskFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Only count the tasks.
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// `next_page_token` of the previous response; empty for the first tasks.
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// As in RescheduleTaskRequest, like the next two.
+	RunAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	Delay      *durationpb.Duration   `protobuf:"bytes,5,opt,name=delay,proto3" json:"delay,omitempty"`
+	TimeToLive *durationpb.Duration   `protobuf:"bytes,6,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
+	// Only the tasks in a backoff: those that are delayed or snoozed keep their times.
+	RetriesOnly   bool `protobuf:"varint,7,opt,name=retries_only,json=retriesOnly,proto3" json:"retries_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTasksRequest) Reset() {
+	*x = RescheduleTasksRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTasksRequest) ProtoMessage() {}
+
+func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTasksRequest.ProtoReflect.Descriptor instead.
+func (*RescheduleTasksRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *RescheduleTasksRequest) GetFilter() *TaskFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *RescheduleTasksRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *RescheduleTasksRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *RescheduleTasksRequest) GetRunAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RunAt
+	}
+	return nil
+}
+
+func (x *RescheduleTasksRequest) GetDelay() *durationpb.Duration {
+	if x != nil {
+		return x.Delay
+	}
+	return nil
+}
+
+func (x *RescheduleTasksRequest) GetTimeToLive() *durationpb.Duration {
+	if x != nil {
+		return x.TimeToLive
+	}
+	return nil
+}
+
+func (x *RescheduleTasksRequest) GetRetriesOnly() bool {
+	if x != nil {
+		return x.RetriesOnly
+	}
+	return false
+}
+
+// RescheduleTasksResponse counts the tasks.
+type RescheduleTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Tasks that the filter selected and that can get the new time.
+	Matched int64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
+	// Those of them that have got it. Others have started or ended meanwhile.
+	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Pass it as `page_token` to continue. Empty: there are no more tasks.
+	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// SCHEDULED tasks that were left out, and are not in `matched`: they wait for more than their time,
+	// would expire first, or are of a function that the caller may not submit. A dry run matches a
+	// delayed task even if it is behind another of its key.
+	Refused       int64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RescheduleTasksResponse) Reset() {
+	*x = RescheduleTasksResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTasksResponse) ProtoMessage() {}
+
+func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTasksResponse.ProtoReflect.Descriptor instead.
+func (*RescheduleTasksResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *RescheduleTasksResponse) GetMatched() int64 {
+	if x != nil {
+		return x.Matched
+	}
+	return 0
+}
+
+func (x *RescheduleTasksResponse) GetChanged() int64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *RescheduleTasksResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *RescheduleTasksResponse) GetRefused() int64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
 // DeleteTaskRequest names the task to delete.
 type DeleteTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4081,7 +4372,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4384,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4397,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -4125,7 +4416,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4428,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4441,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 type CancelTasksRequest struct {
@@ -4167,7 +4458,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4470,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4483,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -4230,7 +4521,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4533,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4546,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -4295,7 +4586,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4598,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4611,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -4378,7 +4669,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4681,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4694,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -4470,7 +4761,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4773,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4786,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -4537,7 +4828,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4840,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4853,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -4605,7 +4896,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4908,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4921,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -4660,7 +4951,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4672,7 +4963,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4685,7 +4976,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -4729,7 +5020,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +5032,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +5045,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -4816,7 +5107,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +5119,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +5132,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -4900,7 +5191,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5203,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5216,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -5089,7 +5380,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5392,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5405,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -5146,7 +5437,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5158,7 +5449,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5171,7 +5462,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -5210,7 +5501,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5222,7 +5513,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5235,7 +5526,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -5273,7 +5564,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5285,7 +5576,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5298,7 +5589,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -5328,7 +5619,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5631,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5644,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -5389,7 +5680,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5401,7 +5692,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5414,7 +5705,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -5506,7 +5797,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5809,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5822,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -5582,7 +5873,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5594,7 +5885,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5607,7 +5898,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -5985,7 +6276,30 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x11continue_task_ids\x18\x03 \x03(\tR\x0fcontinueTaskIds\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x04 \x01(\bR\n" +
-	"incomplete\",\n" +
+	"incomplete\"\xd1\x01\n" +
+	"\x15RescheduleTaskRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x121\n" +
+	"\x06run_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12/\n" +
+	"\x05delay\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12;\n" +
+	"\ftime_to_live\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"timeToLive\">\n" +
+	"\x16RescheduleTaskResponse\x12$\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\xc4\x02\n" +
+	"\x16RescheduleTasksRequest\x12.\n" +
+	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x121\n" +
+	"\x06run_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12/\n" +
+	"\x05delay\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12;\n" +
+	"\ftime_to_live\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"timeToLive\x12!\n" +
+	"\fretries_only\x18\a \x01(\bR\vretriesOnly\"\x8f\x01\n" +
+	"\x17RescheduleTasksResponse\x12\x18\n" +
+	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
+	"\arefused\x18\x04 \x01(\x03R\arefused\",\n" +
 	"\x11DeleteTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x14\n" +
 	"\x12DeleteTaskResponse\"|\n" +
@@ -6143,7 +6457,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
 	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
-	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xb2\r\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xff\x0e\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -6163,6 +6477,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"AnswerTask\x12\x1d.reparto.v1.AnswerTaskRequest\x1a\x1e.reparto.v1.AnswerTaskResponse\"\n" +
 	"\xea\xf1(\x06answer\x12T\n" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
+	"\xea\xf1(\x06manage\x12c\n" +
+	"\x0eRescheduleTask\x12!.reparto.v1.RescheduleTaskRequest\x1a\".reparto.v1.RescheduleTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12W\n" +
 	"\n" +
 	"DeleteTask\x12\x1d.reparto.v1.DeleteTaskRequest\x1a\x1e.reparto.v1.DeleteTaskResponse\"\n" +
@@ -6171,6 +6487,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\xea\xf1(\x06manage\x12W\n" +
 	"\n" +
 	"RetryTasks\x12\x1d.reparto.v1.RetryTasksRequest\x1a\x1e.reparto.v1.RetryTasksResponse\"\n" +
+	"\xea\xf1(\x06manage\x12f\n" +
+	"\x0fRescheduleTasks\x12\".reparto.v1.RescheduleTasksRequest\x1a#.reparto.v1.RescheduleTasksResponse\"\n" +
 	"\xea\xf1(\x06manage\x12Z\n" +
 	"\vDeleteTasks\x12\x1e.reparto.v1.DeleteTasksRequest\x1a\x1f.reparto.v1.DeleteTasksResponse\"\n" +
 	"\xea\xf1(\x06manage\x12p\n" +
@@ -6196,7 +6514,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -6243,192 +6561,208 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*RetryTaskRequest)(nil),           // 42: reparto.v1.RetryTaskRequest
 	(*RetryTaskResponse)(nil),          // 43: reparto.v1.RetryTaskResponse
 	(*RetriedDependents)(nil),          // 44: reparto.v1.RetriedDependents
-	(*DeleteTaskRequest)(nil),          // 45: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 46: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 47: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 48: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 49: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 50: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 51: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 52: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 53: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 54: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 55: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 56: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 57: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 58: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 59: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 60: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 61: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 62: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 63: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 64: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 65: reparto.v1.ReadOutputResponse
-	nil,                                // 66: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 67: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 68: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 69: reparto.v1.Error.MetadataEntry
-	nil,                                // 70: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 71: reparto.v1.Callback.MetadataEntry
-	nil,                                // 72: reparto.v1.Task.MetadataEntry
-	nil,                                // 73: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 74: google.protobuf.Duration
-	(*Download)(nil),                   // 75: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 76: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 77: reparto.v1.Blob
+	(*RescheduleTaskRequest)(nil),      // 45: reparto.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),     // 46: reparto.v1.RescheduleTaskResponse
+	(*RescheduleTasksRequest)(nil),     // 47: reparto.v1.RescheduleTasksRequest
+	(*RescheduleTasksResponse)(nil),    // 48: reparto.v1.RescheduleTasksResponse
+	(*DeleteTaskRequest)(nil),          // 49: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 50: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 51: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 52: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 53: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 54: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 55: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 56: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 57: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 58: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 59: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 60: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 61: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 62: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 63: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 64: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 65: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 66: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 67: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 68: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 69: reparto.v1.ReadOutputResponse
+	nil,                                // 70: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 71: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 72: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 73: reparto.v1.Error.MetadataEntry
+	nil,                                // 74: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 75: reparto.v1.Callback.MetadataEntry
+	nil,                                // 76: reparto.v1.Task.MetadataEntry
+	nil,                                // 77: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 78: google.protobuf.Duration
+	(*Download)(nil),                   // 79: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 80: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 81: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	66,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	74,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	74,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	74,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	70,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	78,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	78,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	78,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	75,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	67,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	79,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	71,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	68,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	72,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	69,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	73,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	70,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	76,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	74,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	74,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	80,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	78,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	74,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	76,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	74,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	74,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	74,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	78,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	80,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	78,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	78,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	78,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	74,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	78,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
 	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	75,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	79,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
 	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
 	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	71,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	74,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	74,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	75,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	78,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	78,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
 	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
 	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	76,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	76,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	76,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	76,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	76,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	76,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	80,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	80,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	80,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	80,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
 	30,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	72,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	76,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	77,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	77,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	81,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	81,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
 	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
 	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	62,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	66,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
 	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
 	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
 	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
 	28,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
 	29,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	76,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	80,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
 	0,   // 61: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
 	1,   // 62: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	76,  // 63: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	76,  // 64: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	76,  // 65: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	76,  // 66: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	80,  // 63: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	80,  // 64: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	80,  // 65: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	80,  // 66: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
 	8,   // 67: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
 	3,   // 68: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
 	27,  // 69: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	74,  // 70: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	78,  // 70: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
 	3,   // 71: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
 	27,  // 72: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
 	0,   // 73: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
 	36,  // 74: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
 	4,   // 75: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
 	0,   // 76: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	76,  // 77: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	76,  // 78: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	73,  // 79: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	80,  // 77: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	80,  // 78: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	77,  // 79: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
 	27,  // 80: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
 	27,  // 81: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
 	8,   // 82: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
 	27,  // 83: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
 	27,  // 84: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
 	44,  // 85: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	36,  // 86: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	36,  // 87: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	44,  // 88: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	36,  // 89: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	36,  // 90: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	55,  // 91: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	76,  // 92: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 93: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	76,  // 94: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	74,  // 95: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	74,  // 96: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	76,  // 97: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 98: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 99: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	16,  // 100: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	74,  // 101: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 102: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 103: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	62,  // 104: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 105: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	63,  // 106: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 107: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 108: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 109: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 110: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 111: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	31,  // 112: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	33,  // 113: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	35,  // 114: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	38,  // 115: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	40,  // 116: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	42,  // 117: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	45,  // 118: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	47,  // 119: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	49,  // 120: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	51,  // 121: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	53,  // 122: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	56,  // 123: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	58,  // 124: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	60,  // 125: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	64,  // 126: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 127: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 128: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 129: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 130: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	32,  // 131: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	34,  // 132: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	37,  // 133: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	39,  // 134: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	41,  // 135: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	43,  // 136: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	46,  // 137: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	48,  // 138: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	50,  // 139: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	52,  // 140: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	54,  // 141: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	57,  // 142: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	59,  // 143: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	61,  // 144: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	65,  // 145: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	127, // [127:146] is the sub-list for method output_type
-	108, // [108:127] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	80,  // 86: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	78,  // 87: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	78,  // 88: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	27,  // 89: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	36,  // 90: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	80,  // 91: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	78,  // 92: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	78,  // 93: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	36,  // 94: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	36,  // 95: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	44,  // 96: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	36,  // 97: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	36,  // 98: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	59,  // 99: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	80,  // 100: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 101: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	80,  // 102: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	78,  // 103: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	78,  // 104: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	80,  // 105: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 106: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 107: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	16,  // 108: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	78,  // 109: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 110: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 111: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	66,  // 112: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 113: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	67,  // 114: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 115: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 116: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 117: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 118: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 119: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	31,  // 120: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	33,  // 121: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	35,  // 122: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	38,  // 123: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	40,  // 124: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	42,  // 125: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	45,  // 126: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	49,  // 127: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	51,  // 128: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	53,  // 129: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	47,  // 130: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	55,  // 131: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	57,  // 132: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	60,  // 133: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	62,  // 134: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	64,  // 135: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	68,  // 136: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 137: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 138: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 139: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 140: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	32,  // 141: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	34,  // 142: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	37,  // 143: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	39,  // 144: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	41,  // 145: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	43,  // 146: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	46,  // 147: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	50,  // 148: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	52,  // 149: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	54,  // 150: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	48,  // 151: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	56,  // 152: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	58,  // 153: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	61,  // 154: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	63,  // 155: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	65,  // 156: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	69,  // 157: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	137, // [137:158] is the sub-list for method output_type
+	116, // [116:137] is the sub-list for method input_type
+	116, // [116:116] is the sub-list for extension type_name
+	116, // [116:116] is the sub-list for extension extendee
+	0,   // [0:116] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -6455,7 +6789,7 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[34].OneofWrappers = []any{
 		(*AnswerTaskRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[57].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[61].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -6466,7 +6800,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   68,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

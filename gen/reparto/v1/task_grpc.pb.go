@@ -29,9 +29,11 @@ const (
 	TaskService_CancelTask_FullMethodName         = "/reparto.v1.TaskService/CancelTask"
 	TaskService_AnswerTask_FullMethodName         = "/reparto.v1.TaskService/AnswerTask"
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
+	TaskService_RescheduleTask_FullMethodName     = "/reparto.v1.TaskService/RescheduleTask"
 	TaskService_DeleteTask_FullMethodName         = "/reparto.v1.TaskService/DeleteTask"
 	TaskService_CancelTasks_FullMethodName        = "/reparto.v1.TaskService/CancelTasks"
 	TaskService_RetryTasks_FullMethodName         = "/reparto.v1.TaskService/RetryTasks"
+	TaskService_RescheduleTasks_FullMethodName    = "/reparto.v1.TaskService/RescheduleTasks"
 	TaskService_DeleteTasks_FullMethodName        = "/reparto.v1.TaskService/DeleteTasks"
 	TaskService_ListFailureReasons_FullMethodName = "/reparto.v1.TaskService/ListFailureReasons"
 	TaskService_ExplainTask_FullMethodName        = "/reparto.v1.TaskService/ExplainTask"
@@ -160,6 +162,15 @@ type TaskServiceClient interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
+	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
+	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
+	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	//
+	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
+	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
+	// children, an answer or an earlier task of its key. TASK_EXPIRES_FIRST is for a new time that is
+	// not before the task's deadline.
+	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
 	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets
 	// TASK_NOT_FOUND.
@@ -171,6 +182,9 @@ type TaskServiceClient interface {
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.
 	RetryTasks(ctx context.Context, in *RetryTasksRequest, opts ...grpc.CallOption) (*RetryTasksResponse, error)
+	// RescheduleTasks is RescheduleTask for all SCHEDULED tasks that a filter selects. It handles as
+	// many tasks in a call as CancelTasks.
+	RescheduleTasks(ctx context.Context, in *RescheduleTasksRequest, opts ...grpc.CallOption) (*RescheduleTasksResponse, error)
 	// DeleteTasks deletes all tasks that a filter selects and that have their outcome, as if
 	// their retention had ended: they can't be read or retried any more, and their ids are free.
 	// It never deletes a task that waits or runs. It handles as many tasks in a call as
@@ -340,6 +354,16 @@ func (c *taskServiceClient) RetryTask(ctx context.Context, in *RetryTaskRequest,
 	return out, nil
 }
 
+func (c *taskServiceClient) RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RescheduleTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_RescheduleTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) DeleteTask(ctx context.Context, in *DeleteTaskRequest, opts ...grpc.CallOption) (*DeleteTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteTaskResponse)
@@ -364,6 +388,16 @@ func (c *taskServiceClient) RetryTasks(ctx context.Context, in *RetryTasksReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RetryTasksResponse)
 	err := c.cc.Invoke(ctx, TaskService_RetryTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) RescheduleTasks(ctx context.Context, in *RescheduleTasksRequest, opts ...grpc.CallOption) (*RescheduleTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RescheduleTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_RescheduleTasks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -568,6 +602,15 @@ type TaskServiceServer interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
+	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
+	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
+	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	//
+	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
+	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
+	// children, an answer or an earlier task of its key. TASK_EXPIRES_FIRST is for a new time that is
+	// not before the task's deadline.
+	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
 	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets
 	// TASK_NOT_FOUND.
@@ -579,6 +622,9 @@ type TaskServiceServer interface {
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.
 	RetryTasks(context.Context, *RetryTasksRequest) (*RetryTasksResponse, error)
+	// RescheduleTasks is RescheduleTask for all SCHEDULED tasks that a filter selects. It handles as
+	// many tasks in a call as CancelTasks.
+	RescheduleTasks(context.Context, *RescheduleTasksRequest) (*RescheduleTasksResponse, error)
 	// DeleteTasks deletes all tasks that a filter selects and that have their outcome, as if
 	// their retention had ended: they can't be read or retried any more, and their ids are free.
 	// It never deletes a task that waits or runs. It handles as many tasks in a call as
@@ -672,6 +718,9 @@ func (UnimplementedTaskServiceServer) AnswerTask(context.Context, *AnswerTaskReq
 func (UnimplementedTaskServiceServer) RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTask not implemented")
 }
+func (UnimplementedTaskServiceServer) RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RescheduleTask not implemented")
+}
 func (UnimplementedTaskServiceServer) DeleteTask(context.Context, *DeleteTaskRequest) (*DeleteTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteTask not implemented")
 }
@@ -680,6 +729,9 @@ func (UnimplementedTaskServiceServer) CancelTasks(context.Context, *CancelTasksR
 }
 func (UnimplementedTaskServiceServer) RetryTasks(context.Context, *RetryTasksRequest) (*RetryTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) RescheduleTasks(context.Context, *RescheduleTasksRequest) (*RescheduleTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RescheduleTasks not implemented")
 }
 func (UnimplementedTaskServiceServer) DeleteTasks(context.Context, *DeleteTasksRequest) (*DeleteTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteTasks not implemented")
@@ -878,6 +930,24 @@ func _TaskService_RetryTask_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_RescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RescheduleTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).RescheduleTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_RescheduleTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).RescheduleTask(ctx, req.(*RescheduleTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_DeleteTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteTaskRequest)
 	if err := dec(in); err != nil {
@@ -928,6 +998,24 @@ func _TaskService_RetryTasks_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TaskServiceServer).RetryTasks(ctx, req.(*RetryTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_RescheduleTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RescheduleTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).RescheduleTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_RescheduleTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).RescheduleTasks(ctx, req.(*RescheduleTasksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1066,6 +1154,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _TaskService_RetryTask_Handler,
 		},
 		{
+			MethodName: "RescheduleTask",
+			Handler:    _TaskService_RescheduleTask_Handler,
+		},
+		{
 			MethodName: "DeleteTask",
 			Handler:    _TaskService_DeleteTask_Handler,
 		},
@@ -1076,6 +1168,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryTasks",
 			Handler:    _TaskService_RetryTasks_Handler,
+		},
+		{
+			MethodName: "RescheduleTasks",
+			Handler:    _TaskService_RescheduleTasks_Handler,
 		},
 		{
 			MethodName: "DeleteTasks",

@@ -148,6 +148,16 @@ func (b *border) addTasks() {
 		func() *pb.RunTaskRequest { return &pb.RunTaskRequest{Task: withCallback()} })
 	unary(b, "CancelTasks", func(r *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) { return h.tasks.CancelTasks(h.ctx, r) },
 		func() *pb.CancelTasksRequest { return &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
+	unary(b, "RescheduleTask", func(r *pb.RescheduleTaskRequest) (*pb.RescheduleTaskResponse, error) {
+		return h.tasks.RescheduleTask(h.ctx, r)
+	},
+		func() *pb.RescheduleTaskRequest { return &pb.RescheduleTaskRequest{} })
+	unary(b, "RescheduleTasks", func(r *pb.RescheduleTasksRequest) (*pb.RescheduleTasksResponse, error) {
+		return h.tasks.RescheduleTasks(h.ctx, r)
+	},
+		func() *pb.RescheduleTasksRequest {
+			return &pb.RescheduleTasksRequest{Filter: &pb.TaskFilter{Function: "f"}}
+		})
 	unary(b, "RetryTasks", func(r *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) { return h.tasks.RetryTasks(h.ctx, r) },
 		func() *pb.RetryTasksRequest { return &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
 	unary(b, "DeleteTasks", func(r *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) { return h.tasks.DeleteTasks(h.ctx, r) },

@@ -73,7 +73,8 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	to := problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}
 	code := statusOf[e.Code()]
 	switch {
-	case to.Reason == string(reason.TaskNotFinished), to.Reason == string(reason.TaskWaiting), to.Reason == string(reason.TaskFinished):
+	case to.Reason == string(reason.TaskNotFinished), to.Reason == string(reason.TaskWaiting), to.Reason == string(reason.TaskFinished),
+		to.Reason == string(reason.TaskNotScheduled), to.Reason == string(reason.TaskExpiresFirst):
 		// The request is right, but too early or too late.
 		code = http.StatusConflict
 	case code == 0:

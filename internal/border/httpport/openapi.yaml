@@ -167,6 +167,26 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/run-now:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: End the delay or the backoff of a task.
+      description: A task that does not wait only for its time gets TASK_NOT_SCHEDULED or TASK_WAITING.
+      responses:
+        "200": {$ref: "#/components/responses/TaskState"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/reschedule:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: Move a task in a delay or a backoff to another time.
+      description: Give `delay` or `run_at`. A time that is not before the task's deadline gets TASK_EXPIRES_FIRST.
+      parameters:
+        - {name: delay, in: query, schema: {type: string}, description: "The time from now to the new time, such as 2h."}
+        - {name: run_at, in: query, schema: {type: string, format: date-time}, description: "The new time."}
+        - {name: ttl, in: query, schema: {type: string}, description: "The time from the new time to a new deadline. Without it, the deadline stays."}
+      responses:
+        "200": {$ref: "#/components/responses/TaskState"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/delete:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:

@@ -39,6 +39,7 @@ type balancer struct {
 	enqueues    []*unary[pb.EnqueueRequest, pb.EnqueueResponse]
 	waits       []*unary[pb.WaitTaskRequest, pb.WaitTaskResponse]
 	answers     []*unary[pb.AnswerTaskRequest, pb.AnswerTaskResponse]
+	reschedules []*unary[pb.RescheduleTaskRequest, pb.RescheduleTaskResponse]
 	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch

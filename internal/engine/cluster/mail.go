@@ -31,6 +31,7 @@ func (c *Cluster) Mail() *mail.Box { return c.mail }
 func (c *Cluster) serveMail() {
 	holdTasks.Serve(c.mail, c.holdForPeer)
 	answerTask.Serve(c.mail, c.answerForPeer)
+	rescheduleTask.Serve(c.mail, c.rescheduleForPeer)
 	tellWorkers.Serve(c.mail, c.ranks.receive)
 	changesOf.Serve(c.mail, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 

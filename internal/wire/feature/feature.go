@@ -34,6 +34,7 @@ const (
 	KeepFirst
 	Manual
 	Steps
+	Reschedule
 
 	end
 )
@@ -79,6 +80,7 @@ var features = []Feature{
 	{"keep-first", "keep-first in the limits of a function"},
 	{"manual", "a manual task"},
 	{"steps", "steps and children"},
+	{"reschedule", "a new time for a task"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

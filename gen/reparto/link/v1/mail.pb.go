@@ -163,6 +163,141 @@ func (x *TaskAnswered) GetWaiting() string {
 	return ""
 }
 
+// RescheduleTask passes a new time for a task on to the balancer that holds the task.
+type RescheduleTask struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// By the wall clock; 0: `delay_nanos` applies.
+	AtUnixNanos int64 `protobuf:"varint,2,opt,name=at_unix_nanos,json=atUnixNanos,proto3" json:"at_unix_nanos,omitempty"`
+	DelayNanos  int64 `protobuf:"varint,3,opt,name=delay_nanos,json=delayNanos,proto3" json:"delay_nanos,omitempty"`
+	// 0: the deadline stays.
+	TimeToLiveNanos int64 `protobuf:"varint,4,opt,name=time_to_live_nanos,json=timeToLiveNanos,proto3" json:"time_to_live_nanos,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *RescheduleTask) Reset() {
+	*x = RescheduleTask{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RescheduleTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RescheduleTask) ProtoMessage() {}
+
+func (x *RescheduleTask) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RescheduleTask.ProtoReflect.Descriptor instead.
+func (*RescheduleTask) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RescheduleTask) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *RescheduleTask) GetAtUnixNanos() int64 {
+	if x != nil {
+		return x.AtUnixNanos
+	}
+	return 0
+}
+
+func (x *RescheduleTask) GetDelayNanos() int64 {
+	if x != nil {
+		return x.DelayNanos
+	}
+	return 0
+}
+
+func (x *RescheduleTask) GetTimeToLiveNanos() int64 {
+	if x != nil {
+		return x.TimeToLiveNanos
+	}
+	return 0
+}
+
+// TaskRescheduled follows RescheduleTask. If it is empty, the new time is in the store.
+type TaskRescheduled struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The state of a task that does not wait only for its time, as in reparto.v1.TaskState.
+	RefusedInState int32 `protobuf:"varint,1,opt,name=refused_in_state,json=refusedInState,proto3" json:"refused_in_state,omitempty"`
+	// What else it waits for.
+	WaitsFor string `protobuf:"bytes,2,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The deadline of a task that would expire first, by the wall clock.
+	DeadlineUnixNanos int64 `protobuf:"varint,3,opt,name=deadline_unix_nanos,json=deadlineUnixNanos,proto3" json:"deadline_unix_nanos,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *TaskRescheduled) Reset() {
+	*x = TaskRescheduled{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskRescheduled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskRescheduled) ProtoMessage() {}
+
+func (x *TaskRescheduled) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskRescheduled.ProtoReflect.Descriptor instead.
+func (*TaskRescheduled) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TaskRescheduled) GetRefusedInState() int32 {
+	if x != nil {
+		return x.RefusedInState
+	}
+	return 0
+}
+
+func (x *TaskRescheduled) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *TaskRescheduled) GetDeadlineUnixNanos() int64 {
+	if x != nil {
+		return x.DeadlineUnixNanos
+	}
+	return 0
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -178,7 +313,17 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\x0efailure_reason\x18\x06 \x01(\tR\rfailureReason\x12'\n" +
 	"\x0ffailure_message\x18\a \x01(\tR\x0efailureMessage\"(\n" +
 	"\fTaskAnswered\x12\x18\n" +
-	"\awaiting\x18\x01 \x01(\tR\awaitingB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\awaiting\x18\x01 \x01(\tR\awaiting\"\x9b\x01\n" +
+	"\x0eRescheduleTask\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\"\n" +
+	"\rat_unix_nanos\x18\x02 \x01(\x03R\vatUnixNanos\x12\x1f\n" +
+	"\vdelay_nanos\x18\x03 \x01(\x03R\n" +
+	"delayNanos\x12+\n" +
+	"\x12time_to_live_nanos\x18\x04 \x01(\x03R\x0ftimeToLiveNanos\"\x88\x01\n" +
+	"\x0fTaskRescheduled\x12(\n" +
+	"\x10refused_in_state\x18\x01 \x01(\x05R\x0erefusedInState\x12\x1b\n" +
+	"\twaits_for\x18\x02 \x01(\tR\bwaitsFor\x12.\n" +
+	"\x13deadline_unix_nanos\x18\x03 \x01(\x03R\x11deadlineUnixNanosB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once
@@ -192,10 +337,12 @@ func file_reparto_link_v1_mail_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_mail_proto_rawDescData
 }
 
-var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_reparto_link_v1_mail_proto_goTypes = []any{
-	(*AnswerTask)(nil),   // 0: reparto.link.v1.AnswerTask
-	(*TaskAnswered)(nil), // 1: reparto.link.v1.TaskAnswered
+	(*AnswerTask)(nil),      // 0: reparto.link.v1.AnswerTask
+	(*TaskAnswered)(nil),    // 1: reparto.link.v1.TaskAnswered
+	(*RescheduleTask)(nil),  // 2: reparto.link.v1.RescheduleTask
+	(*TaskRescheduled)(nil), // 3: reparto.link.v1.TaskRescheduled
 }
 var file_reparto_link_v1_mail_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -216,7 +363,7 @@ func file_reparto_link_v1_mail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_mail_proto_rawDesc), len(file_reparto_link_v1_mail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

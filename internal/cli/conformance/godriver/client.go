@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"reparto/client"
 	"reparto/internal/cli/conformance/script"
@@ -38,6 +39,8 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		} else {
 			_, err = d.client.Answer(ctx, op.ID, []byte(op.Payload))
 		}
+	case "reschedule":
+		_, err = d.client.Reschedule(ctx, op.ID, client.NewTime{Delay: time.Duration(op.DelayMs) * time.Millisecond})
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
 		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID

@@ -536,6 +536,54 @@ class ReadOutputResponse(_message.Message):
     task: Task
     def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
+class RescheduleTaskRequest(_message.Message):
+    __slots__ = ["delay", "run_at", "task_id", "time_to_live"]
+    DELAY_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TIME_TO_LIVE_FIELD_NUMBER: _ClassVar[int]
+    delay: _duration_pb2.Duration
+    run_at: _timestamp_pb2.Timestamp
+    task_id: str
+    time_to_live: _duration_pb2.Duration
+    def __init__(self, task_id: _Optional[str] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class RescheduleTaskResponse(_message.Message):
+    __slots__ = ["task"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class RescheduleTasksRequest(_message.Message):
+    __slots__ = ["delay", "dry_run", "filter", "page_token", "retries_only", "run_at", "time_to_live"]
+    DELAY_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    RETRIES_ONLY_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    TIME_TO_LIVE_FIELD_NUMBER: _ClassVar[int]
+    delay: _duration_pb2.Duration
+    dry_run: bool
+    filter: TaskFilter
+    page_token: str
+    retries_only: bool
+    run_at: _timestamp_pb2.Timestamp
+    time_to_live: _duration_pb2.Duration
+    def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retries_only: bool = ...) -> None: ...
+
+class RescheduleTasksResponse(_message.Message):
+    __slots__ = ["changed", "matched", "next_page_token", "refused"]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    MATCHED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
+    changed: int
+    matched: int
+    next_page_token: str
+    refused: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., refused: _Optional[int] = ...) -> None: ...
+
 class RetriedDependents(_message.Message):
     __slots__ = ["continue_task_ids", "incomplete", "left", "retried"]
     CONTINUE_TASK_IDS_FIELD_NUMBER: _ClassVar[int]

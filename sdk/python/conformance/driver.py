@@ -196,6 +196,9 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         reason = op.get("reason") or None
         await client.answer(op["id"], None if reason else op.get("payload"), fail=reason)
         return {}
+    if op["op"] == "reschedule":
+        await client.reschedule(op["id"], **options(op, "delay"))
+        return {}
     function, payload = op["function"], op.get("payload", "")
     if op["op"] == "chain":
         steps = [reparto.Step(function, payload), *[function] * (op["steps"] - 1)]
@@ -255,7 +258,7 @@ async def run_client(connect: Op) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig()
-    emit("hello", sdk="Python", features=["steps", "journal", "manual"])
+    emit("hello", sdk="Python", features=["steps", "journal", "manual", "reschedule"])
     match json.loads(sys.stdin.readline() or "{}"):
         case {"op": "start"} as first:
             run_worker(first)

@@ -19,6 +19,7 @@ _OPTIONS = {
     "keys": "the option key",
     "manual": "manual tasks",
     "output": "the output of tasks",
+    "reschedule": "a new time for a task",
     "steps": "the conditions parent_id and no_parent",
     "task-filters": "conditions other than state and function",
     "task-order": "an order by time",
@@ -42,6 +43,7 @@ def needed_by_request(request: object) -> tuple[str, ...]:
     if isinstance(request, PutScheduleRequest):
         return needed_by(request.schedule.task) + (("keep-paused",) if request.keep_paused else ())
     used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}
+    used["reschedule"] = isinstance(request, (pb.RescheduleTaskRequest, pb.RescheduleTasksRequest))
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
         used["error-types"] = conditions.error_type

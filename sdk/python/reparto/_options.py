@@ -244,6 +244,19 @@ def _backoff(backoff: Backoff | None) -> pb.Backoff | None:
     )
 
 
+def new_time(
+    delay: Duration | None, run_at: datetime | None, time_to_live: Duration | None
+) -> dict[str, Any]:
+    """Return the fields of a request that gives tasks a new time."""
+    if (delay is None) == (run_at is None):
+        raise ValueError("invalid new time: give either delay or run_at; delay=0 means now")
+    return {
+        "delay": duration("delay", delay),
+        "run_at": timestamp("run_at", run_at),
+        "time_to_live": duration("time_to_live", time_to_live),
+    }
+
+
 def duration(name: str, value: Duration | None) -> duration_pb2.Duration | None:
     if not value:
         return None

@@ -6,9 +6,10 @@ import asyncio
 import contextlib
 import dataclasses
 from collections.abc import AsyncGenerator, Iterable
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from . import _codecs, _filters, _keywords, _output_items, _reports
+from . import _codecs, _filters, _keywords, _options, _output_items, _reports
 from ._base import _Base
 from ._errors import NoVerdict
 from ._filters import Order, TaskFilter
@@ -115,6 +116,35 @@ class _Queries(_Base):
         call = self._transport().call
         request = pb.RetryTaskRequest(task_id=id, include_dependents=include_dependents)
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
+
+    @_keywords.checked
+    async def run_now(self, id: str) -> TaskInfo:
+        """End the delay or the backoff of a task; see `reschedule`. A queued task stays so."""
+        return await self.reschedule(id, delay=0)
+
+    @_keywords.checked
+    async def reschedule(
+        self,
+        id: str,
+        *,
+        delay: Duration | None = None,
+        run_at: datetime | None = None,
+        time_to_live: Duration | None = None,
+    ) -> TaskInfo:
+        """Move a task that waits only for a delay, a debounce, a backoff or a snooze.
+
+        Args:
+            delay, run_at: The new time; give one of them.
+            time_to_live: From the new time to a new deadline. Default: the deadline stays.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_SCHEDULED if the task is in another state, TASK_WAITING
+                if it sleeps or waits for other tasks or an answer, or TASK_EXPIRES_FIRST.
+        """
+        call, when = self._transport().call, _options.new_time(delay, run_at, time_to_live)
+        request = pb.RescheduleTaskRequest(task_id=id, **when)
+        response = await call("TaskService/RescheduleTask", request, pb.RescheduleTaskResponse)
+        return info_of(response.task)
 
     @_keywords.checked
     async def delete(self, id: str) -> None:
@@ -251,6 +281,31 @@ class _Queries(_Base):
         )
         return await self._bulk("RetryTasks", request, pb.RetryTasksResponse)
 
+    async def reschedule_tasks(
+        self,
+        *,
+        delay: Duration | None = None,
+        run_at: datetime | None = None,
+        time_to_live: Duration | None = None,
+        retries_only: bool = False,
+        dry_run: bool = False,
+        **filter: Unpack[TaskFilter],
+    ) -> BulkResult:
+        """Give all scheduled tasks that match a new time; see `reschedule` and `cancel_tasks`.
+
+        Args:
+            delay: 0 runs them now.
+            retries_only: Only those of which an attempt has failed or was lost, no delayed ones.
+        """
+        own = "delay", "run_at", "time_to_live", "retries_only", "dry_run"
+        request = pb.RescheduleTasksRequest(
+            filter=_filters.message(filter, *own),
+            retries_only=retries_only,
+            dry_run=dry_run,
+            **_options.new_time(delay, run_at, time_to_live),
+        )
+        return await self._bulk("RescheduleTasks", request, pb.RescheduleTasksResponse)
+
     async def delete_tasks(
         self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
     ) -> BulkResult:
@@ -271,7 +326,8 @@ class _Queries(_Base):
             matched, changed = matched + page.matched, changed + page.changed
             ordered += getattr(page, "ordered", 0)
             needed += getattr(page, "needed", 0)
+            refused += getattr(page, "refused", 0)
             if isinstance(page, pb.RetryTasksResponse):
                 retried, left = retried + page.dependents.retried, left + page.dependents.left
-                first, refused = first + page.dependencies, refused + page.refused
+                first += page.dependencies
         return BulkResult(matched, changed, ordered, needed, retried, left, first, refused)

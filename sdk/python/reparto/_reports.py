@@ -24,7 +24,7 @@ class Change:
 
 @dataclass(frozen=True)
 class BulkResult:
-    """The counts of `cancel_tasks`, `retry_tasks` or `delete_tasks`.
+    """The counts of `cancel_tasks`, `retry_tasks`, `reschedule_tasks` or `delete_tasks`.
 
     Attributes:
         matched: Tasks that the filter has selected, and whose state allows the change.
@@ -37,7 +37,8 @@ class BulkResult:
         dependencies: Further tasks that were retried, because the others need them.
         refused: Other tasks that `retry_tasks` has left out: those with a dependency that it can't
             retry, children that are not detached, and those that you may not submit. `retry`
-            retries such a task, or says why it can't.
+            retries such a task, or says why it can't. From `reschedule_tasks`: those for which
+            `reschedule` would raise an error.
     """
 
     matched: int = 0

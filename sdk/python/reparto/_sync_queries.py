@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Generator, Iterable
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _keywords
@@ -51,6 +52,24 @@ class _SyncQueries:
     def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
         return self._block(lambda: self._client.retry(id, include_dependents=include_dependents))
+
+    @_keywords.checked
+    def run_now(self, id: str) -> TaskInfo:
+        """End the delay or the backoff of a task; see `Client.run_now`."""
+        return self._block(lambda: self._client.run_now(id))
+
+    @_keywords.checked
+    def reschedule(
+        self,
+        id: str,
+        *,
+        delay: Duration | None = None,
+        run_at: datetime | None = None,
+        time_to_live: Duration | None = None,
+    ) -> TaskInfo:
+        """Move a task that waits only for its time; see `Client.reschedule`."""
+        move = self._client.reschedule
+        return self._block(lambda: move(id, delay=delay, run_at=run_at, time_to_live=time_to_live))
 
     @_keywords.checked
     def delete(self, id: str) -> None:
@@ -110,6 +129,28 @@ class _SyncQueries:
         retry = self._client.retry_tasks
         return self._block(
             lambda: retry(dry_run=dry_run, include_dependents=include_dependents, **filter)
+        )
+
+    def reschedule_tasks(
+        self,
+        *,
+        delay: Duration | None = None,
+        run_at: datetime | None = None,
+        time_to_live: Duration | None = None,
+        retries_only: bool = False,
+        dry_run: bool = False,
+        **filter: Unpack[TaskFilter],
+    ) -> BulkResult:
+        """Give all scheduled tasks that match a new time; see `Client.reschedule_tasks`."""
+        return self._block(
+            lambda: self._client.reschedule_tasks(
+                delay=delay,
+                run_at=run_at,
+                time_to_live=time_to_live,
+                retries_only=retries_only,
+                dry_run=dry_run,
+                **filter,
+            )
         )
 
     def delete_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:

@@ -461,3 +461,28 @@ async def test_schedule_is_kept_paused_and_triggered(client):
     await schedules.delete("s")
     with pytest.raises(NoVerdict, match="SCHEDULE_NOT_FOUND"):
         await schedules.get("s")
+
+
+async def test_a_task_that_waits_only_for_its_time_gets_another(client):
+    for id in "ab":
+        await client.enqueue(half, 2, id=id, delay="1h", key="k")
+    await client.enqueue(half, 4, id="next", after="b", key="k")
+    with pytest.raises(NoVerdict, match="TASK_WAITING"):
+        await client.run_now("next")
+    with pytest.raises(NoVerdict, match="TASK_EXPIRES_FIRST"):
+        await client.reschedule("a", delay=timedelta(days=30))
+    with pytest.raises(ValueError, match="either delay or run_at"):
+        await client.reschedule_tasks(key="k")
+
+    later = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=30)
+    moved = await client.reschedule("a", run_at=later, time_to_live="1h")
+    assert (moved.state, moved.run_at) == (State.SCHEDULED, later)
+    assert (await client.run_now("a")).state != State.SCHEDULED
+    await client.wait("a")
+    with pytest.raises(NoVerdict, match="TASK_NOT_SCHEDULED"):
+        await client.run_now("a")
+
+    assert await client.reschedule_tasks(key="k", delay=0, retries_only=True) == BulkResult()
+    assert await client.reschedule_tasks(key="k", delay=0, dry_run=True) == BulkResult(1, refused=1)
+    assert await client.reschedule_tasks(key="k", delay=0) == BulkResult(1, 1, refused=1)
+    assert (await client.get("b")).state != State.SCHEDULED

@@ -7,6 +7,7 @@ from typing import Any
 from .._errors import Code, NoVerdict
 from .._info import State
 from ..v1 import task_pb2 as pb
+from .new_time import NewTime
 from .tasks import RETRYABLE, Record, Tasks, invalid
 
 
@@ -63,6 +64,13 @@ class TaskService:
         )
         return pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
 
+    def RescheduleTask(self, request: pb.RescheduleTaskRequest) -> pb.RescheduleTaskResponse:
+        to, record = NewTime(self._tasks, request), self._tasks.find(request.task_id)
+        if obstacle := to.obstacle(record):
+            raise _refusal(record, *obstacle)
+        to.give(record)
+        return pb.RescheduleTaskResponse(task=record.task)
+
     def DeleteTask(self, request: pb.DeleteTaskRequest) -> pb.DeleteTaskResponse:
         if not (record := self._tasks.find(request.task_id)).done:
             raise _wrong_state(record)
@@ -107,6 +115,16 @@ class TaskService:
         if not request.dry_run:
             self._retry_each(included)
         return response
+
+    def RescheduleTasks(self, request: pb.RescheduleTasksRequest) -> pb.RescheduleTasksResponse:
+        def selects(record: Record) -> bool:
+            wanted = record.task.failed_attempts > 0 or not request.retries_only
+            return wanted and record.task.state == pb.TASK_STATE_SCHEDULED
+
+        to = NewTime(self._tasks, request)
+        refused = [r for r in self._select(request.filter) if selects(r) and to.obstacle(r)]
+        counts = self._bulk(request, lambda r: selects(r) and not to.obstacle(r), to.give)
+        return pb.RescheduleTasksResponse(refused=len(refused), **counts)
 
     def DeleteTasks(self, request: pb.DeleteTasksRequest) -> pb.DeleteTasksResponse:
         return pb.DeleteTasksResponse(**self._bulk(request, lambda r: r.done, self._delete))

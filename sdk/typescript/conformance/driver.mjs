@@ -174,6 +174,8 @@ const operations = {
       op,
       async ({ signal }) => void (await client.answer(op.id, op.payload, { fail: op.reason, signal })),
     ),
+  reschedule: (op) =>
+    call(op, async ({ signal }) => void (await client.reschedule(op.id, { delay: op.delay_ms, signal }))),
   chain(op) {
     const steps = [{ function: op.function, input: op.payload }, ...Array(op.steps - 1).fill(op.function)];
     return call(op, ({ id, signal }) => client.chain(steps, { id, signal }));
@@ -197,7 +199,7 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-emit("hello", { sdk: "TypeScript", features: ["steps", "journal", "manual"] });
+emit("hello", { sdk: "TypeScript", features: ["steps", "journal", "manual", "reschedule"] });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

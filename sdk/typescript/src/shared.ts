@@ -77,3 +77,4 @@ export type { StandardSchema } from "./schema.js";
 export type { Duration } from "./time.js";
 export type { Token } from "./token.js";
 export type { Tracing } from "./tracing.js";
+export type { RescheduleOptions, RescheduleResult, RescheduleTasksOptions } from "./client/reschedule.js";

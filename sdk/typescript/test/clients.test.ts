@@ -40,6 +40,32 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     return client(b![kind], kind);
   }
 
+  test("runNow and reschedule change the time of a task that waits only for that", async () => {
+    const c = await start({}, (worker) => worker.task("nap", (_, { sleep }) => sleep("nap", "1h")));
+    const refusal = (call: Promise<unknown>, reason: string) =>
+      expect(call).rejects.toMatchObject({ reason });
+    for (const id of ["a", "b"]) await c.enqueue("echo", id, { id, delay: "1h", key: "k" });
+    await c.enqueue("echo", "", { id: "next", after: "b", key: "k" });
+    await c.enqueue("nap", "", { id: "nap", key: "k" });
+    await expect.poll(async () => (await c.get("nap")).state).toBe("scheduled");
+    for (const id of ["next", "nap"]) await refusal(c.runNow(id), "TASK_WAITING");
+    await refusal(c.reschedule("a", { delay: "30d" }), "TASK_EXPIRES_FIRST");
+    await expect(c.reschedule("a", {})).rejects.toThrow("either delay or runAt");
+    await expect(c.runNow("a", { delay: "1h" } as object)).rejects.toThrow(TypeError);
+
+    const runAt = new Date(Date.now() + 30 * 86_400_000);
+    expect(await c.reschedule("a", { runAt, timeToLive: "1h" })).toMatchObject({ state: "scheduled", runAt });
+    await c.runNow("a");
+    expect((await c.wait("a")).text()).toBe("a");
+    await refusal(c.runNow("a"), "TASK_NOT_SCHEDULED");
+
+    const now = (options = {}) => c.rescheduleTasks({ key: "k" }, { delay: 0, ...options });
+    expect(await now({ retriesOnly: true })).toEqual({ matched: 0, changed: 0, refused: 0 });
+    expect(await now({ dryRun: true })).toEqual({ matched: 1, changed: 0, refused: 2 });
+    expect(await now()).toEqual({ matched: 1, changed: 1, refused: 2 });
+    await c.wait("next");
+  });
+
   test("submit and run return results, and throw failures and refusals", async () => {
     const c = await start({ show: (task) => json([task.attempt, task.key, task.priority, task.metadata]) });
     for (const call of [c.submit.bind(c), c.run.bind(c)]) {

@@ -47,6 +47,16 @@ export interface FailureReasons {
   otherTasks: number;
 }
 
+/** Converts the filter of a call that changes tasks. */
+export function filterToChange(given: Filter): ReturnType<typeof filterOf> {
+  checkNames.filter(given ?? null);
+  // On the wire an empty value is no condition, so it would change the tasks of all keys, for example.
+  for (const [name, value] of Object.entries(given))
+    if (value === "" || value === null)
+      throw new TypeError(`invalid ${name} ${quote(value)}: it would select all tasks: leave it out`);
+  return filterOf(given);
+}
+
 export async function changeAll(
   caller: Caller,
   method: "cancelTasks" | "retryTasks" | "deleteTasks",
@@ -54,13 +64,8 @@ export async function changeAll(
   options: BulkOptions,
   includeDependents = false,
 ): Promise<BulkResult> {
-  checkNames.filter(given ?? null);
+  const filter = filterToChange(given);
   checkNames.bulk(options);
-  // On the wire an empty value is no condition, so it would change the tasks of all keys, for example.
-  for (const [name, value] of Object.entries(given))
-    if (value === "" || value === null)
-      throw new TypeError(`invalid ${name} ${quote(value)}: it would select all tasks: leave it out`);
-  const filter = filterOf(given);
   const request = { filter, dryRun: !!options.dryRun, includeDependents, pageToken: "" };
   const total: BulkResult = { matched: 0, changed: 0, ordered: 0 };
   do {

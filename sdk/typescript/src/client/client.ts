@@ -52,6 +52,13 @@ import type {
 import { outcomesOf, type Outcome } from "./outcomes.js";
 import type { OutputItem } from "./output-item.js";
 import { outputOf } from "./output.js";
+import {
+  reschedule,
+  rescheduleTasks,
+  type RescheduleOptions,
+  type RescheduleResult,
+  type RescheduleTasksOptions,
+} from "./reschedule.js";
 import { tracedEnqueue, tracedSubmit } from "./spans.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
@@ -349,6 +356,22 @@ export class Client {
     return this.#change("retryTask", id, rest, includeDependents);
   }
 
+  /** Ends the delay or the backoff of a task; see `reschedule`. A queued task stays as it is. */
+  async runNow(id: string, options: CallOptions = {}): Promise<TaskInfo> {
+    checkNames.whole(options);
+    return reschedule(this.#caller, id, { signal: options.signal, delay: 0 });
+  }
+
+  /**
+   * Moves a task that waits only for its time: for the end of a delay, a debounce, a backoff or a snooze.
+   *
+   * It rejects with TASK_NOT_SCHEDULED for a task in another state, with TASK_WAITING for one that sleeps in its
+   * handler or waits for other tasks or an answer, and with TASK_EXPIRES_FIRST if it needs a new `timeToLive`.
+   */
+  reschedule(id: string, options: RescheduleOptions): Promise<TaskInfo> {
+    return reschedule(this.#caller, id, options);
+  }
+
   /**
    * Deletes a finished task before its retention has passed. For any other it rejects with TASK_NOT_FINISHED.
    * TASK_NOT_FOUND may also mean that the call succeeded, but its first answer was lost.
@@ -375,6 +398,17 @@ export class Client {
       return changeAll(this.#caller, "retryTasks", filter, options);
     const { includeDependents, ...rest } = options;
     return changeAll(this.#caller, "retryTasks", filter, rest, includeDependents);
+  }
+
+  /**
+   * Gives a new time to all scheduled tasks that the filter selects.
+   *
+   * ```ts
+   * await client.rescheduleTasks({ function: "mail.send" }, { delay: 0, retriesOnly: true });
+   * ```
+   */
+  rescheduleTasks(filter: Filter, options: RescheduleTasksOptions): Promise<RescheduleResult> {
+    return rescheduleTasks(this.#caller, filter, options);
   }
 
   /** Deletes all finished tasks that the filter selects. */

@@ -30,7 +30,7 @@ import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
-  "after callbacks error-types failed-retention keep-paused key-filter keys manual output steps task-filters task-order";
+  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */

@@ -180,6 +180,13 @@ export class Ledger {
     for (const each of again) this.#admit(each);
   }
 
+  /** Gives another time to a task that waits only for that. */
+  reschedule(entry: Entry, runAt: number, timeToLive: number): void {
+    entry.task.runAt = timestampFromMs(runAt);
+    if (timeToLive) entry.task.expireTime = timestampFromMs(runAt + timeToLive);
+    this.#place(entry);
+  }
+
   delete(entry: Entry): void {
     entry.interrupt("");
     if (!entry.live) this.entries.delete(entry.task.taskId);

@@ -65,7 +65,11 @@ export function checkTask(task: EnqueueTask, maxPayload: number): void {
 }
 
 /** Throws if a balancer with its default limits would refuse a time of this stored task. */
-export function checkTimes(task: EnqueueTask, now: number): void {
+export function checkTimes(
+  task: Pick<EnqueueTask, "runAt" | "delay" | "timeToLive"> &
+    Partial<Pick<EnqueueTask, "expireTime" | "age">>,
+  now: number,
+): void {
   const start = Math.max(task.runAt ? timestampMs(task.runAt) : now + msOf(task.delay), now);
   const life = task.expireTime ? timestampMs(task.expireTime) - start : msOf(task.timeToLive);
   if (start - now > YEAR_MS)

@@ -20,6 +20,7 @@ import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
+import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
 import { changed, readOutput, watchTasks } from "./streams.js";
 
 const SUBMIT_MS = 300_000;
@@ -62,6 +63,8 @@ export class TaskCalls {
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
+      rescheduleTask: (request) => rescheduleTask(ledger, request),
+      rescheduleTasks: (request) => rescheduleTasks(ledger, request),
       deleteTasks: (request) => this.#changeAll(request, "delete", ({ finished }) => finished),
     };
   }

@@ -1,0 +1,91 @@
+// A new time for tasks that wait only for their time.
+
+import { string } from "../check.js";
+import { onlyNames } from "../names.js";
+import type { Duration } from "../time.js";
+import { filterToChange } from "./bulk.js";
+import type { Caller } from "./caller.js";
+import { duration, timestamp } from "./convert.js";
+import { requireFilterFeatures } from "./filter.js";
+import { infoOf, type TaskInfo } from "./info.js";
+import type { BulkOptions, CallOptions, Filter } from "./options.js";
+
+/** Pass either `delay` or `runAt`. */
+export interface RescheduleOptions extends CallOptions {
+  /** The time from the call to the new time. 0 means now. */
+  delay?: Duration;
+  /** The new time. One in the past means now. */
+  runAt?: Date;
+  /** The time from the new time to a new deadline. Default: the deadline stays. */
+  timeToLive?: Duration;
+}
+
+export interface RescheduleTasksOptions extends RescheduleOptions, BulkOptions {
+  /** Only the tasks of which an attempt has failed or was lost, and no delayed ones. Default: false. */
+  retriesOnly?: boolean;
+}
+
+/** What `rescheduleTasks` has done. */
+export interface RescheduleResult {
+  /** The scheduled tasks that the filter selected, and that can get the new time. */
+  matched: number;
+  /** Those of them that have got it. Others have started or ended meanwhile. */
+  changed: number;
+  /** The other scheduled tasks. `reschedule` says why it refuses one. */
+  refused: number;
+}
+
+const NAMES = { signal: true, delay: true, runAt: true, timeToLive: true } as const;
+const checkOne = onlyNames<RescheduleOptions>("reschedule", NAMES);
+const checkAll = onlyNames<RescheduleTasksOptions>("rescheduleTasks", {
+  ...NAMES,
+  dryRun: true,
+  retriesOnly: true,
+});
+
+const FEATURE = ["reschedule", "a new time for a task"] as const;
+
+export async function reschedule(caller: Caller, id: string, options: RescheduleOptions): Promise<TaskInfo> {
+  checkOne(options);
+  const request = { taskId: string("id", id), ...newTimeOf(options) };
+  const { task } = await caller.call({ taskId: id, signal: options.signal, single: true }, async (call) => {
+    await caller.require(...FEATURE);
+    return caller.tasks.rescheduleTask(request, call);
+  });
+  return infoOf(task!);
+}
+
+export async function rescheduleTasks(
+  caller: Caller,
+  given: Filter,
+  options: RescheduleTasksOptions,
+): Promise<RescheduleResult> {
+  const filter = filterToChange(given);
+  checkAll(options);
+  const newTime = newTimeOf(options);
+  const { dryRun, retriesOnly, signal } = options;
+  const request = { filter, ...newTime, dryRun: !!dryRun, retriesOnly: !!retriesOnly, pageToken: "" };
+  const total = { matched: 0, changed: 0, refused: 0 };
+  do {
+    const page = await caller.call({ signal, single: true }, async (call) => {
+      await caller.require(...FEATURE);
+      await requireFilterFeatures(filter, caller);
+      return caller.tasks.rescheduleTasks(request, call);
+    });
+    total.matched += Number(page.matched);
+    total.changed += Number(page.changed);
+    total.refused += Number(page.refused);
+    request.pageToken = page.nextPageToken;
+  } while (request.pageToken);
+  return total;
+}
+
+function newTimeOf({ delay, runAt, timeToLive }: RescheduleOptions = {}) {
+  if ((delay === undefined) === (runAt === undefined))
+    throw new TypeError("invalid new time: pass either delay or runAt; a delay of 0 means now");
+  return {
+    delay: duration("delay", delay),
+    runAt: timestamp("runAt", runAt),
+    timeToLive: duration("timeToLive", timeToLive),
+  };
+}

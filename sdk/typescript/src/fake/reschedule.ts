@@ -1,0 +1,79 @@
+// The fake's answers to the calls that give tasks a new time.
+
+import { toBinary } from "@bufbuild/protobuf";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { quote } from "../check.js";
+import { nameOfState } from "../client/info.js";
+import type { Reason } from "../errors.js";
+import {
+  TaskFilterSchema,
+  TaskState,
+  type RescheduleTaskRequest,
+  type RescheduleTasksRequest,
+} from "../gen/reparto/v1/task_pb.js";
+import { msOf, type Entry } from "./entry.js";
+import type { Ledger } from "./ledger.js";
+import { detailed, select } from "./queries.js";
+import { checkTimes, invalid, refusal } from "./refusals.js";
+
+/** In milliseconds. A `timeToLive` of 0 keeps the deadline. */
+interface NewTime {
+  now: number;
+  at: number;
+  timeToLive: number;
+}
+
+export function rescheduleTask(
+  ledger: Ledger,
+  request: RescheduleTaskRequest,
+): { task: ReturnType<typeof detailed> } {
+  const to = newTimeOf(request, ledger.now);
+  const entry = ledger.get(request.taskId);
+  if (entry.task.state !== TaskState.QUEUED || to.at > to.now) {
+    const obstacle = obstacleOf(entry, to);
+    if (obstacle) throw obstacle;
+    ledger.reschedule(entry, to.at, to.timeToLive);
+  }
+  return { task: detailed(entry) };
+}
+
+export function rescheduleTasks(
+  ledger: Ledger,
+  request: RescheduleTasksRequest,
+): Record<"matched" | "changed" | "refused", bigint> {
+  const { filter, dryRun, retriesOnly } = request;
+  const to = newTimeOf(request, ledger.now);
+  if (!filter || toBinary(TaskFilterSchema, filter).length === 0)
+    throw invalid("FILTER", "the filter is empty: pass at least one condition");
+  const selected = select(ledger, filter).filter(
+    ({ task }) => task.state === TaskState.SCHEDULED && (!retriesOnly || task.failedAttempts > 0),
+  );
+  const matched = selected.filter((entry) => !obstacleOf(entry, to));
+  const changed = dryRun ? [] : matched;
+  for (const entry of changed) ledger.reschedule(entry, to.at, to.timeToLive);
+  return {
+    matched: BigInt(matched.length),
+    changed: BigInt(changed.length),
+    refused: BigInt(selected.length - matched.length),
+  };
+}
+
+function newTimeOf(request: RescheduleTaskRequest | RescheduleTasksRequest, now: number): NewTime {
+  checkTimes(request, now);
+  const at = request.runAt ? timestampMs(request.runAt) : now + msOf(request.delay);
+  return { now, at: Math.max(at, now), timeToLive: msOf(request.timeToLive) };
+}
+
+function obstacleOf({ task, open, waits }: Entry, to: NewTime): ConnectError | undefined {
+  const refuse = (reason: Reason, why: string) =>
+    refusal(Code.FailedPrecondition, reason, `can't move the task ${quote(task.taskId)}: ${why}`);
+  if (task.state !== TaskState.SCHEDULED)
+    return refuse("TASK_NOT_SCHEDULED", `it is ${nameOfState(task.state)}`);
+  const awaitsAnswer = task.manual && (!task.runAt || timestampMs(task.runAt) <= to.now);
+  if (open.size > 0 || waits.length > 0 || awaitsAnswer)
+    return refuse("TASK_WAITING", "it waits for more than its time");
+  if (!to.timeToLive && to.at >= timestampMs(task.expireTime!))
+    return refuse("TASK_EXPIRES_FIRST", "it would expire first: pass a new timeToLive too");
+  return undefined;
+}

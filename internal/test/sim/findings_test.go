@@ -100,7 +100,7 @@ func (f *findings) checkPromises() {
 	f.history.dropRefused()
 	for _, s := range f.history.stories {
 		for _, check := range []func(*story){
-			f.checkOneOutcome, f.checkInItsTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
+			f.checkOneOutcome, f.checkInItsTime, f.checkNewTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
 			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,

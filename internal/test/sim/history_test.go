@@ -30,19 +30,20 @@ func (s span) overlaps(o span) bool { return s.from <= o.to && o.from <= s.to }
 type history struct {
 	start time.Time
 
-	mu      sync.Mutex
-	last    moment
-	stories []*story
-	byID    map[string]*story
-	actions []*action
-	faults  []*fault
-	exits   []exit
-	limits  []*limitChange
-	reports []storeReport
-	revoked moment   // when the guest lost its right
-	guest   []moment // when the guest received something
-	log     []string
-	counts  map[string]int // of rare paths
+	mu           sync.Mutex
+	last         moment
+	stories      []*story
+	byID         map[string]*story
+	actions      []*action
+	movedBatches map[string]bool // whose retries may have got new times
+	faults       []*fault
+	exits        []exit
+	limits       []*limitChange
+	reports      []storeReport
+	revoked      moment   // when the guest lost its right
+	guest        []moment // when the guest received something
+	log          []string
+	counts       map[string]int // of rare paths
 
 	stored        map[string]*storedTask
 	storedInOrder []*storedTask
@@ -82,6 +83,8 @@ type story struct {
 	parent   *story
 	detached bool
 	children map[string][]*story // by name
+
+	newTime *newTime // nil if the task was not chosen for one
 
 	calls     []namedCall
 	answers   []*answer
@@ -147,7 +150,7 @@ func newHistory() *history {
 	return &history{
 		start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never,
 		stored: map[string]*storedTask{}, deliveries: map[attemptKey]delivery{}, pauses: map[string]spans{},
-		shortages: map[string]spans{},
+		shortages: map[string]spans{}, movedBatches: map[string]bool{},
 	}
 }
 

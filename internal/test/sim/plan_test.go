@@ -66,6 +66,7 @@ const (
 	surges       feature = "surges"     // nearly all tasks are delayed, and many are due at once
 	floods       feature = "floods"     // one key and one owner have a backlog, beside which the others need their turns
 	lateSaves    feature = "late saves" // of attempts that have ended
+	newTimes     feature = "new times"  // for tasks that wait for theirs
 	peeks        feature = "peeks"      // reads of a task during the write of its outcome
 	options      feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
 )
@@ -162,6 +163,9 @@ func planOf(seed uint64) *plan {
 	}
 	if p.keepsTasks() && diceOf(seed, string(repeats)).chance(70) {
 		p.Features = append(p.Features, repeats)
+	}
+	if seed >= firstSeedWithNewTimes && diceOf(seed, string(newTimes)).chance(35) {
+		p.Features = append(p.Features, newTimes)
 	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p

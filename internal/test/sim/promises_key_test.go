@@ -84,6 +84,9 @@ func (f *findings) checkLatestWins() {
 					if !f.precedes(older, newer) || older.task.Delay > 0 && newer.sent.from <= older.sent.to+older.task.Delay+f.plan.tolerance() {
 						continue
 					}
+					if moved := older.newTime; moved != nil && moved.delay > 0 && older.task.Delay > 0 {
+						continue // its delay ends later
+					}
 					a := f.overtaken(older, newer)
 					renewed := a != nil && (f.continues(a) || !f.unique(older) || f.history.may(retriesByID, older, span{0, a.from}))
 					if len(newer.attempts) > 0 && f.judges(olderStaysOut, renewed) && a != nil {

@@ -133,7 +133,7 @@ const endsWithin = 5 * time.Second
 // after a time without any balancer moves that.
 func (f *findings) checkInItsTime(s *story) {
 	for _, a := range s.attempts {
-		if s.task.Delay > 0 && f.judges(notEarly, !f.once(s)) && a.from < s.sent.from+s.task.Delay-f.plan.tolerance() {
+		if s.task.Delay > 0 && s.newTime == nil && f.judges(notEarly, !f.once(s)) && a.from < s.sent.from+s.task.Delay-f.plan.tolerance() {
 			f.report(inItsTime, []*story{s}, "attempt %d starts before its time", a.number)
 		}
 	}

@@ -140,6 +140,9 @@ func (w *world) load() {
 	if w.plan.has(repeats) {
 		actors.Go(func() { w.repeatTasks(ctx) })
 	}
+	if w.plan.has(newTimes) {
+		actors.Go(func() { w.giveNewTimes(ctx) })
+	}
 	actors.Go(func() { w.operate(ctx) })
 	actors.Go(func() { w.injectFaults(ctx) })
 	actors.Go(func() {

@@ -16,7 +16,7 @@ func (*NotHeldError) Error() string { return "the task is moving to another bala
 // balance.State.Reschedule, ErrTaskNotFound and *StoreError, which may wrap a *NotHeldError. After any
 // other *StoreError, the task may still get the new time.
 func (d *Dispatcher) RescheduleTask(ctx context.Context, id string, to task.NewTime) (*task.Record, error) {
-	ref, held, err := d.lockTask(ctx, id, 0)
+	ref, held, err := d.lockTask(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ balancer:
   volume: {size: 10Gi, storageClass: ""}
   # A Secret whose key balancer.yaml has the settings with passwords: store, and perhaps link.
   secret: ""
+  # A Secret whose key ca.crt has the CA of PostgreSQL, for sslmode=verify-full.
+  caSecret: ""
   # s3://BUCKET/PREFIX?region=REGION for large payloads, and a Secret whose key credentials is a file
   # like ~/.aws/credentials. Without that, the role of the service account is used.
   blobs: ""
@@ -27,6 +29,10 @@ balancer:
   # As in any pod. A variable in env replaces the chart's own setting.
   env: []
   envFrom: []
+  volumes: []
+  volumeMounts: []
+  # Containers that start before the program and stop after it, such as a cloud's proxy.
+  sidecars: []
   podAnnotations: {}
   podLabels: {}
   nodeSelector: {}
@@ -52,7 +58,8 @@ worker:
   enabled: true
   # Your own program. The default runs the built-in functions.
   image: ""
-  command: [worker]
+  # Default: that of your image.
+  command: []
   # A Secret whose key token has the worker's token.
   tokenSecret: ""
   # For each balancer.
@@ -63,6 +70,10 @@ worker:
   # As in any pod. A variable in env replaces the chart's own setting.
   env: []
   envFrom: []
+  volumes: []
+  volumeMounts: []
+  # Containers that start before the program and stop after it, such as a cloud's proxy.
+  sidecars: []
   podAnnotations: {}
   podLabels: {}
   nodeSelector: {}

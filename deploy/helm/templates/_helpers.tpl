@@ -31,6 +31,12 @@ serviceAccountName: {{ quote . }}
 {{- range $key, $value := pick (get .root.Values .component) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}{{ if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}{{ end }}
+{{- with (get .root.Values .component).sidecars }}
+initContainers:
+  {{- range . }}
+  - {{ set (deepCopy .) "restartPolicy" "Always" | mergeOverwrite (dict "securityContext" (include "reparto.restrictions" . | fromYaml)) | toJson }}
+  {{- end }}
+{{- end }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -59,23 +65,29 @@ env:
 {{- with $own.envFrom }}
 envFrom: {{ toJson . }}
 {{- end }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+securityContext: {{- include "reparto.restrictions" . | nindent 2 }}
 {{- end }}
 
-{{/* These two take a map from the names of directories in /etc/reparto to Secrets, which may be empty. */}}
+{{- define "reparto.restrictions" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The workload's "secrets" map the names of directories in /etc/reparto to Secrets, which may be empty. */}}
 {{- define "reparto.mounts" -}}
 - {name: tmp, mountPath: /tmp}
-{{- range $name, $secret := . }}{{ if $secret }}
+{{- range $name, $secret := .secrets }}{{ if $secret }}
 - {name: {{ $name }}, mountPath: /etc/reparto/{{ $name }}, readOnly: true}
 {{- end }}{{ end }}
+{{- range (get .root.Values .component).volumeMounts }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{- define "reparto.volumes" -}}
 - {name: tmp, emptyDir: {}}
-{{- range $name, $secret := . }}{{ if $secret }}
+{{- range $name, $secret := .secrets }}{{ if $secret }}
 - name: {{ $name }}
   secret:
     secretName: {{ $secret | quote }}
@@ -84,9 +96,34 @@ securityContext:
     items: [{key: ca.crt, path: ca.crt}] # not the balancer's key
     {{- end }}
 {{- end }}{{ end }}
+{{- range (get .root.Values .component).volumes }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{/* Helm reads numbers as floats, and would print a million as 1e+06. */}}
 {{- define "reparto.value" -}}
 {{ if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end }}
+{{- end }}
+
+{{/* An image without its tag and digest. */}}
+{{- define "reparto.repository" -}}
+{{ regexReplaceAll "(:[^:/@]+)?(@.+)?$" . "" }}
+{{- end }}
+
+{{/*
+The command of the workers, as JSON; null: that of their image. Reparto's own image would start a balancer. So
+may an image that is derived from it, and a release that runs "worker" in such an image goes on doing so.
+*/}}
+{{- define "reparto.workerCommand" -}}
+{{- $w := .Values.worker }}
+{{- $repository := include "reparto.repository" (default .Values.image $w.image) }}
+{{- $ours := eq $repository (include "reparto.repository" .Values.image) }}
+{{- $installed := lookup "apps/v1" "Deployment" .Release.Namespace (print .Release.Name "-worker") }}
+{{- range dig "spec" "template" "spec" "containers" list $installed }}
+  {{- if and (eq (toJson .command) `["worker"]`) (eq $repository (include "reparto.repository" .image)) }}
+    {{- $ours = or $ours (not (dig "status" "unavailableReplicas" 0 $installed)) (dig "status" "availableReplicas" 0 $installed) }}
+  {{- end }}
+{{- end }}
+{{- if $w.command }}{{ toJson $w.command }}{{ else if $ours }}["worker"]{{ else }}null{{ end }}
 {{- end }}

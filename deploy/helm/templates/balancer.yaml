@@ -4,9 +4,10 @@
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
 {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/scheme" (lower $scheme) }}
 {{- $env := ternary dict (dict "AWS_SHARED_CREDENTIALS_FILE" "/etc/reparto/aws/credentials") (empty $b.blobsSecret) }}
-{{- $workload := dict "root" . "component" "balancer" "annotations" $annotations "env" $env }}
+{{- if $b.caSecret }}{{ $env = set $env "PGSSLROOTCERT" "/etc/reparto/ca/ca.crt" }}{{ end }}
+{{- $secrets := dict "config" $b.secret "auth" $b.authSecret "aws" $b.blobsSecret "ca" $b.caSecret "tls" .Values.tlsSecret }}
+{{- $workload := dict "root" . "component" "balancer" "annotations" $annotations "env" $env "secrets" $secrets }}
 {{- $labels := include "reparto.labels" $workload }}
-{{- $secrets := dict "config" $b.secret "auth" $b.authSecret "aws" $b.blobsSecret "tls" .Values.tlsSecret }}
 {{- /* Until the Service has forgotten a pod, the pod should serve. A single one has no substitute. */}}
 {{- $preStop := ternary 5 0 $several }}
 {{- /*
@@ -69,11 +70,11 @@ spec:
           {{- end }}
           {{- include "reparto.container" $workload | nindent 10 }}
           volumeMounts:
-            {{- include "reparto.mounts" $secrets | nindent 12 }}
+            {{- include "reparto.mounts" $workload | nindent 12 }}
             {{- if eq $b.store "volume" }}
             - {name: data, mountPath: /data}
             {{- end }}
-      volumes: {{- include "reparto.volumes" $secrets | nindent 8 }}
+      volumes: {{- include "reparto.volumes" $workload | nindent 8 }}
   {{- if eq $b.store "volume" }}
   volumeClaimTemplates:
     - metadata: {name: data}

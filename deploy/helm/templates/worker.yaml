@@ -11,9 +11,9 @@
 {{- $env = set $env "REPARTO_INSECURE" true }}
 {{- end }}
 {{- if $w.tokenSecret }}{{ $env = set $env "REPARTO_TOKEN_FILE" "/etc/reparto/token/token" }}{{ end }}
-{{- $workload := dict "root" . "component" "worker" "env" $env }}
-{{- $labels := include "reparto.labels" $workload }}
 {{- $secrets := dict "token" $w.tokenSecret "ca" .Values.tlsSecret }}
+{{- $workload := dict "root" . "component" "worker" "env" $env "secrets" $secrets }}
+{{- $labels := include "reparto.labels" $workload }}
 {{- if and .Values.balancer.authSecret (not $w.tokenSecret) }}
 {{- fail "the balancer identifies its callers: name a Secret with the worker's token in worker.tokenSecret" }}
 {{- end }}
@@ -38,11 +38,10 @@ spec:
       containers:
         - name: worker
           image: {{ default .Values.image $w.image | quote }}
-          {{- /* Without a command, Reparto's own image would start a balancer. */}}
-          command: {{ if or $w.command $w.image }}{{ toJson $w.command }}{{ else }}[worker]{{ end }}
+          command: {{ include "reparto.workerCommand" . }}
           {{- include "reparto.container" $workload | nindent 10 }}
-          volumeMounts: {{- include "reparto.mounts" $secrets | nindent 12 }}
-      volumes: {{- include "reparto.volumes" $secrets | nindent 8 }}
+          volumeMounts: {{- include "reparto.mounts" $workload | nindent 12 }}
+      volumes: {{- include "reparto.volumes" $workload | nindent 8 }}
 {{- with $w.autoscaling }}{{ if .enabled }}
 {{- if not .functions }}{{ fail "list the functions that the worker offers in worker.autoscaling.functions" }}{{ end }}
 {{- $balancers := default (printf `namespace="%s",pod=~"%s-[0-9]+"` $.Release.Namespace (include "reparto.balancers" $)) .selector }}

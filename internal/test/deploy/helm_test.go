@@ -215,13 +215,21 @@ balancer: &settings
   affinity: {nodeAffinity: {}}
   priorityClassName: high
   serviceAccount: {create: true, annotations: {role: r}}
+  volumes: [{name: extra, emptyDir: {}}]
+  volumeMounts: [{name: extra, mountPath: /extra}]
+  sidecars: [{name: proxy, image: proxy, securityContext: {readOnlyRootFilesystem: false}}]
 worker: *settings`)
 	for i, p := range []corev1.PodTemplateSpec{r.balancers.Spec.Template, r.workers.Spec.Template} {
 		c, account := p.Spec.Containers[0], r.accounts[i]
+		sidecar := p.Spec.InitContainers[0]
+		rights := sidecar.SecurityContext
 		for setting, arrives := range map[string]bool{
 			"env":               variable(p.Spec, "REPARTO_DRAIN_TIMEOUT") == "5s" && !slices.Contains(c.Command, "--drain-timeout=30s"),
 			"envFrom":           len(c.EnvFrom) == 1,
 			"podAnnotations":    p.Annotations["prometheus.io/scrape"] == "false",
+			"volumes":           slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == "extra" }),
+			"volumeMounts":      slices.Contains(c.VolumeMounts, corev1.VolumeMount{Name: "extra", MountPath: "/extra"}),
+			"sidecars":          *sidecar.RestartPolicy == "Always" && !*rights.AllowPrivilegeEscalation && !*rights.ReadOnlyRootFilesystem,
 			"podLabels":         p.Labels["team"] == "shop",
 			"nodeSelector":      p.Spec.NodeSelector["pool"] == "jobs",
 			"tolerations":       len(p.Spec.Tolerations) == 1,
@@ -242,5 +250,32 @@ func TestHelm_PodMonitor_UsesTLSAndAToken(t *testing.T) {
 	got := []string{e.Port, e.Scheme, e.TLS.ServerName, e.TLS.CA["secret"].Name, e.Authorization["credentials"].Name}
 	if !slices.Equal(got, []string{"http", "https", "reparto", "tls", "monitor"}) || !reflect.DeepEqual(&r.monitor.Spec.Selector, r.balancers.Spec.Selector) {
 		t.Errorf("%+v", r.monitor.Spec)
+	}
+}
+
+func TestHelm_CASecret_IsWhereTheBalancerLooks(t *testing.T) {
+	pod := render(t, "balancer: {store: postgres, secret: config, caSecret: database}").balancers.Spec.Template.Spec
+	dir, file := filepath.Split(variable(pod, "PGSSLROOTCERT"))
+	for _, v := range pod.Volumes {
+		mounted := slices.Contains(pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: v.Name, MountPath: filepath.Clean(dir), ReadOnly: true})
+		if mounted && v.Secret.SecretName == "database" && v.Secret.Items[0].Path == file {
+			return
+		}
+	}
+	t.Errorf("%s%s is no file of the Secret: %+v", dir, file, pod)
+}
+
+func TestHelm_WorkerImage_RunsItsOwnCommand(t *testing.T) {
+	for values, want := range map[string][]string{
+		"":                               {"worker"},
+		"worker: {image: shop}":          nil,
+		"worker: {image: 'reparto:old'}": {"worker"},
+		"{image: 'host:1/a', worker: {image: 'host:1/b'}}":            nil,
+		"{image: 'host:1/a:1', worker: {image: 'host:1/a@sha256:0'}}": {"worker"},
+		"worker: {image: shop, command: [run]}":                       {"run"},
+	} {
+		if got := render(t, values).workers.Spec.Template.Spec.Containers[0].Command; !slices.Equal(got, want) {
+			t.Errorf("%s: the command is %q, want %q", values, got, want)
+		}
 	}
 }

@@ -104,3 +104,17 @@ func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 		}
 	}
 }
+
+// The programs read keys and passwords again when they change, which a copy by systemd never does.
+func TestUnits_Each_NamesItsManualPageAndCopiesNoCredential(t *testing.T) {
+	for _, unit := range must(filepath.Glob(deploy + "systemd/*"))(t) {
+		text := string(must(os.ReadFile(unit))(t))
+		if strings.Contains(text, "LoadCredential") {
+			t.Errorf("%s copies a credential", unit)
+		}
+		program := regexp.MustCompile(`ExecStart=/usr/local/bin/(\S+)`).FindStringSubmatch(text)[1]
+		if filepath.Ext(unit) == ".service" && !strings.Contains(text, "Documentation=man:"+program+"(1)\n") {
+			t.Errorf("%s does not name the manual page of %s", unit, program)
+		}
+	}
+}

@@ -119,11 +119,16 @@ func tables(i *postgres.Inspection) Finding {
 		f.Said, f.Do = remedy(i.Tables)
 	case i.HasTables == 0 && !i.MayCreate:
 		f.Status, f.Said = Fail, "there are none, and the user "+i.User+" must not create them"
-		f.Do = fmt.Sprintf("GRANT CREATE ON DATABASE %s TO %s", i.Database, i.User)
+		f.Do = fmt.Sprintf("GRANT CREATE ON DATABASE %s TO %s, or make that user the owner of an empty schema reparto", i.Database, i.User)
 	case i.HasTables == 0:
 		f.Said = "there are none yet; the first balancer creates them"
 	case i.HasTables < i.NeedsTables:
 		f.Said += fmt.Sprintf("; a balancer of this release changes them to version %d", i.NeedsTables)
+	case i.Unindexed:
+		f.Status, f.Said = Warn, f.Said+", but the indexes are not complete"
+		f.Do = `wait for the balancer that builds them, or run "client store migrate", which says what it waits for`
+	case i.OlderIndexes:
+		f.Said += `; once no balancer is 0.4.0 or older, "client store migrate --drop-older-indexes" makes writes cheaper`
 	}
 	return f
 }

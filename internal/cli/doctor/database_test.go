@@ -41,6 +41,8 @@ func TestExamineDatabase_EachFault_IsReportedWithARemedy(t *testing.T) {
 		{vacuum, func(i *postgres.Inspection) { i.SeesAll = false }, Skip, "pg_read_all_stats"},
 		{tables, func(i *postgres.Inspection) { i.Tables = errors.New("too new: use a newer balancer") }, Fail, "use a newer balancer"},
 		{tables, func(i *postgres.Inspection) { i.HasTables = 0 }, Fail, "GRANT CREATE"},
+		{tables, func(i *postgres.Inspection) { i.Unindexed = true }, Warn, "store migrate"},
+		{tables, func(i *postgres.Inspection) { i.OlderIndexes = true }, OK, "--drop-older-indexes"},
 		{balancers, func(i *postgres.Inspection) { i.Journals[0].Connected = false }, Warn, "5 tasks"},
 	} {
 		i := healthy()
@@ -48,7 +50,7 @@ func TestExamineDatabase_EachFault_IsReportedWithARemedy(t *testing.T) {
 			t.Errorf("without a fault: %+v", f)
 		}
 		c.damage(i)
-		if f := c.check(i); f.Status != c.status || !strings.Contains(f.Said+f.Do, c.want) || f.Do == "" && f.Status != Skip {
+		if f := c.check(i); f.Status != c.status || !strings.Contains(f.Said+f.Do, c.want) || f.Do == "" && (f.Status == Warn || f.Status == Fail) {
 			t.Errorf("got %+v, want %s and %q", f, c.status, c.want)
 		}
 	}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -23,6 +24,8 @@ func BenchmarkShapes(b *testing.B) {
 		run          func(c *cluster, tasks int)
 	}{
 		{"busy", 1, 30720, func(c *cluster, n int) { awaitAll(b, c.clients[0], enqueueRandom(b, c.clients[0], 1024, n/1024, 100)) }},
+		{"backlog", 1, 30000, (*cluster).runBacklog},
+		{"steps", 1, 2400, func(c *cluster, n int) { c.runTogether("steps", n) }},
 		{"plain", 3, 2400, func(c *cluster, n int) { c.runTogether("echo", n) }},
 		{"home", 3, 2400, func(c *cluster, n int) { c.runTogether(homeFunction, n) }},
 		{"inputs", 1, 4000, (*cluster).runFanOut},
@@ -86,5 +89,17 @@ func (c *cluster) runFanOut(tasks int) {
 	for _, e := range c.clients[0].EnqueueAll(c.t.Context(), all) {
 		c.must(e.Err)
 	}
+	c.awaitOutcomes()
+}
+
+// runBacklog enqueues all tasks before the first may start.
+func (c *cluster) runBacklog(tasks int) {
+	_, err := c.clients[0].Pause(c.t.Context(), smallTask.Function)
+	c.must(err)
+	for _, e := range c.clients[0].EnqueueAll(c.t.Context(), slices.Repeat([]client.DurableTask{smallTask}, tasks)) {
+		c.must(e.Err)
+	}
+	_, err = c.clients[0].Resume(c.t.Context(), smallTask.Function)
+	c.must(err)
 	c.awaitOutcomes()
 }

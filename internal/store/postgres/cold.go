@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -30,7 +31,7 @@ func (s *Store) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 		if err := s.noticeUpgrade(ctx); err != nil || !s.indexed.Load() {
 			return nil, err
 		}
-		return countShelves(ctx, s.reads, journals)
+		return countShelves(ctx, s.reads, journals, s.shelfRows())
 	})
 	if err == nil && counts == nil { // it is empty, not nil, if the tables were read
 		return nil, task.ErrNoShelves
@@ -56,6 +57,10 @@ func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]tas
 func (t *transaction) queueUpdate(c *columns, returning string) *pgx.QueuedQuery {
 	if c.marks.Used {
 		return t.batch.Queue(updateMarked+returning, c.marks.Args(&c.ids, &c.journals, &c.states, &c.records, &c.messages)...)
+	}
+	// Only the holder changes a warm task, once its columns are filled. The statement that returns IDs decides.
+	if returning == "" && t.s.plain.Load() && slices.ContainsFunc(c.entries, func(e *entry) bool { return e.change.Record.HasNotes() }) {
+		return t.batch.Queue(updateNewest, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
 	}
 	return t.batch.Queue(updateTasks+returning, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
 }

@@ -10,9 +10,20 @@ import (
 	"reparto/internal/store/record"
 )
 
+// shelfRows returns a table whose rows add up to the counts of the cold tasks in the journals $1.
+func (s *Store) shelfRows() string {
+	const settled = "SELECT shelf, tasks, bytes, last_seq FROM reparto.shelf WHERE journal = ANY($1::int[])"
+	if !s.settles.Load() {
+		return "(" + settled + ") counts"
+	}
+	return "(" + settled + ` UNION ALL SELECT c.* FROM reparto.journal j, LATERAL (
+	SELECT shelf, tasks, bytes, last_seq FROM reparto.shelf_change WHERE journal = j.id AND number > j.settled OFFSET 0) c
+WHERE j.id = ANY($1::int[])) counts`
+}
+
 // countShelves counts the cold tasks of the journals. If an older balancer has held one, it first repairs
-// that, which takes a step for each of its cold tasks.
-func countShelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]task.ShelfCount, error) {
+// that, which takes a step for each of its cold tasks. counts comes from shelfRows.
+func countShelves(ctx context.Context, db *pgxpool.Pool, journals []int32, counts string) ([]task.ShelfCount, error) {
 	rows, err := db.Query(ctx, "SELECT id FROM reparto.journal WHERE id = ANY($1) AND abs(counted) IS DISTINCT FROM epoch", journals)
 	if err != nil {
 		return nil, err
@@ -22,12 +33,12 @@ func countShelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]ta
 		return nil, err
 	}
 	for _, journal := range uncounted {
-		if err := recount(ctx, db, journal); err != nil {
+		if err := recount(ctx, db, journal, counts); err != nil {
 			return nil, err
 		}
 	}
-	rows, err = db.Query(ctx, `SELECT shelf, sum(tasks)::bigint, sum(bytes)::bigint, max(last_seq) FROM reparto.shelf
-WHERE journal = ANY($1) AND tasks > 0 GROUP BY shelf`, journals)
+	rows, err = db.Query(ctx, `SELECT shelf, sum(tasks)::bigint, sum(bytes)::bigint, max(last_seq) FROM `+counts+`
+GROUP BY shelf HAVING sum(tasks) > 0`, journals)
 	if err != nil {
 		return nil, err
 	}
@@ -45,9 +56,9 @@ WHERE journal = ANY($1) AND tasks > 0 GROUP BY shelf`, journals)
 
 // recount makes the tasks warm that have left the state in which they became cold, and those in
 // lines. It corrects the counts by a difference, so that writes can go on meanwhile.
-func recount(ctx context.Context, db *pgxpool.Pool, journal int32) error {
+func recount(ctx context.Context, db *pgxpool.Pool, journal int32, counts string) error {
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "SET LOCAL statement_timeout = 0"); err != nil {
+		if _, err := tx.Exec(ctx, liftLimits(true)); err != nil {
 			return err
 		}
 		var b pgx.Batch
@@ -55,9 +66,9 @@ func recount(ctx context.Context, db *pgxpool.Pool, journal int32) error {
 		b.Queue(`UPDATE reparto.task SET shelf = NULL, place = NULL, seq = NULL, wake = NULL, bytes = NULL
 WHERE journal + 0 = $1 AND wake IS NOT NULL AND state <> CASE WHEN place IS NULL THEN $2::smallint ELSE $3::smallint END`,
 			journal, int16(task.Scheduled), int16(task.Queued))
-		b.Queue(`INSERT INTO reparto.shelf AS s SELECT $1::int, shelf, sum(tasks), sum(bytes), max(seq) FROM (
-	SELECT shelf, 1 AS tasks, bytes, seq FROM reparto.task WHERE journal + 0 = $1 AND wake IS NOT NULL
-	UNION ALL SELECT shelf, -tasks, -bytes, last_seq FROM reparto.shelf WHERE journal = $1) x GROUP BY shelf`+addToCounts, journal)
+		b.Queue(`INSERT INTO reparto.shelf AS s SELECT $2::int, shelf, sum(tasks), sum(bytes), max(seq) FROM (
+	SELECT shelf, 1 AS tasks, bytes, seq FROM reparto.task WHERE journal + 0 = $2 AND wake IS NOT NULL
+	UNION ALL SELECT shelf, -tasks, -bytes, last_seq FROM `+counts+`) x GROUP BY shelf`+addToCounts, []int32{journal}, journal)
 		b.Queue("UPDATE reparto.journal SET counted = -epoch WHERE id = $1", journal)
 		return tx.SendBatch(ctx, &b).Close()
 	})

@@ -36,7 +36,7 @@ func TestShelves_JournalOfThisVersion_IsNotCountedAgain(t *testing.T) {
 	s.unsure = true // the next Write raises the epoch
 	storetest.Write(t, s, storetest.Cold("b", storetest.QueueShelf, 2))
 	closeStore(t, s)
-	execute(t, url, "UPDATE reparto.shelf SET tasks = 7, bytes = 700") // a count of the rows would notice
+	execute(t, url, "UPDATE reparto.shelf SET tasks = tasks + 5, bytes = bytes + 500") // a count of the rows would notice
 	s = open(t, url, "a")
 	storetest.WantShelves(t, s, map[task.Shelf]int{storetest.QueueShelf: 7})
 }

@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"time"
+
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
@@ -9,7 +11,8 @@ import (
 
 // A cold task is a row of reparto.task whose columns shelf, seq, wake and bytes are set, and place if
 // it is queued. reparto.shelf has their counts. A transaction subtracts the rows that it may change,
-// changes them, and adds them again, so the counts are right whatever the rows were before.
+// changes them, and adds them again, so the counts are right whatever the rows were before. From version 7 on,
+// it does so with rows of reparto.shelf_change, which a transaction adds to the counts every settlePause.
 //
 // A balancer of an older release loads these rows like all others, and keeps neither the columns nor
 // the counts. It shows by an epoch of the journal that is not journal.counted; see countShelves.
@@ -104,6 +107,8 @@ func (m *marks) Reset() {
 // shelfCounts keeps reparto.shelf right during one transaction.
 type shelfCounts struct {
 	before, after []string // the IDs of the rows that may be cold then
+	defers        bool     // the tables have reparto.shelf_change
+	settles       bool     // the transaction also settles these changes
 }
 
 // Add notes a change of the transaction. Unless mayExist is set, that fails if a New task exists.
@@ -127,23 +132,47 @@ func (n *shelfCounts) Repeat() {
 	n.after = n.before
 }
 
+// settlePause is the least time between two transactions that settle the changes of counts.
+const settlePause = 5 * time.Second
+
+// planCounts decides how the transaction keeps the counts. It must follow the calls of counts.Add.
+func (t *transaction) planCounts() {
+	n, s := &t.counts, t.s
+	n.defers = s.settles.Load()
+	if n.defers && len(n.before)+len(n.after) > 0 && time.Since(s.settled) >= settlePause {
+		n.settles, s.settled = true, time.Now()
+	}
+}
+
 const (
-	countRows = `INSERT INTO reparto.shelf AS s SELECT journal + 0, shelf, $3::int * count(*), $3::int * sum(bytes), max(seq) FROM reparto.task
-WHERE id = ANY($1::text[]) AND shelf IS NOT NULL AND journal + 0 = ANY($2::int[]) GROUP BY 1, 2` + addToCounts
-	addToCounts = `
+	coldRows = `SELECT journal + 0, shelf, $3::int * count(*), $3::int * sum(bytes), max(seq) FROM reparto.task
+WHERE id = ANY($1::text[]) AND shelf IS NOT NULL AND journal + 0 = ANY($2::int[]) GROUP BY 1, 2`
+	countRows     = `INSERT INTO reparto.shelf AS s ` + coldRows + addToCounts
+	deferRows     = `INSERT INTO reparto.shelf_change (journal, shelf, tasks, bytes, last_seq) ` + coldRows
+	settleShelves = `SELECT reparto.settle_shelves(id, settled) FROM (SELECT * FROM reparto.journal WHERE id = ANY($1::int[]) ORDER BY id) j`
+	addToCounts   = `
 ON CONFLICT (journal, shelf) DO UPDATE SET tasks = s.tasks + excluded.tasks, bytes = s.bytes + excluded.bytes, last_seq = greatest(s.last_seq, excluded.last_seq)`
 )
 
 // QueueBefore must precede all changes of tasks.
 func (n *shelfCounts) QueueBefore(b *pgx.Batch, journals []int32) {
-	queueCount(b, n.before, journals, -1)
+	n.queue(b, n.before, journals, -1)
 }
 
 // QueueAfter must follow them.
-func (n *shelfCounts) QueueAfter(b *pgx.Batch, journals []int32) { queueCount(b, n.after, journals, 1) }
+func (n *shelfCounts) QueueAfter(b *pgx.Batch, journals []int32) {
+	n.queue(b, n.after, journals, 1)
+	if n.settles {
+		b.Queue(settleShelves, journals)
+	}
+}
 
-func queueCount(b *pgx.Batch, ids []string, journals []int32, sign int) {
-	if len(ids) > 0 {
+func (n *shelfCounts) queue(b *pgx.Batch, ids []string, journals []int32, sign int) {
+	switch {
+	case len(ids) == 0:
+	case n.defers:
+		b.Queue(deferRows, stringArray(ids), journals, sign)
+	default:
 		b.Queue(countRows, stringArray(ids), journals, sign)
 	}
 }

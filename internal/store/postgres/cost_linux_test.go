@@ -35,8 +35,10 @@ func TestCost_OneTaskAtATime_DoesNotRise(t *testing.T) {
 		recorded cost
 		run      func(*cluster, int)
 	}{
-		{"plain", cost{5, 1892}, (*cluster).runInTurn},
-		{"chain", cost{8, 4452}, (*cluster).runChain},
+		{"plain", cost{5, 1788}, (*cluster).runInTurn},
+		{"waited", cost{6, 2556}, (*cluster).runAfterWaiting},
+		{"step", cost{4, 593}, (*cluster).runSteps},
+		{"chain", cost{8, 3997}, (*cluster).runChain},
 	} {
 		t.Run(shape.name, func(t *testing.T) {
 			for range rounds { // timers only add to a round, so one within the limits is enough
@@ -69,12 +71,23 @@ type cluster struct {
 	url       string
 	observer  *pgx.Conn // its statements are not counted
 	balancers []*testkit.Process
+	addresses []string
 	clients   []*client.Client
 }
 
 const homeFunction = "limited"
 
 func echo(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }
+
+// saveSteps saves as many steps as its payload has bytes.
+func saveSteps(ctx context.Context, t worker.Task) ([]byte, error) {
+	for i := range t.Payload {
+		if _, err := worker.Step(ctx, fmt.Sprint("step/", i), func(context.Context) (int, error) { return i, nil }); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
 
 func startCluster(t testing.TB, programs *testkit.Binaries, server *servers.Postgres, nodes int) *cluster {
 	c := &cluster{t: t, url: server.Database(t)}
@@ -88,10 +101,11 @@ func startCluster(t testing.TB, programs *testkit.Binaries, server *servers.Post
 		c.must(err)
 		t.Cleanup(func() { _ = sdk.Close() })
 		c.balancers, c.clients = append(c.balancers, p), append(c.clients, sdk)
+		c.addresses = append(c.addresses, address)
 		conn := testkit.Dial(t, address)
 		options := worker.Options{ID: fmt.Sprint("echoworker", i), Slots: 1024, Log: slog.New(slog.DiscardHandler)} // the ID is stored, so its length counts
 		testkit.Background(t, func(ctx context.Context) error {
-			return worker.Run(ctx, conn, worker.Handlers{"echo": echo, homeFunction: echo}, options)
+			return worker.Run(ctx, conn, worker.Handlers{"echo": echo, homeFunction: echo, "steps": saveSteps}, options)
 		})
 		_, err = sdk.Run(t.Context(), smallTask) // the worker is connected
 		c.must(err)
@@ -136,6 +150,26 @@ func (c *cluster) runInTurn(tasks int) {
 		c.enqueue(0, smallTask)
 		c.awaitOutcomes()
 	}
+}
+
+// runAfterWaiting runs tasks that have waited for the one slot of their worker.
+func (c *cluster) runAfterWaiting(tasks int) {
+	const function = "slow"
+	for range tasks {
+		c.enqueue(0, client.DurableTask{Function: function, Payload: smallTask.Payload})
+	}
+	conn := testkit.Dial(c.t, c.addresses[0])
+	options := worker.Options{ID: "slowworker0", Slots: 1, Log: slog.New(slog.DiscardHandler)}
+	testkit.Background(c.t, func(ctx context.Context) error {
+		return worker.Run(ctx, conn, worker.Handlers{function: echo}, options)
+	})
+	c.awaitOutcomes()
+}
+
+// runSteps runs one task with that many steps.
+func (c *cluster) runSteps(steps int) {
+	c.enqueue(0, client.DurableTask{Function: "steps", Payload: make([]byte, steps)})
+	c.awaitOutcomes()
 }
 
 // runChain runs tasks that each get the result of the one before. With several balancers, they take

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -78,7 +79,7 @@ func buildEdges(ctx context.Context, conn *pgx.Conn) error {
 		if ready, err := edgesReady(ctx, conn); ready || err != nil {
 			return err
 		}
-		if _, err := conn.Exec(ctx, "SET LOCAL lock_timeout = 200; SET LOCAL statement_timeout = 0; "+linkNext, pgx.QueryExecModeSimpleProtocol); err != nil {
+		if _, err := conn.Exec(ctx, liftLimits(true)+"; SET LOCAL lock_timeout = 200; "+linkNext, pgx.QueryExecModeSimpleProtocol); err != nil {
 			return err
 		}
 	}
@@ -87,27 +88,24 @@ func buildEdges(ctx context.Context, conn *pgx.Conn) error {
 // neededOutcome is the condition that the outcome o is named by an unfinished task, or has succeeded and is
 // named by one that can be retried. Such a row outlasts its retention.
 const neededOutcome = `EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o.id AND (
-	EXISTS (SELECT FROM reparto.task t WHERE t.id = e.task)
+	EXISTS (SELECT FROM reparto.task t WHERE t.id = e.task` + hasRecord + `)
 	OR o.state = 4 AND EXISTS (SELECT FROM reparto.outcome d WHERE d.id = e.task AND d.state <> 4 AND d.forget_at > now())))`
 
-// rescueNeeded moves the needed outcomes out of the partitions of the days before today plus $1.
-const (
-	rescueNeeded = rescue + neededOutcome
-	rescue       = `UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE drop_on < (now() AT TIME ZONE 'UTC')::date + $1::int AND `
-)
-
-// sweepEdges deletes the edges of deleted tasks, some at a time. It looks at each edge once a day.
+// sweepEdges deletes the edges of deleted tasks, some at a time. It looks at each edge once a day. Each
+// statement begins where the one before has ended, since an old snapshot keeps the entries before that.
 func sweepEdges(ctx context.Context, db querier) error {
 	const sweep = `WITH due AS (
-	SELECT task, number, EXISTS (SELECT FROM reparto.task WHERE id = e.task) OR EXISTS (SELECT FROM reparto.outcome WHERE id = e.task) AS stored
-	FROM reparto.edge e WHERE check_at < now() ORDER BY check_at LIMIT 2000 FOR UPDATE SKIP LOCKED),
+	SELECT task, number, check_at,
+		EXISTS (SELECT FROM reparto.task WHERE id = e.task` + hasRecord + `)
+		OR EXISTS (SELECT FROM reparto.outcome WHERE id = e.task` + hasRecord + `) AS stored
+	FROM reparto.edge e WHERE check_at >= $1 AND check_at < now() ORDER BY check_at LIMIT $2 FOR UPDATE SKIP LOCKED),
 deleted AS (DELETE FROM reparto.edge e USING due WHERE (e.task, e.number) = (due.task, due.number) AND NOT stored),
 kept AS (UPDATE reparto.edge e SET check_at = DEFAULT FROM due WHERE (e.task, e.number) = (due.task, due.number) AND stored)
-SELECT count(*) FROM due`
-	for {
-		var n int
-		if err := db.QueryRow(ctx, sweep).Scan(&n); err != nil || n == 0 {
+SELECT max(check_at) FROM due`
+	for from := new(time.Time); from != nil; {
+		if err := db.QueryRow(ctx, sweep, *from, rangeRows).Scan(&from); err != nil {
 			return err
 		}
 	}
+	return nil
 }

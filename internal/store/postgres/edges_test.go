@@ -13,7 +13,7 @@ import (
 func TestDependents_TablesOfVersionThree_AreIndexedAndKeepWhatIsNeeded(t *testing.T) {
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:3]); err != nil {
+	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:3], restoreOlder); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Open(t.Context(), url, Options{Node: "old"})
@@ -27,7 +27,7 @@ func TestDependents_TablesOfVersionThree_AreIndexedAndKeepWhatIsNeeded(t *testin
 	if _, err := s.Dependents(t.Context(), task.EdgeQuery{Dependencies: []string{"a"}, Limit: 1}); !errors.Is(err, task.ErrNoEdges) {
 		t.Errorf("without the index: %v", err)
 	}
-	if _, _, err := Migrate(t.Context(), url, ""); err != nil {
+	if _, err := Migrate(t.Context(), url, MigrateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	storetest.WantEdges(t, s, []string{"a", "c"}, "a x", "c y")

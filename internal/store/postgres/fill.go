@@ -46,8 +46,11 @@ func (f *Filling) claim(ctx context.Context) error {
 	return f.withConn(ctx, func(conn *pgx.Conn) error {
 		var begun bool
 		err := conn.QueryRow(ctx, "SELECT cluster = $1 FROM reparto.meta", unfinishedCopy).Scan(&begun)
-		if isCode(err, "42P01") { // there are no tables
-			_, _, err = migrate(ctx, conn, unfinishedCopy, steps)
+		if isCode(err, noTable) {
+			if _, err := handOver(ctx, conn, unfinishedCopy, ""); err != nil {
+				return err
+			}
+			_, _, err = migrate(ctx, conn, unfinishedCopy, steps, keepOlder)
 			return err
 		}
 		if err != nil {
@@ -59,7 +62,7 @@ func (f *Filling) claim(ctx context.Context) error {
 			}
 			return clearTables(ctx, conn)
 		}
-		if _, _, err := f.target.upgrade(ctx, f.cluster); err != nil {
+		if err := (&upgrade{server: f.target, cluster: f.cluster}).run(ctx); err != nil {
 			return err
 		}
 		if err := inUse(ctx, conn, 0); err != nil {

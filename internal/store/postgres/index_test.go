@@ -43,7 +43,7 @@ func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testi
 	}
 
 	conn := session(t, url)
-	if _, _, err := migrate(t.Context(), conn, DefaultCluster, steps); err != nil { // and then it is interrupted
+	if _, _, err := migrate(t.Context(), conn, DefaultCluster, steps, restoreOlder); err != nil { // and then it is interrupted
 		t.Fatal(err)
 	}
 	if _, _, err := s.List(t.Context(), task.Query{Order: task.ByFinished}); !errors.Is(err, task.ErrUnindexed) {

@@ -7,22 +7,29 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/wire/loop"
 )
 
-// taskIndexes are the indexes of reparto.task that the steps create only if the table is small.
-var taskIndexes = []struct{ name, definition string }{
-	{"task_by_enqueued", `(enqueued, id COLLATE "POSIX")`},
-	{"task_warm", `((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL`},
-	{"task_by_shelf", `((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL`},
-	{"task_by_wake", `((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL`},
-	{"task_by_state", `(state, function COLLATE "C", (id || ''))`},
-	{"task_by_state_enqueued", `((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
-	{"task_by_key", `(reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX") WHERE record >= '\x06'`},
-	{"task_by_owner", `(owner, (enqueued - 0), id COLLATE "POSIX") WHERE owner <> ''`},
-	{"task_manual", `((enqueued * 1), id COLLATE "POSIX") WHERE ` + isManual},
+// index is an index that the steps create only if its table is small.
+type index struct{ name, on string }
+
+// neededIndexes are those that this balancer uses, apart from the indexes of the outcomes.
+var neededIndexes = []index{
+	{"task_by_enqueued", `reparto.task (enqueued, id COLLATE "POSIX")`},
+	{"task_warm", `reparto.task ((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL`},
+	{"task_by_shelf", `reparto.task ((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL`},
+	{"task_by_wake", `reparto.task ((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL`},
+	{"task_by_state", `reparto.task (state, function COLLATE "C", (id || ''))`},
+	{"task_by_state_enqueued", `reparto.task ((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
+	{"task_by_owner", `reparto.task (owner, (enqueued - 0), id COLLATE "POSIX") WHERE owner <> ''`},
+	{"task_with_key", `reparto.task (key, (enqueued - 0), id COLLATE "POSIX") WHERE key IS NOT NULL`},
+	{"task_if_manual", `reparto.task ((enqueued * 1), id COLLATE "POSIX") WHERE manual`},
+	{"mail_by_sender", `reparto.mail ((journal + 0), sent_by, id)`},
 }
 
-// isManual is the condition of the indexes of manual tasks. Tables of any version can check mayBeManual.
+// isManual is the condition of those indexes of manual tasks that read the record.
+// Tables of any version can check mayBeManual.
 const (
 	mayBeManual = `record >= '\x08' AND position('\x8300' IN record) > 0`
 	isManual    = mayBeManual + " AND reparto.record_has_tag(record, 131)"
@@ -34,19 +41,17 @@ FROM pg_index x JOIN pg_class index ON index.oid = x.indexrelid JOIN pg_inherits
 WHERE x.indrelid = 'reparto.outcome'::regclass AND index.relname LIKE 'outcome\_by\_%'
 AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.inhrelid WHERE i.inhparent = x.indexrelid AND c.indrelid = part.oid)`
 
-const withoutTime = "SELECT id FROM reparto.task WHERE enqueued IS NULL"
-
-// tables has the version of the tables, and whether they have all indexes of versions 3, 5 and 6.
+// tables has the version of the tables, and whether they have all indexes of versions 3, 5, 6 and 7. Those of
+// version 7 replace some of versions 5 and 6, and are complete only together with all the others.
 type tables struct {
-	version                         int
-	indexed, grouped, manualIndexed bool
+	version                                       int
+	indexed, grouped, manualIndexed, plainIndexed bool
 }
 
-func (t tables) complete() bool { return t.indexed && t.grouped && t.manualIndexed }
-
 func readTables(ctx context.Context, db querier) (t tables, err error) {
-	const meta = `SELECT version, to_jsonb(m) @> '{"indexed": true}', to_jsonb(m) @> '{"grouped": true}', to_jsonb(m) @> '{"manual_indexed": true}' FROM reparto.meta m`
-	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed)
+	const meta = `SELECT version, flags @> '{"indexed": true}', flags @> '{"grouped": true}', flags @> '{"manual_indexed": true}',
+	flags @> '{"plain_indexed": true}' FROM reparto.meta m, to_jsonb(m) flags`
+	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed, &t.plainIndexed)
 	return t, err
 }
 
@@ -56,28 +61,41 @@ var errAgain = errors.New("the indexes are not complete yet")
 // buildIndexes adds what is missing of the indexes, without blocking writes for more than a moment. It waits
 // for transactions that are open. After an error, another call continues with the rest. It calls
 // checkSession before it changes the settings of the session.
-func buildIndexes(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
-	if t, err := readTables(ctx, conn); t.complete() || err != nil {
+func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, checkSession func() error) error {
+	t, err := readTables(ctx, conn)
+	if err != nil {
+		return err
+	}
+	settled, err := older.settled(ctx, conn, t)
+	if err != nil || t.plainIndexed && settled {
 		return err
 	}
 	if err := checkSession(); err != nil {
 		return err
 	}
-	return whileIndexing(ctx, conn, func() error { return addIndexes(ctx, conn) })
+	return whileIndexing(ctx, conn, func() error {
+		// A scan that can't be avoided then looks so costly that the server would compile it, for a second.
+		if _, err := conn.Exec(ctx, "SET enable_seqscan = off; SET jit = off"); err != nil {
+			return err
+		}
+		if t, err = readTables(ctx, conn); err == nil && !t.plainIndexed {
+			err = addIndexes(ctx, conn)
+		}
+		if err != nil {
+			return err
+		}
+		return older.settle(ctx, conn)
+	})
 }
 
 func addIndexes(ctx context.Context, conn *pgx.Conn) error {
-	// A scan that can't be avoided then looks so costly that the server would compile it, for a second.
-	if _, err := conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET enable_seqscan = off; SET jit = off"); err != nil {
+	if err := fillColumns(ctx, conn); err != nil {
 		return err
 	}
-	for _, x := range taskIndexes {
-		if err := createIndex(ctx, conn, x.name, "reparto.task "+x.definition); err != nil {
+	for _, x := range neededIndexes {
+		if err := createIndex(ctx, conn, x); err != nil {
 			return err
 		}
-	}
-	if err := setTimes(ctx, conn); err != nil {
-		return err
 	}
 	rows, err := conn.Query(ctx, missingParts)
 	if err != nil {
@@ -89,14 +107,14 @@ func addIndexes(ctx context.Context, conn *pgx.Conn) error {
 	}
 	for _, p := range parts {
 		_, using, _ := strings.Cut(p.Definition, " USING ")
-		if err := createIndex(ctx, conn, p.Name, p.Table+" USING "+using); err != nil {
+		if err := createIndex(ctx, conn, index{p.Name, p.Table + " USING " + using}); err != nil {
 			return err
 		}
-		if _, err := conn.Exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = 200; ALTER INDEX %s ATTACH PARTITION reparto.%s", p.Parent, p.Name)); err != nil {
+		if err := alter(ctx, conn, p.Table, fmt.Sprintf("ALTER INDEX %s ATTACH PARTITION reparto.%s", p.Parent, p.Name)); err != nil {
 			return err
 		}
 	}
-	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true, grouped = true, manual_indexed = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
+	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true, plain_indexed = true WHERE NOT EXISTS ("+missingParts+")")
 	if err == nil && tag.RowsAffected() == 0 {
 		return errAgain
 	}
@@ -104,27 +122,61 @@ func addIndexes(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // createIndex builds an index unless it is there. It replaces what an interrupted attempt has left.
-func createIndex(ctx context.Context, conn *pgx.Conn, name, on string) error {
+func createIndex(ctx context.Context, conn *pgx.Conn, x index) error {
 	var built bool
-	err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)", "reparto."+name).Scan(&built)
+	err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)", "reparto."+x.name).Scan(&built)
 	if built || err != nil {
 		return err
 	}
-	if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS reparto."+name); err != nil {
+	if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS reparto."+x.name); err != nil {
 		return err
 	}
-	_, err = conn.Exec(ctx, "CREATE INDEX CONCURRENTLY "+name+" ON "+on)
+	_, err = conn.Exec(ctx, "CREATE INDEX CONCURRENTLY "+x.name+" ON "+x.on)
 	return err
 }
 
-// setTimes fills the column for the tasks that were there before it. It waits for no row, so it
-// can't deadlock with a write.
-func setTimes(ctx context.Context, conn *pgx.Conn) error {
-	for {
-		tag, err := conn.Exec(ctx, `UPDATE reparto.task SET enqueued = reparto.record_time(record, false)
-WHERE id = ANY(ARRAY(`+withoutTime+` LIMIT 500 FOR UPDATE SKIP LOCKED))`)
-		if err != nil || tag.RowsAffected() == 0 {
+const (
+	// unfilled selects the tasks after the ID $1, up to $2, that were stored before one of their columns.
+	unfilled = `SELECT id FROM reparto.task WHERE id > $1 AND id <= $2 AND (enqueued IS NULL
+	OR key IS NULL AND reparto.key_of(record) IS NOT NULL OR manual IS NULL AND reparto.manual_of(record))`
+	fill = `UPDATE reparto.task
+SET enqueued = coalesce(enqueued, reparto.record_time(record, false)), key = reparto.key_of(record), manual = reparto.manual_of(record)
+WHERE id = ANY(ARRAY(` + unfilled + ` FOR UPDATE SKIP LOCKED))`
+)
+
+// fillColumns sets the columns that triggers derive from the record, for the tasks that were there before
+// them. It waits for no row while it has locked another, so it can't deadlock with a write.
+func fillColumns(ctx context.Context, conn *pgx.Conn) error {
+	return eachRange(ctx, conn, "reparto.task WHERE true", func(after, last string) error {
+		for {
+			if _, err := conn.Exec(ctx, fill, after, last); err != nil {
+				return err
+			}
+			skipped, err := selectStrings(ctx, conn, unfilled+" LIMIT 1", after, last)
+			if err != nil || len(skipped) == 0 {
+				return err
+			}
+			loop.Sleep(ctx, userPause)
+		}
+	})
+}
+
+// rangeRows is how many rows a statement of a long job looks at. It holds their locks and its snapshot for
+// some milliseconds.
+const rangeRows = 2000
+
+// eachRange divides the IDs in from, a table with a condition, into ranges of rangeRows, and calls do with each:
+// the IDs after one ID, up to the last. It reads each row once, even if an old snapshot keeps those that do changes.
+func eachRange(ctx context.Context, db querier, from string, do func(after, last string) error) error {
+	next := fmt.Sprintf("SELECT max(id) FROM (SELECT id FROM %s AND id > $1 ORDER BY id LIMIT %d) ids", from, rangeRows)
+	for after := ""; ; {
+		var last *string
+		if err := db.QueryRow(ctx, next, after).Scan(&last); err != nil || last == nil {
 			return err
 		}
+		if err := do(after, *last); err != nil {
+			return err
+		}
+		after = *last
 	}
 }

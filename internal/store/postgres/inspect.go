@@ -50,6 +50,13 @@ func (s *Store) inspect(ctx context.Context, conn *pgx.Conn, i *Inspection, clus
 		i.Tables = tooNew(i.HasTables)
 		return nil
 	}
+	if i.HasTables == len(steps) {
+		exist, _, err := countOlder(ctx, conn)
+		if err != nil {
+			return err
+		}
+		i.Unindexed, i.OlderIndexes = !hasIndexes(ctx, conn), exist > 0
+	}
 	rows, err := conn.Query(ctx, selectJournals)
 	if err == nil {
 		i.Journals, err = pgx.CollectRows(rows, s.journalInfo)
@@ -84,6 +91,9 @@ type Inspection struct {
 	Tables                 error
 	HasTables, NeedsTables int
 	MayCreate              bool
+	// For tables of the needed version: Unindexed means that some of their indexes are not complete, and
+	// OlderIndexes that they have indexes which only older balancers need.
+	Unindexed, OlderIndexes bool
 	// Journals of the balancers that use the database.
 	Journals []task.JournalInfo
 }
@@ -92,7 +102,8 @@ const selectServer = `SELECT current_setting('server_version'), current_database
 	pg_is_in_recovery() OR current_setting('transaction_read_only')::bool,
 	(SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'), current_setting('max_connections')::int,
 	nullif(current_setting('neon.timeline_id', true), '') IS NOT NULL,
-	pg_has_role('pg_read_all_stats', 'usage'), has_database_privilege(current_database(), 'create')`
+	pg_has_role('pg_read_all_stats', 'usage'),
+	coalesce((SELECT has_schema_privilege(oid, 'create') FROM pg_namespace WHERE nspname = 'reparto'), has_database_privilege(current_database(), 'create'))`
 
 const selectOldest = `SELECT what, extract(epoch FROM age)::float8 FROM (
 	SELECT format('session %s of the user %s (%s, %s)', pid, usename, coalesce(nullif(application_name, ''), 'without a name'), state), now() - xact_start

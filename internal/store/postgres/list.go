@@ -93,15 +93,17 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which
 // another process may have added.
 func (s *Store) noticeUpgrade(ctx context.Context) error {
-	if s.indexed.Load() && s.grouped.Load() && s.manualIndexed.Load() {
+	if s.plain.Load() {
 		return nil
 	}
 	t, err := readTables(ctx, s.reads)
 	s.upgraded.CompareAndSwap(false, t.version >= 3)
 	s.indexed.CompareAndSwap(false, t.indexed)
 	s.keepsNotes.CompareAndSwap(false, t.version >= 5)
-	s.grouped.CompareAndSwap(false, t.grouped)
-	s.manualIndexed.CompareAndSwap(false, t.manualIndexed)
+	s.grouped.CompareAndSwap(false, t.grouped || t.plainIndexed)
+	s.manualIndexed.CompareAndSwap(false, t.manualIndexed || t.plainIndexed)
+	s.settles.CompareAndSwap(false, t.version >= 7)
+	s.plain.CompareAndSwap(false, t.plainIndexed) // last, since it ends these calls
 	return err
 }
 

@@ -29,6 +29,8 @@ const maxPages = 4
 type listStatement struct {
 	SQL  string // empty if no task can match
 	Args []any
+	// plain means that the unfinished tasks are indexed by their columns key and manual.
+	plain bool
 }
 
 // arg adds an argument and returns its placeholder.
@@ -45,11 +47,11 @@ func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, er
 	if err != nil {
 		return nil, err
 	}
-	narrow, err := chooseNarrow(ctx, s.reads, sources)
+	list := &listStatement{plain: s.plain.Load()}
+	narrow, err := chooseNarrow(ctx, s.reads, sources, list.plain)
 	if err != nil {
 		return nil, err
 	}
-	list := &listStatement{}
 	var parts []string
 	for i, source := range sources {
 		if narrow[i] < 0 {
@@ -71,8 +73,8 @@ func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, er
 }
 
 // chooseNarrow returns for each source the number of its first small range, or -1.
-func chooseNarrow(ctx context.Context, db querier, sources []listing.Source) (chosen []int32, err error) {
-	var s listStatement
+func chooseNarrow(ctx context.Context, db querier, sources []listing.Source, plain bool) (chosen []int32, err error) {
+	s := listStatement{plain: plain}
 	var choices []string
 	for _, source := range sources {
 		choice := "-1"
@@ -169,7 +171,9 @@ func (s *listStatement) from(r listing.Range) string {
 	case r.Key != "":
 		table += "get_byte(record, 0) >= 6 AND reparto.record_key(record) = " + s.arg([]byte(r.Key), "bytea") + " AND "
 	}
-	if r.Manual {
+	if r.Manual && s.plain && !r.Finished {
+		table += "manual AND "
+	} else if r.Manual {
 		table += isManual + " AND "
 	}
 	return table + s.bounds(r)
@@ -184,6 +188,8 @@ func (s *listStatement) group(r listing.Range) string {
 		return fmt.Sprintf(`state + 0 = %d AND function COLLATE "POSIX" = %s AND `, r.State, s.arg(r.Function, "text"))
 	case r.State != task.None:
 		return fmt.Sprintf("state + 0 = %d AND ", r.State)
+	case r.Key != "" && s.plain:
+		return "key = " + s.arg([]byte(r.Key), "bytea") + " AND "
 	case r.Key != "":
 		return `record >= '\x06' AND reparto.record_key(record) = ` + s.arg([]byte(r.Key), "bytea") + " AND "
 	case r.Owner != "":

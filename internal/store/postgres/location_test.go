@@ -29,7 +29,7 @@ func TestOpen_FaultyURL_SaysWhyWithoutItsSecrets(t *testing.T) {
 	} {
 		_, opening := Open(t.Context(), url, Options{})
 		_, inspecting := Inspect(t.Context(), url, "")
-		_, _, migrating := Migrate(t.Context(), url, "")
+		_, migrating := Migrate(t.Context(), url, MigrateOptions{})
 		_, creating := Create(t.Context(), url, Options{})
 		for _, err := range []error{opening, inspecting, migrating, creating} {
 			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {

@@ -90,8 +90,7 @@ const (
 	aboveNames   = "\x7f"
 )
 
-// "length(record) > 0" is always true. It keeps the server from reading all of an index that merely has
-// the IDs, which seems cheap after a vacuum of a nearly empty table.
+// For "length(record) > 0", see hasRecord.
 const (
 	unfoldNotes = `WITH folded AS (
 	SELECT id, note_names, note_bodies FROM reparto.outcome WHERE id = ANY($1::text[]) AND note_names IS NOT NULL FOR UPDATE),
@@ -124,10 +123,10 @@ SELECT id, journal, function, owner, state, forget_at, reparto.drop_on(forget_at
 FROM ended e, LATERAL (SELECT array_agg(name), array_agg(body) FROM reparto.note WHERE task = ANY(ARRAY[e.id]) AND NOT e.large) n (names, bodies)`
 
 	// changedNotes selects the notes of those tasks ($1) whose record is stored as expected ($2) in the
-	// table that replaces TASKS. So it needs no answer of the balancer to skip changes that were in
+	// rows that replace TASKS. So it needs no answer of the balancer to skip changes that were in
 	// conflict. $3 has the number of each note's task.
 	changedNotes = `WITH stored AS (SELECT ARRAY(
-	SELECT u.record = ANY(ARRAY(SELECT t.record FROM TASKS t WHERE t.id = ANY(ARRAY[u.id])))
+	SELECT u.record = ANY(ARRAY(SELECT record TASKS))
 	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
 ` + selectChanged
 	selectChanged = `changed AS (
@@ -227,7 +226,10 @@ func (w *taskNotes) QueueChanges(b *pgx.Batch) {
 	}
 }
 
-var changedTasks, changedOutcomes = strings.Replace(changedNotes, "TASKS", "reparto.task", 1), strings.Replace(changedNotes, "TASKS", "reparto.outcome", 1)
+var (
+	changedTasks    = strings.Replace(changedNotes, "TASKS", newestTask, 1)
+	changedOutcomes = strings.Replace(changedNotes, "TASKS", "FROM reparto.outcome WHERE id = ANY(ARRAY[u.id])", 1)
+)
 
 // queue changes the notes that a statement like changedNotes selects. condition is its $2.
 func (c *noteChanges) queue(b *pgx.Batch, selection string, condition any) {
@@ -265,7 +267,7 @@ func readNotes(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[str
 
 // heldNotes is like changedNotes, for those tasks ($1) that are unfinished in one of some journals ($2).
 const heldNotes = `WITH stored AS (SELECT ARRAY(
-	SELECT ARRAY(SELECT t.journal FROM reparto.task t WHERE t.id = ANY(ARRAY[u.id]) AND length(t.record) > 0) && $2::int[]
+	SELECT ARRAY(SELECT journal ` + newestTask + `) && $2::int[]
 	FROM unnest($1::text[]) WITH ORDINALITY u (id, number) ORDER BY number) AS tasks),
 ` + selectChanged
 

@@ -2,9 +2,11 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
@@ -16,10 +18,19 @@ import (
 const orphanStep = 1000
 
 const (
-	deleteOrphans = `WITH noted AS (SELECT ARRAY(SELECT u FROM unnest($1::text[]) u, LATERAL (SELECT FROM reparto.note WHERE task = u LIMIT 1) n) AS ids)
-DELETE FROM reparto.note WHERE ctid = ANY(ARRAY(SELECT ctid FROM reparto.note WHERE task = ANY(ARRAY(SELECT unnest(ids) FROM noted
+	// orphaned has those of the tasks $1 whose notes are orphans.
+	orphaned = `WITH noted AS (SELECT ARRAY(SELECT u FROM unnest($1::text[]) u, LATERAL (SELECT FROM reparto.note WHERE task = u AND name > ` + afterName + ` LIMIT 1) n) AS ids),
+orphaned (id) AS (SELECT unnest(ids) COLLATE "C" FROM noted
 	EXCEPT SELECT id FROM reparto.task WHERE id = ANY((SELECT ids FROM noted)::text[]) AND length(record) > 0
-	EXCEPT SELECT id FROM reparto.outcome WHERE id = ANY((SELECT ids FROM noted)::text[]) AND note_names IS NOT NULL)) LIMIT $2))`
+	EXCEPT SELECT id FROM reparto.outcome WHERE id = ANY((SELECT ids FROM noted)::text[]) AND note_names IS NOT NULL)`
+	afterName = `CASE WHEN u = ($1::text[])[1] THEN $3::text ELSE '' END`
+
+	// deleteOrphans deletes the first $2 orphans of the tasks $1, of whose first task only those after the name $3.
+	// If there may be more, it returns the task and the name of the last.
+	deleteOrphans = orphaned + `,
+deleted AS (DELETE FROM reparto.note WHERE ctid = ANY(ARRAY(SELECT n.ctid FROM unnest(ARRAY(SELECT id FROM orphaned ORDER BY id)) u, LATERAL (
+	SELECT ctid FROM reparto.note WHERE task = u AND name > ` + afterName + ` ORDER BY name LIMIT $2) n LIMIT $2)) RETURNING task, name)
+SELECT task, name FROM deleted ORDER BY task, name OFFSET $2 - 1`
 
 	// selectNoted takes one step in the index for each task with notes after the ID $1.
 	selectNoted = `WITH RECURSIVE found (id) AS (SELECT $1::text COLLATE "C" UNION ALL SELECT n.task FROM found, LATERAL (
@@ -31,7 +42,7 @@ SELECT ARRAY(SELECT id FROM found OFFSET 1 LIMIT $2)`
 // with its ID. It must follow the deletions, and precede the other changes of tasks.
 func (t *transaction) queueOrphans(entries []*entry) {
 	if ids := slices.Concat(t.deleted, t.finished, t.unfinished); len(ids) > 0 && t.s.HasNotes() {
-		t.batch.Queue(deleteOrphans, ids, orphanStep)
+		t.batch.Queue(deleteOrphans, ids, orphanStep, "")
 	}
 	var reused []string
 	now := time.Now()
@@ -45,19 +56,24 @@ func (t *transaction) queueOrphans(entries []*entry) {
 	}
 }
 
-// sweepNotes deletes all orphans, some at a time.
+// sweepNotes deletes all orphans, some at a time. Each statement begins where the one before has ended, since
+// an old snapshot keeps the entries before that.
 func sweepNotes(ctx context.Context, db *pgxpool.Pool) error {
 	for after := ""; ; {
 		var ids []string
 		if err := db.QueryRow(ctx, selectNoted, after, orphanStep).Scan(&ids); err != nil || len(ids) == 0 {
 			return err
 		}
-		tag, err := db.Exec(ctx, deleteOrphans, ids, orphanStep)
-		if err != nil {
-			return err
-		}
-		if tag.RowsAffected() < orphanStep {
-			after = ids[len(ids)-1]
+		after = ids[len(ids)-1]
+		for id, name := ids[0], ""; ; {
+			ids = ids[slices.Index(ids, id):]
+			err := db.QueryRow(ctx, deleteOrphans, ids, orphanStep, name).Scan(&id, &name)
+			if errors.Is(err, pgx.ErrNoRows) {
+				break
+			}
+			if err != nil {
+				return err
+			}
 		}
 	}
 }

@@ -53,7 +53,7 @@ AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = '
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-// whileIndexing calls build unless another session builds an index.
+// whileIndexing lifts the time limits of the session, and calls build unless another session builds an index.
 func whileIndexing(ctx context.Context, conn *pgx.Conn, build func() error) error {
 	// A session that waited for this lock would hold a snapshot, for which the index of the
 	// lock's holder waits in turn.
@@ -65,6 +65,9 @@ func whileIndexing(ctx context.Context, conn *pgx.Conn, build func() error) erro
 		return errAgain
 	}
 	defer func() { _, _ = conn.Exec(ctx, "SELECT pg_advisory_unlock($1, 0)", lockIndexes) }() // or the connection has failed
+	if _, err := conn.Exec(ctx, liftLimits(false)); err != nil {
+		return err
+	}
 	return build()
 }
 
@@ -78,7 +81,6 @@ func addKey(ctx context.Context, conn *pgx.Conn, partition string) error {
 	}
 	if !built {
 		for _, sql := range []string{
-			"SET statement_timeout = 0", "SET lock_timeout = 0",
 			"DROP INDEX CONCURRENTLY IF EXISTS reparto." + index, // of an interrupted attempt
 			fmt.Sprintf("CREATE UNIQUE INDEX CONCURRENTLY %s ON reparto.%s (id, drop_on, forget_at)", index, table),
 		} {
@@ -87,8 +89,7 @@ func addKey(ctx context.Context, conn *pgx.Conn, partition string) error {
 			}
 		}
 	}
-	_, err = conn.Exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = 200; ALTER TABLE reparto.%s ADD PRIMARY KEY USING INDEX %s", table, index))
-	return err
+	return alter(ctx, conn, "reparto."+table, fmt.Sprintf("ALTER TABLE reparto.%s ADD PRIMARY KEY USING INDEX %s", table, index))
 }
 
 // deleteRepeats keeps one of several rows that have the same key. They are the same outcome:
@@ -102,10 +103,8 @@ func deleteRepeats(ctx context.Context, conn *pgx.Conn, partition string) error 
 		return err
 	}
 	// A publication allows no deletion without a replica identity.
-	_, err = conn.Exec(ctx, fmt.Sprintf(`SET LOCAL lock_timeout = 200;
-ALTER TABLE %[1]s REPLICA IDENTITY FULL;
+	return alter(ctx, conn, table, fmt.Sprintf(`ALTER TABLE %[1]s REPLICA IDENTITY FULL;
 DELETE FROM %[1]s a WHERE ctid = ANY('%[2]s') AND EXISTS (
 	SELECT FROM %[1]s b WHERE (b.id, b.drop_on, b.forget_at) = (a.id, a.drop_on, a.forget_at) AND b.ctid <> ALL('%[2]s'));
 ALTER TABLE %[1]s REPLICA IDENTITY DEFAULT`, table, repeats))
-	return err
 }

@@ -131,6 +131,14 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 			storetest.Want(t, s, "none", nil)
 			storetest.WantNotes(t, s, "t0", "n1", state.String())
 		}
+		var runs, saved []task.Change
+		for _, id := range ids {
+			r := storetest.Noted("run-"+id, task.Running)
+			runs = append(runs, storetest.New(r))
+			saved = append(saved, storetest.WithNotes(storetest.Later(r, task.Running), "s1", "step"))
+		}
+		storetest.Write(t, s, runs...)
+		storetest.Write(t, s, saved...)
 		storetest.Write(t, s, newTasks(n)...) // looks for outcomes of the same IDs
 		var forgets []task.Change
 		for _, id := range ids {

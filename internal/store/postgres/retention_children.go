@@ -9,6 +9,3 @@ const parentInRecord = `\\205(?:\\200\x01|\\\\|[^\\])([A-Za-z0-9._:@-]+)\\206\x0
 const neededChild = `CASE WHEN ` + isChild + ` THEN EXISTS (SELECT FROM regexp_matches(encode(o.record, 'escape'), $re$` + parentInRecord + `$re$, 'g') parent
 	WHERE EXISTS (SELECT FROM reparto.task t WHERE t.id = ANY(parent) AND length(t.record) > 0)
 	OR o.state = 4 AND EXISTS (SELECT FROM reparto.outcome p WHERE p.id = ANY(parent) AND p.state + 0 <> 4 AND p.forget_at > now())) ELSE false END`
-
-// rescueChildren is like rescueNeeded.
-const rescueChildren = rescue + neededChild

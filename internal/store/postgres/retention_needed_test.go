@@ -14,7 +14,7 @@ import (
 // A join may not have read the failure yet, or may hold an earlier one.
 func TestRetention_FailedDependency_IsKeptOnlyForAnUnfinishedTask(t *testing.T) {
 	url := servers.SharedPostgres(t).Database(t)
-	if _, _, err := Migrate(t.Context(), url, ""); err != nil {
+	if _, err := Migrate(t.Context(), url, MigrateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Open(t.Context(), url, Options{Node: "a"})

@@ -90,7 +90,7 @@ func TestPartition_TableInUse_FailsSoon(t *testing.T) {
 	s := open(t, url, "a")
 	unlock := lockTable(t, url)
 	defer unlock()
-	if err := s.partition(t.Context(), 1); !isCode(err, lockTimeout) {
+	if err := s.partition(t.Context(), 1); !isBusy(err) {
 		t.Errorf("got %v", err)
 	}
 	b := open(t, url, "b") // which has partitions for days

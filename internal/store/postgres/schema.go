@@ -1,11 +1,12 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"embed"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -32,6 +33,7 @@ var steps = []step{
 	{file("4.sql"), 1},
 	{file("5.sql"), 1},
 	{file("6.sql"), 1},
+	{file("7.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -51,9 +53,11 @@ const (
 	lockTables      = 1919250550 // while the tables are created or changed
 	lockMaintenance = 1919250551 // while partitions are created and dropped
 	lockIndexes     = 1919250552 // while a session builds an index
+	lockRescue      = 1919250553 // while a session looks through a partition that is to be dropped
 	lockRecount     = 1919250560 // while the cold tasks of a journal are counted
 )
 
+// meta comes before the first step. migrate leaves out its first statement, since the schema may exist.
 const meta = `CREATE SCHEMA reparto;
 CREATE TABLE reparto.meta (
 	one        bool PRIMARY KEY DEFAULT true CHECK (one),
@@ -61,20 +65,6 @@ CREATE TABLE reparto.meta (
 	reads_from int NOT NULL, -- oldest version of a balancer that can use them
 	cluster    text NOT NULL
 );`
-
-// Migrate creates or changes the tables of a database for this version of the balancer. It
-// returns the version before, 0 if there were no tables, and the version afterwards.
-// Balancers of the previous release can go on working meanwhile. cluster is as in Options.
-func Migrate(ctx context.Context, location, cluster string) (from, to int, err error) {
-	v, err := newServer(location)
-	if err != nil {
-		return 0, 0, err
-	}
-	if from, to, err = v.upgrade(ctx, cmp.Or(cluster, DefaultCluster)); err == nil {
-		err = v.surveyReaders(ctx)
-	}
-	return from, to, v.explain(ctx, "change the tables", err)
-}
 
 // checkTables returns an error unless this version can use the tables.
 func (s *Store) checkTables(ctx context.Context) error {
@@ -95,12 +85,12 @@ func (s *Store) checkTables(ctx context.Context) error {
 		s.upgradeAside(ctx)
 		return nil
 	case from >= oldestUsable:
-		s.o.Log.Warn(`the tables have an older version or lack indexes: listings and large output are slow, before version 4 a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
+		s.o.Log.Warn(`the tables have an older version or lack indexes: listings and large output are slow, before version 7 a long transaction slows down all work, before version 4 a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
 		return nil
 	case !s.o.Migrate:
 		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"client store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
 	}
-	from, to, err = migrate(ctx, conn.Conn(), s.o.Cluster, steps)
+	from, to, err = migrate(ctx, conn.Conn(), s.o.Cluster, steps, keepOlder)
 	if err == nil && from < to {
 		s.o.Log.Info("the tables were created", "database", s.Database, "from_version", from, "to_version", to)
 	}
@@ -111,7 +101,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 func hasIndexes(ctx context.Context, db querier) bool {
 	tables, err := readTables(ctx, db)
 	linked, _ := edgesReady(ctx, db)
-	return tables.complete() && linked && err == nil
+	return tables.plainIndexed && linked && err == nil
 }
 
 func tooNew(version int) error {
@@ -121,13 +111,14 @@ func tooNew(version int) error {
 // version returns the version of the tables, 0 if there are none, the version that this
 // balancer needs, and the oldest one of a balancer that can use the tables.
 func version(ctx context.Context, conn *pgx.Conn, cluster string) (has, needs, readsFrom int, err error) {
-	var schema, ours bool
-	const look = "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'reparto'), EXISTS (SELECT FROM pg_tables WHERE schemaname = 'reparto' AND tablename = 'meta')"
-	if err := conn.QueryRow(ctx, look).Scan(&schema, &ours); err != nil {
+	var used, ours bool
+	const look = `SELECT count(*) > 0, count(*) FILTER (WHERE relname = 'meta') > 0 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE nspname = 'reparto' AND relkind IN ('r', 'p') AND ` + ownRelation
+	if err := conn.QueryRow(ctx, look).Scan(&used, &ours); err != nil {
 		return 0, 0, 0, err
 	}
 	switch {
-	case !schema:
+	case !used:
 		return 0, len(steps), 0, nil
 	case !ours:
 		return 0, 0, 0, errors.New("the database has a schema \"reparto\" that no balancer created: use another database")
@@ -145,34 +136,78 @@ func version(ctx context.Context, conn *pgx.Conn, cluster string) (has, needs, r
 	return has, len(steps), readsFrom, nil
 }
 
-// migrate carries out the missing steps in one transaction.
-func migrate(ctx context.Context, conn *pgx.Conn, cluster string, steps []step) (from, to int, err error) {
+// lockVersion keeps others from changing the tables until tx ends, and returns their version.
+func lockVersion(ctx context.Context, tx pgx.Tx, cluster string) (int, error) {
+	// Another balancer may be at it, for longer than a statement may take. What it has done must be visible.
+	lock := fmt.Sprintf("SET TRANSACTION ISOLATION LEVEL READ COMMITTED; %s; SELECT pg_advisory_xact_lock(%d, 0)", liftLimits(true), lockTables)
+	if _, err := tx.Exec(ctx, lock, pgx.QueryExecModeSimpleProtocol); err != nil {
+		return 0, err
+	}
+	has, _, _, err := version(ctx, tx.Conn(), cluster)
+	return has, err
+}
+
+// migrate carries out the missing steps in one transaction. New tables have the indexes for older balancers
+// only with restoreOlder. If other sessions are in its way, its error satisfies isBusy.
+func migrate(ctx context.Context, conn *pgx.Conn, cluster string, steps []step, older olderIndexes) (from, to int, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		// Another balancer may be at it, for longer than a statement may take.
-		if _, err := tx.Exec(ctx, fmt.Sprintf("SET LOCAL statement_timeout = 0; SELECT pg_advisory_xact_lock(%d, 0)", lockTables), pgx.QueryExecModeSimpleProtocol); err != nil {
-			return err
-		}
-		if from, _, _, err = version(ctx, conn, cluster); err != nil {
+		if from, err = lockVersion(ctx, tx, cluster); err != nil {
 			return err
 		}
 		if to = max(from, len(steps)); from >= to {
 			return nil
 		}
+		if err := actAsOwner(ctx, tx); err != nil {
+			return err
+		}
 		if from == 0 {
-			if _, err := tx.Exec(ctx, meta, pgx.QueryExecModeSimpleProtocol); err != nil {
-				return err
-			}
-			if _, err := tx.Exec(ctx, "INSERT INTO reparto.meta (version, reads_from, cluster) VALUES (0, 0, $1)", cluster); err != nil {
-				return err
-			}
+			err = createMeta(ctx, tx, cluster)
+		} else {
+			err = pauseWrites(ctx, tx)
+		}
+		if err != nil {
+			return err
+		}
+		var all []string
+		if from == 3 { // step 4 looks for tasks before it locks the table for its trigger
+			all = append(all, "LOCK TABLE reparto.note IN SHARE ROW EXCLUSIVE MODE;")
 		}
 		for _, step := range steps[from:] {
-			if _, err := tx.Exec(ctx, step.sql, pgx.QueryExecModeSimpleProtocol); err != nil {
-				return err
-			}
+			all = append(all, step.sql+";")
+		}
+		if from == 0 && older != restoreOlder {
+			all = append(all, dropOlderAtOnce())
+		}
+		if _, err := tx.Exec(ctx, strings.Join(all, "\n"), pgx.QueryExecModeSimpleProtocol); err != nil {
+			return err
 		}
 		_, err := tx.Exec(ctx, "UPDATE reparto.meta SET version = $1, reads_from = greatest(reads_from, $2)", to, steps[to-1].readsFrom)
 		return err
 	})
 	return from, to, err
+}
+
+func createMeta(ctx context.Context, tx pgx.Tx, cluster string) error {
+	if err := createSchema(ctx, tx, "CURRENT_USER"); err != nil {
+		return err
+	}
+	if _, err := tx.Exec(ctx, strings.TrimPrefix(meta, "CREATE SCHEMA reparto;"), pgx.QueryExecModeSimpleProtocol); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, "INSERT INTO reparto.meta (version, reads_from, cluster) VALUES (0, 0, $1)", cluster)
+	return err
+}
+
+// pauseWrites clears the way to all tables, and makes each Write wait at its fence until tx ends. There it has
+// locked no table yet, so tx may lock them in any order.
+func pauseWrites(ctx context.Context, tx pgx.Tx) error {
+	tables, err := allTables(ctx, tx)
+	if err != nil || !slices.Contains(tables, "reparto.journal") {
+		return err
+	}
+	if err := clearWay(ctx, tx, tables); err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1, id) FROM (SELECT id FROM reparto.journal ORDER BY id) j", lockJournal)
+	return err
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgdial"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
@@ -32,7 +34,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 		{"missing", server.URL("nowhere"), Options{Migrate: true}, "create it: createdb nowhere"},
 		{"without tables", server.Database(t), Options{}, `the tables have version 0 (0: none), and this balancer needs 1: run "client store migrate"`},
 		{"of another program", foreign, Options{Migrate: true}, `has a schema "reparto" that no balancer created: use another database`},
-		{"of a newer balancer", newer, Options{Migrate: true}, "the tables have version 9, and this balancer knows up to 6: use a newer balancer"},
+		{"of a newer balancer", newer, Options{Migrate: true}, "the tables have version 9, and this balancer knows up to 7: use a newer balancer"},
 		{"of another cluster", migrated, Options{Cluster: "test"}, `belongs to the cluster "reparto", and this balancer to "test"`},
 		{"without the right to create tables", strings.Replace(limited, "reparto@", "guest@", 1), Options{Migrate: true}, "GRANT CREATE ON DATABASE test"},
 		{"on a server that is down", "postgres://u:secret@" + testkit.FreePort(t) + "/d", Options{}, "check that PostgreSQL runs and listens there"},
@@ -70,9 +72,9 @@ func TestOpen_URLWithoutHost_UsesTheVariablesOfPsql(t *testing.T) {
 func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
-	from, to, err := Migrate(t.Context(), url, "")
-	if err != nil || from != 0 || to != len(steps) {
-		t.Fatalf("migrated from %d to %d, error %v", from, to, err)
+	done, err := Migrate(t.Context(), url, MigrateOptions{})
+	if err != nil || done.From != 0 || done.To != len(steps) {
+		t.Fatalf("%+v, error %v", done, err)
 	}
 	s := open(t, url, "a")
 	storetest.Write(t, s, storetest.New(storetest.Full("t", task.Queued)))
@@ -83,7 +85,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	defer conn.Close(t.Context())
 	later := append(slices.Clone(steps), step{"ALTER TABLE reparto.task ADD note text", 1})
 	for range 2 { // the second time has nothing to do
-		if _, to, err = migrate(t.Context(), conn, DefaultCluster, later); err != nil || to != len(later) {
+		if _, to, err := migrate(t.Context(), conn, DefaultCluster, later, restoreOlder); err != nil || to != len(later) {
 			t.Fatalf("migrated to %d, error %v", to, err)
 		}
 	}
@@ -94,7 +96,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	storetest.Want(t, s, "new", storetest.Full("new", task.Queued))
 
 	failing := append(slices.Clone(later), step{"CREATE TABLE reparto.half (); SELECT 1/0", 1})
-	if _, _, err := migrate(t.Context(), conn, DefaultCluster, failing); err == nil {
+	if _, _, err := migrate(t.Context(), conn, DefaultCluster, failing, restoreOlder); err == nil {
 		t.Error("a failing step was ignored")
 	}
 	if has, _, _, err := version(t.Context(), conn, DefaultCluster); err != nil || has != len(later) {
@@ -144,5 +146,19 @@ func TestOpen_PgBouncer_NeedsSessionMode(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestOpen_PoolOfPgBouncerIsFull_NamesIt(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	server := servers.SharedPostgres(t)
+	pooled := strings.Replace(database(t), "127.0.0.1:"+server.Port, server.Pooler(t, "session"), 1)
+	const defaultPoolSize = 20
+	for range defaultPoolSize {
+		run(t, session(t, pooled), "SELECT")
+	}
+	if _, err := Open(t.Context(), pooled+"&connect_timeout=3", Options{}); !errors.Is(err, pgdial.ErrNoAnswer) {
+		t.Errorf("got %v", err)
 	}
 }

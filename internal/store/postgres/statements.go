@@ -10,7 +10,11 @@ import "time"
 // many have come since. For "t.id = u.id" it would then read the whole table, and compare
 // each row with each element of the arrays. "t.id = ANY(ARRAY[u.id])" prevents that, and
 // "t.journal + 0" the use of the index on the journal: only the one on the ID is left.
+// A query that selects only IDs also needs hasRecord.
 const (
+	// hasRecord is always true. It keeps the server from reading all of an index that merely has the IDs.
+	hasRecord = ` AND length(record) > 0`
+
 	insertTasks = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
 SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::bytea[]), unnest($5::smallint[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bytea[])`
 	// insertTasks3 and finishTasks3 are for tables of version 3. The statements for older ones work there
@@ -22,11 +26,22 @@ SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::byt
 	// takeBack deletes tasks that were just inserted although there is an outcome of the
 	// same ID. It must be a statement of its own: the outcome may have been committed while
 	// the insertion waited for the task's end.
-	takeBack = `DELETE FROM reparto.task WHERE id = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]))) RETURNING id`
+	takeBack = `DELETE FROM reparto.task WHERE id = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[])` + hasRecord + `)) RETURNING id`
 
 	updateTasks = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[])) u (id, journal, state, record, messages)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`
+
+	// updateNewest is updateTasks for rows that no other session changes meanwhile, which it would miss. It does not
+	// step over the versions of a row that an old snapshot keeps, one for each step of a run.
+	updateNewest = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
+FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[])) u (id, journal, state, record, messages),
+LATERAL (SELECT ctid, journal ` + newestTask + `) newest (place, journal)
+WHERE t.ctid = newest.place AND newest.journal = u.journal`
+
+	// newestTask ends a subquery for the task u.id. Read backwards, the index leads to its newest version first. With
+	// "id =", the server would ignore the order.
+	newestTask = `FROM reparto.task WHERE id BETWEEN u.id AND u.id ORDER BY id DESC LIMIT 1`
 
 	// finishTasks moves tasks to the outcomes: those that this transaction has inserted with
 	// the state 0 if $8 is true, otherwise all others.
@@ -78,5 +93,5 @@ func takeBackRecent(day, now time.Time) string {
 		days += ", 'infinity'"
 	}
 	return `DELETE FROM reparto.task WHERE id = ANY(ARRAY(
-	SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND drop_on IN (` + days + `))) RETURNING id`
+	SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND drop_on IN (` + days + `)` + hasRecord + `)) RETURNING id`
 }

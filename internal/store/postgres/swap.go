@@ -25,7 +25,8 @@ const (
 inserted AS (
 	INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
 	SELECT $5::text, unnest($6::int[]), unnest($7::text[]), unnest($8::bytea[]), $9::smallint, unnest($10::bytea[]), unnest($11::bytea[]), unnest($12::bytea[]), unnest($13::bytea[]) FROM locked
-	WHERE NOT EXISTS (SELECT FROM reparto.task WHERE id = $5) AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $5)` + skipKnown + `)
+	WHERE NOT EXISTS (SELECT FROM reparto.task WHERE id = $5` + hasRecord + `)
+	AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $5` + hasRecord + `)` + skipKnown + `)
 ` + swapReplace + ` AND EXISTS (SELECT FROM inserted)`
 
 	swapForget = `WITH swapped AS (` + swapReplace + ` RETURNING 1),

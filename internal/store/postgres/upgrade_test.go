@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -40,8 +41,14 @@ func ask(t *testing.T, conn *pgx.Conn, query string) (value string) {
 // It has the failed task "failed".
 func versionOne(t *testing.T) (url string, s *Store) {
 	t.Helper()
+	return ofVersion(t, 1)
+}
+
+// ofVersion is like versionOne, for any version.
+func ofVersion(t *testing.T, version int) (url string, s *Store) {
+	t.Helper()
 	url = servers.SharedPostgres(t).Database(t)
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:1]); err != nil {
+	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:version], restoreOlder); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Open(t.Context(), url, Options{Node: "old"})
@@ -83,7 +90,7 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 		publish)
 	open(t, url, "new")
 	conn := session(t, url)
-	testkit.Eventually(t, "the tables have version 6", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "6" })
+	testkit.Eventually(t, "the tables have version 7", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "7" })
 	for query, want := range map[string]string{
 		withoutIdentity:                       "",
 		"SELECT reads_from FROM reparto.meta": "1",
@@ -111,7 +118,7 @@ func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
 	done := make(chan error, 3)
 	begin := func() {
 		go func() {
-			_, _, err := Migrate(t.Context(), url, "")
+			_, err := Migrate(t.Context(), url, MigrateOptions{})
 			done <- err
 		}()
 	}
@@ -146,8 +153,8 @@ func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
 	if _, err := session(t, url).Exec(t.Context(), "BEGIN; SELECT FROM reparto.outcome"); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps); !isCode(err, lockTimeout) {
-		t.Errorf("got %v, want the end of the wait for a lock", err)
+	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps, restoreOlder); !errors.As(err, new(*inUseError)) {
+		t.Errorf("got %v, want no request for a lock", err)
 	}
 }
 

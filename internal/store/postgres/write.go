@@ -169,6 +169,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	for _, e := range entries {
 		t.counts.Add(e.id, &e.change, conflicts || e.change.Swap != nil)
 	}
+	t.planCounts()
 	t.begin()
 	t.queueReaders(entries)
 	t.notes.Queue(&t.batch, t.journals)

@@ -52,7 +52,28 @@ func (v Server) Config() (*pgx.ConnConfig, error) {
 	} else if c.ValidateConnect == nil { // after a failover, the same name may lead to a reader
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
+	if c.ValidateConnect != nil {
+		c.ValidateConnect = namingFullPool(c.ValidateConnect)
+	}
 	return c, nil
+}
+
+// ErrNoAnswer means that the login has succeeded, and the first query has had no answer in time.
+var ErrNoAnswer = errors.New("the login has succeeded, but no query is answered: " +
+	"if the URL leads to a pooler such as PgBouncer, its pool is full, so raise pool_size for this database")
+
+// namingFullPool explains a timeout of validate. A pooler accepts the login by itself, and lets the first query
+// wait for a free session.
+func namingFullPool(validate pgconn.ValidateConnectFunc) pgconn.ValidateConnectFunc {
+	return func(ctx context.Context, conn *pgconn.PgConn) error {
+		err := validate(ctx, conn)
+		var pg *pgconn.PgError
+		timedOut := err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
+		if timedOut || errors.As(err, &pg) && pg.Message == "query_wait_timeout" {
+			return ErrNoAnswer // pgconn would replace an error that wraps the timeout
+		}
+		return err
+	}
 }
 
 // Connect returns a connection that leaves nothing in the server's session, neither settings

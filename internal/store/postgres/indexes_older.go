@@ -1,0 +1,85 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// olderIndexes says what an upgrade does about the indexes that only older balancers need. With them, each
+// task has one more index entry, and each change of a record is written to all indexes.
+//
+// Without them, meta.grouped and meta.manual_indexed are false. 0.4.0 then lists tasks without the two on the
+// record, or builds them if it may change the tables.
+type olderIndexes int
+
+const (
+	keepOlder olderIndexes = iota // leave them as they are
+	restoreOlder
+	dropOlder
+)
+
+var indexesForOlder = []index{
+	{"task_journal", `reparto.task (journal, id COLLATE "POSIX")`},
+	{"task_by_key", `reparto.task (reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX") WHERE record >= '\x06'`},
+	{"task_manual", `reparto.task ((enqueued * 1), id COLLATE "POSIX") WHERE ` + isManual},
+}
+
+const setOlderFlags = "UPDATE reparto.meta SET grouped = $1, manual_indexed = $1"
+
+// countOlder returns how many of indexesForOlder exist, and how many of these are complete.
+func countOlder(ctx context.Context, db querier) (exist, valid int, err error) {
+	var names []string
+	for _, x := range indexesForOlder {
+		names = append(names, "reparto."+x.name)
+	}
+	err = db.QueryRow(ctx, `SELECT count(*), count(*) FILTER (WHERE indisvalid) FROM pg_index
+WHERE indexrelid IN (SELECT to_regclass(name) FROM unnest($1::text[]) name)`, names).Scan(&exist, &valid)
+	return exist, valid, err
+}
+
+// settled reports whether settle has nothing to do.
+func (o olderIndexes) settled(ctx context.Context, db querier, t tables) (bool, error) {
+	if o == keepOlder || t.version > len(steps) { // a newer balancer may need others
+		return true, nil
+	}
+	exist, valid, err := countOlder(ctx, db)
+	if o == dropOlder {
+		return exist == 0, err
+	}
+	return valid == len(indexesForOlder) && t.grouped && t.manualIndexed, err
+}
+
+// settle builds or drops the indexes beside the writes. All other indexes must be complete.
+func (o olderIndexes) settle(ctx context.Context, conn *pgx.Conn) error {
+	switch o {
+	case keepOlder:
+	case restoreOlder:
+		for _, x := range indexesForOlder {
+			if err := createIndex(ctx, conn, x); err != nil {
+				return err
+			}
+		}
+		_, err := conn.Exec(ctx, setOlderFlags, true)
+		return err
+	case dropOlder:
+		if _, err := conn.Exec(ctx, setOlderFlags, false); err != nil {
+			return err
+		}
+		for _, x := range indexesForOlder {
+			if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS reparto."+x.name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// dropOlderAtOnce returns the statements for tables that their transaction has just created.
+func dropOlderAtOnce() string {
+	sql := "UPDATE reparto.meta SET grouped = false, manual_indexed = false;"
+	for _, x := range indexesForOlder {
+		sql += "DROP INDEX reparto." + x.name + ";"
+	}
+	return sql
+}

@@ -1,0 +1,92 @@
+//go:build unix
+
+package compat
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"reparto/client"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
+)
+
+// TestTables_SharedWithTheFourthRelease_BothFindAllTasks: that release keeps neither the columns key and manual
+// nor the unsettled counts of cold tasks, and has statements for indexes that today's balancer does not need.
+func TestTables_SharedWithTheFourthRelease_BothFindAllTasks(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		migrate []string // flags; nil: today's balancer upgrades the tables
+		old     []string
+	}{
+		"with its indexes":      {},
+		"without its indexes":   {[]string{"--drop-older-indexes"}, []string{"--migrate", "never"}},
+		"it builds its indexes": {[]string{"--drop-older-indexes"}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old, next, url := released(t, "57b4b32f"), today(t), servers.SharedPostgres(t).Database(t)
+			start := func(version programs, node string, more ...string) *balancer {
+				return version.startBalancer(t, anyPort, append(more, "--http", "", "--store", url, "--node", node, "--max-warm-tasks", "200")...)
+			}
+			a := start(old, "a")
+			ids := a.enqueueKinds("before")
+			if c.migrate != nil {
+				if p := next.start(t, "client", append([]string{"store", "migrate", url}, c.migrate...)...); p.Exit() != 0 {
+					t.Fatal(p.Output())
+				}
+			}
+			b := start(next, "b")
+			ids = slices.Concat(ids, a.enqueueKinds("old"), b.enqueueKinds("new"))
+			a.wantKinds(3)
+			b.wantKinds(3)
+
+			b.Kill() // with counts that it has not settled
+			stop(t, a.Process)
+			a = start(old, "b", c.old...)
+			a.wantKinds(3)
+			next.start(t, "worker", "--balancer", a.address)
+			for _, id := range ids {
+				a.await(id, succeeded)
+			}
+		})
+	}
+}
+
+// enqueueKinds enqueues a task with a key, a manual one, and more others than fit into memory. It returns the
+// IDs of those that a worker can run.
+func (b *balancer) enqueueKinds(prefix string) (ids []string) {
+	c := must(client.Dial(b.address))(b.t)
+	defer func() { _ = c.Close() }()
+	for group := range 3 {
+		all := make([]client.DurableTask, 100)
+		for i := range all {
+			all[i] = client.DurableTask{ID: fmt.Sprint(prefix, "-", group, "-", i), Function: "echo", Payload: []byte("x")}
+		}
+		for _, e := range c.EnqueueAll(b.t.Context(), all) {
+			check(b.t, e.Err)
+			ids = append(ids, e.ID)
+		}
+	}
+	b.enqueue(operator, &pb.EnqueueTask{Function: "approve", TaskId: prefix + "-manual", Manual: true})
+	b.enqueue(operator, &pb.EnqueueTask{Function: "echo", TaskId: prefix + "-key", Key: "k"})
+	return append(ids, prefix+"-key")
+}
+
+// wantKinds checks the number of tasks with the key, and of manual ones.
+func (b *balancer) wantKinds(want int) {
+	b.t.Helper()
+	for _, filter := range []*pb.TaskFilter{{Key: "k"}, {Manual: true}} {
+		q, found := &pb.ListTasksRequest{Filter: filter}, 0
+		for more := true; more; more = q.GetPageToken() != "" {
+			page := must(b.tasks().ListTasks(b.t.Context(), q))(b.t)
+			found, q.PageToken = found+len(page.GetTasks()), page.GetNextPageToken()
+		}
+		if found != want {
+			b.t.Errorf("%v: %d tasks, want %d", q, found, want)
+		}
+	}
+}

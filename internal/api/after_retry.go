@@ -177,6 +177,10 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	if err == nil {
 		err = r.one(ctx, t.ID)
 	}
+	if _, damaged := errors.AsType[*dispatch.RefusedError](err); damaged {
+		r.refused.Add(1)
+		return false, nil
+	}
 	if errors.Is(err, dispatch.ErrOutdated) {
 		r.overtaken.Add(1)
 		return false, nil

@@ -123,7 +123,7 @@ func withQuestion(ctx context.Context, graphs Graphs, r *task.Record) (*task.Rec
 		return r, nil
 	}
 	inputs, err := graphs.Dependencies(ctx, r)
-	if errors.Is(err, dispatch.ErrTaskNotFound) { // the inputs are no longer stored
+	if errors.Is(err, dispatch.ErrTaskNotFound) || err == nil && len(inputs) == 0 { // they are gone, or damaged
 		return r, nil
 	} else if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/waits"
 )
 
@@ -43,6 +44,9 @@ func (d dryRetry) note(t *task.Record) {
 
 // obstacle returns why the failed dependencies of a task, or theirs, can't be retried.
 func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
+	if t.Damaged() {
+		return dispatch.ErrDamaged
+	}
 	if err := d.retrier.mayRetryChild(ctx, t); err != nil {
 		return err
 	}

@@ -56,10 +56,14 @@ func (s *Server) openPostgres(ctx context.Context, o *dispatch.Options) (*postgr
 		return nil, errors.New("a balancer that shares its store needs a name")
 	}
 	o.StoreName = redact.URL(location)
+	var onDamage func()
+	if s.metrics != nil {
+		onDamage = s.metrics.StoreDamaged
+	}
 	p, err := postgres.Open(ctx, location, postgres.Options{
 		Node: c.Node, Cluster: c.Name, Address: s.reachable(), Build: s.o.API.Version,
 		Connections: c.Connections, Migrate: !c.KeepTables, Lease: cmp.Or(c.Lease, cluster.DefaultLease), Log: s.o.Log,
-		FailedRetention: o.Balance.FailedRetention,
+		FailedRetention: o.Balance.FailedRetention, OnDamage: onDamage,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)

@@ -2,7 +2,6 @@ package task
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -187,18 +186,16 @@ func (in *Input) encode() []byte {
 	return append(b, in.Result...)
 }
 
-var errDamagedNote = errors.New("it is damaged, or a newer balancer has written it")
-
 // ParseInputs returns the dependencies of a task that has count of them, from the notes that
 // DependencyNotes selects. The results refer to the memory of the notes.
 func ParseInputs(notes []Note, count int) ([]Input, error) {
 	if len(notes) != count {
-		return nil, fmt.Errorf("the store has %d of its %d dependencies", len(notes), count)
+		return nil, fmt.Errorf("%w: the store has %d of its %d dependencies", ErrDamagedNotes, len(notes), count)
 	}
 	inputs := make([]Input, count)
 	for i, n := range notes {
 		if !inputs[i].decode(n.Body) {
-			return nil, fmt.Errorf("note %s: %w", n.Name, errDamagedNote)
+			return nil, fmt.Errorf("%w: %s can't be read", ErrDamagedNotes, n.Name)
 		}
 	}
 	return inputs, nil

@@ -22,6 +22,9 @@ type Record struct {
 	Graced bool
 	// Abandoned says that the task is a child, and its parent had ended when it was read. It is not stored.
 	Abandoned bool
+	// Damage is why parts of the task could not be read; nil if it is whole. It is not stored. An
+	// unfinished task with Damage must fail.
+	Damage error
 	// Due is when a SCHEDULED task may run, or since when a QUEUED task has been waiting.
 	Due time.Time
 	// FailedAttempts count against MaxAttempts. LostAttempts are all attempts that were

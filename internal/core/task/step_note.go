@@ -122,6 +122,7 @@ func (s *Saves) decodeWaits(b []byte) bool {
 
 // ParseSaves reads the notes that one of the queries above has selected. Values and results refer to
 // the memory of the notes.
+// With ErrDamagedNotes, it returns the steps before the damage.
 func ParseSaves(notes []Note) (*Saves, error) {
 	s := &Saves{Outcomes: map[int]Input{}}
 	for _, n := range notes {
@@ -133,15 +134,17 @@ func ParseSaves(notes []Note) (*Saves, error) {
 			ok = err == nil && in.decode(n.Body)
 			s.Outcomes[index] = in
 		case 'd':
-			s.Steps = append(s.Steps, Step{})
-			ok = err == nil && index == len(s.Steps)-1 && s.Steps[index].decode(n.Body)
+			var step Step
+			if ok = err == nil && index == len(s.Steps) && step.decode(n.Body); ok {
+				s.Steps = append(s.Steps, step)
+			}
 		case 'e':
 			ok = s.decodeWaits(n.Body)
 		case 'j': // see RunJournal.RecordsIn
 			ok = true
 		}
 		if !ok {
-			return nil, fmt.Errorf("note %s: %w", n.Name, errDamagedNote)
+			return &Saves{Steps: s.Steps}, fmt.Errorf("%w: %s can't be read, or follows a gap", ErrDamagedNotes, n.Name)
 		}
 	}
 	return s, nil

@@ -142,19 +142,16 @@ func (d *Dispatcher) await(e *balance.Effect) {
 }
 
 // Dependencies returns the dependencies of a stored task, in their order, with the outcomes that
-// it has copied. The error is ErrTaskNotFound or a *StoreError.
+// it has copied; none if its notes are damaged. The error is ErrTaskNotFound or a *StoreError.
 func (d *Dispatcher) Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error) {
 	notes, err := (holder{d}).Notes(ctx, task.DependencyNotes(r.ID))
 	if err != nil {
 		return nil, err
 	}
-	if len(notes[r.ID]) == 0 {
+	if len(notes[r.ID]) == 0 && !r.Damaged() {
 		return nil, ErrTaskNotFound
 	}
-	inputs, err := task.ParseInputs(notes[r.ID], r.After().Count)
-	if err != nil {
-		return nil, &StoreError{err}
-	}
+	inputs, _ := task.ParseInputs(notes[r.ID], r.After().Count) // the task fails of that, and must still be shown
 	return inputs, nil
 }
 

@@ -178,8 +178,8 @@ func (d *Dispatcher) forgettable(ctx context.Context, page []task.Record) (expir
 		lapsed, known := d.state.Lapsed(now, &page[i])
 		d.mu.Unlock()
 		if !known { // the index does not contain the finishing time
-			r, err := d.opt.Store.Get(ctx, page[i].ID)
-			lapsed = err == nil && r != nil && d.lapsed(r)
+			r, err := restOf(d.opt.Store.Get(ctx, page[i].ID))
+			lapsed = err == nil && r != nil && (r.Damage != nil || d.lapsed(r))
 		}
 		if lapsed {
 			expired = append(expired, page[i])

@@ -47,6 +47,10 @@ func (d *Dispatcher) queueDeletion(r *task.Record) (*group, error) {
 	if len(d.committer.retrying[r.ID]) > 0 || !d.state.MayForget(r.ID) {
 		return nil, ErrNotFinished
 	}
-	d.committer.add(task.Change{Forget: r.ID, Was: r.State})
+	deletion := task.Change{Forget: r.ID, Was: r.State}
+	if r.Damage != nil { // the store may have it in another state; no retry can race with this
+		deletion.Was = task.None
+	}
+	d.committer.add(deletion)
 	return d.committer.join(), nil
 }

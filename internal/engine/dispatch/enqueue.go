@@ -189,12 +189,12 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 	return g, pending
 }
 
-// get returns a task from the store, nil if it does not exist, or a *StoreError. It
-// blocks for at most StoreLimit.
+// get returns a task from the store, nil if it does not exist, or a *StoreError. The task may have
+// Damage. It blocks for at most StoreLimit.
 func (d *Dispatcher) get(ctx context.Context, id string) (*task.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
 	defer cancel()
-	r, err := d.opt.Store.Get(ctx, id)
+	r, err := restOf(d.opt.Store.Get(ctx, id))
 	if err != nil {
 		return nil, &StoreError{err}
 	}

@@ -260,6 +260,10 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 		}
 		err = d.runs.replay(f)
 	}
+	if isDamage(err) {
+		d.failDamagedFetch(f, err)
+		return
+	}
 	if err != nil {
 		d.failFetch(f, err)
 		return

@@ -60,7 +60,7 @@ func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 		return err
 	}
 	if i := slices.IndexFunc(inputs, func(in task.Input) bool { return in.State == task.None }); i >= 0 {
-		return fmt.Errorf("the store lacks the outcome of its dependency %s", inputs[i].TaskID)
+		return fmt.Errorf("%w: the store lacks the outcome of its dependency %s", task.ErrDamagedNotes, inputs[i].TaskID)
 	}
 	if after.Pipe {
 		a.Payload, a.Blob = inputs[0].Result, inputs[0].Blob

@@ -119,6 +119,9 @@ func (d *Dispatcher) restore(page []task.Record, l *loading) error {
 
 // prepare prepares a stored task for the state.
 func (d *Dispatcher) prepare(r *task.Record, l *loading) {
+	if r.Damage != nil || r.Durable == nil {
+		d.prepareDamaged(r)
+	}
 	if l.last != nil && *l.last == *r.Durable {
 		r.Durable = l.last
 	}

@@ -41,6 +41,9 @@ func (d *Dispatcher) retry(ctx context.Context, id string, unlessOutdated bool) 
 	if r.State != task.Failed && r.State != task.Cancelled && r.State != task.Expired {
 		return nil, ErrNotFinished
 	}
+	if r.Damaged() {
+		return nil, ErrDamaged
+	}
 	if unlessOutdated {
 		newer := newerTasks{d}
 		arrivals, stop := newer.watch(r)

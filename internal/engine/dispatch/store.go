@@ -41,19 +41,20 @@ type Store interface {
 	Forgettable(ctx context.Context, at time.Time, p task.Page) (page []task.Record, next string, err error)
 }
 
-// StoredTasks reads tasks from a Store.
+// StoredTasks reads tasks from a Store. In a page, a task whose record is damaged has task.Record.Damage.
 type StoredTasks interface {
 	// Load returns a page of the unfinished tasks that the balancer holds, in any order,
 	// without payloads and metadata. next is the Page.After of the following page, and
 	// empty after the last one.
 	Load(ctx context.Context, p task.Page) (page []task.Record, next string, err error)
 
-	// Get returns a task with all its data, or nil if it does not exist.
+	// Get returns a task with all its data, or nil if it does not exist. If some of them are
+	// damaged, the error is a *task.DamagedError.
 	Get(ctx context.Context, id string) (*task.Record, error)
 
 	// GetMany returns the existing tasks among ids, in any order and with the same fields
-	// as List. ids must not contain duplicates. If one task can't be read, the whole call
-	// fails.
+	// as List. ids must not contain duplicates. If one task can't be read, and that is
+	// no damage, the whole call fails.
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
 
 	// Notes returns the selected notes of each task that has some, in ascending order of their

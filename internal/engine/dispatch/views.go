@@ -18,9 +18,12 @@ func (d *Dispatcher) Previews(ctx context.Context, ids []string) (map[string][]b
 	return found, nil
 }
 
-// StoredSaves returns the part of a task's Saves that q selects. The error is a *StoreError.
+// StoredSaves returns the part of a task's Saves that q selects, up to any damage. The error is a *StoreError.
 func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery) (*task.Saves, error) {
 	saves, err := (holder{d}).saves(ctx, q)
+	if errors.Is(err, task.ErrDamagedNotes) { // the task fails of that, and must still be shown
+		return saves, nil
+	}
 	if _, wrapped := errors.AsType[*StoreError](err); err != nil && !wrapped {
 		return nil, &StoreError{err}
 	}

@@ -3,7 +3,6 @@ package waits
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -176,7 +175,8 @@ func (r *reading) readNotes(ctx context.Context, waiters []*waiter) error {
 	for _, w := range waiters {
 		inputs, err := task.ParseInputs(notes[w.ID], w.After.Count)
 		if err != nil {
-			return fmt.Errorf("task %s: %w", w.ID, err)
+			r.holder.FailDamaged(w.Key, err)
+			continue
 		}
 		open := make([]string, len(inputs))
 		for i := range inputs {

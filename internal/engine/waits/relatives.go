@@ -2,7 +2,6 @@ package waits
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -122,7 +121,7 @@ func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*w
 			err = r.holder.LoadSaves(w.Key, saves)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("task %s: %w", w.ID, err)
+			r.holder.FailDamaged(w.Key, err)
 		}
 	}
 	return slices.DeleteFunc(waiters, func(w *waiter) bool { return w.role == Child }), nil

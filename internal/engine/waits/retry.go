@@ -75,7 +75,7 @@ func PlanRetry(ctx context.Context, from Reader, root *task.Record) (steps [][]*
 
 // FailedDependencies returns the open dependencies of a task that have ended without a result.
 func FailedDependencies(ctx context.Context, from Reader, r *task.Record) (failed []*task.Record, err error) {
-	if r.Open() == 0 {
+	if r.Open() == 0 || r.Damaged() {
 		return nil, nil
 	}
 	notes, err := from.Notes(ctx, task.DependencyNotes(r.ID))
@@ -85,10 +85,7 @@ func FailedDependencies(ctx context.Context, from Reader, r *task.Record) (faile
 	if len(notes[r.ID]) == 0 { // it was deleted meanwhile
 		return nil, &DependencyError{TaskID: r.ID}
 	}
-	inputs, err := task.ParseInputs(notes[r.ID], r.After().Count)
-	if err != nil {
-		return nil, fmt.Errorf("task %s: %w", r.ID, err)
-	}
+	inputs, _ := task.ParseInputs(notes[r.ID], r.After().Count) // if they are damaged, the retried task fails of that
 	var open []string
 	for i := range inputs {
 		if inputs[i].State == task.None {

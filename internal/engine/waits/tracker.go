@@ -43,8 +43,10 @@ type Holder interface {
 	Get(ctx context.Context, id string) (*task.Record, error)
 	// Resolve gives outcomes to the tasks that wait for them.
 	Resolve(resolved []Resolution)
-	// LoadSaves answers Tracker.ReadSaves. After an error, the notes are read again later.
+	// LoadSaves answers Tracker.ReadSaves. The error says that the notes are damaged.
 	LoadSaves(key uint64, saves *task.Saves) error
+	// FailDamaged ends a task whose notes are damaged.
+	FailDamaged(key uint64, damage error)
 	// AwaitedChildren returns the children for which a task in the Holder's memory is suspended.
 	AwaitedChildren(id string) []string
 	// Overtakers returns those of the waiting tasks that are first in a line with an older task.

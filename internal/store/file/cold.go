@@ -96,8 +96,7 @@ func (s *Store) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 	})
 }
 
-// ReadCold returns cold tasks, with the same fields as Load. It reports and leaves out those with a
-// damaged record, so that they don't stop their queue. It blocks for the disk.
+// ReadCold returns cold tasks, with the same fields as Load. It blocks for the disk.
 func (s *Store) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
 	shelves, byWake, ids := slices.Clone(q.Shelves), q.ByWake, slices.Clone(q.IDs) // they may still be read after ctx has ended
 	rangeBytes := q.RangeBytes()
@@ -148,6 +147,9 @@ func (c *coldSearch) page(prefix []byte, want task.ColdRange) (page []task.ColdR
 		key, i := c.index.Key(), len(page)
 		page, err = c.add(page, string(key[min(len(prefix)+placeHead, len(key)):]))
 		if len(page) > i {
+			if page[i].Damage != nil {
+				c.placeDamaged(&page[i], prefix, key[len(prefix):])
+			}
 			if left = page[i].CutAt(i, left); page[i].Cut {
 				break
 			}
@@ -168,10 +170,26 @@ func (c *coldSearch) add(page []task.ColdRecord, id string) ([]task.ColdRecord, 
 	r.ID = id
 	err := c.decode(value, r)
 	if errors.Is(err, errDamaged) {
-		c.in.damaged(fmt.Errorf("task %s: %w", id, err))
-		return page[:len(page)-1], nil
+		c.in.salvage(&r.Record, task.None, err)
+		if shelf := r.Cold.Shelf; shelf.Function != "" {
+			r.Function, r.Owner = shelf.Function, shelf.Owner
+		}
+		return page, nil
 	}
 	return page, err
+}
+
+// placeDamaged gives a damaged task the place that its entry has in the index with this prefix, so that
+// the next page can begin there.
+func (c *coldSearch) placeDamaged(r *task.ColdRecord, prefix, place []byte) {
+	var at uint64
+	parseNumbers(place, &at, &r.Seq)
+	if string(prefix) == wakePrefix {
+		r.Cold.Wake = int64(at)
+	} else if shelf, err := c.dec.Shelf(prefix[len(queuePrefix):]); err == nil {
+		r.Cold.At, r.Cold.Shelf = int64(at), shelf
+		r.Function, r.Owner = shelf.Function, shelf.Owner
+	}
 }
 
 func (c *coldSearch) decode(value []byte, r *task.ColdRecord) error {
@@ -184,6 +202,7 @@ func (c *coldSearch) decode(value []byte, r *task.ColdRecord) error {
 		return err
 	}
 	if _, err := c.dec.Record(value, &r.Record, record.All); err != nil {
+		r.Seq = m.seq
 		return err
 	}
 	return c.in.messages(&c.dec, &r.Record)

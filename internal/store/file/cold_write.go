@@ -21,7 +21,7 @@ type coldChanges struct {
 	key     []byte
 }
 
-// read returns the mark under key, or nil. It blocks for the disk.
+// read returns the mark under key, or nil. One that is damaged is zero. It blocks for the disk.
 func (c *coldChanges) read(db *pebble.DB) (_ *mark, err error) {
 	if c.records == nil {
 		if c.records, err = db.NewIter(&pebble.IterOptions{LowerBound: []byte(coldPrefix), UpperBound: after(coldPrefix)}); err != nil {
@@ -33,8 +33,11 @@ func (c *coldChanges) read(db *pebble.DB) (_ *mark, err error) {
 		return nil, c.records.Error()
 	}
 	m, shelf, err := parseMark(value)
+	if err != nil {
+		return &mark{}, nil
+	}
 	m.shelf = string(shelf)
-	return &m, err
+	return &m, nil
 }
 
 // endMarks closes the iterator of markOf.
@@ -56,7 +59,7 @@ func (w *writer) markOf(id string) (*mark, error) {
 		m, err = w.cold.read(w.in.db)
 		return err
 	})
-	if errors.Is(err, errDamaged) || pebble.IsCorruptionError(err) && !errors.Is(err, errGate) {
+	if isDamage(err) {
 		return nil, &refusal{error: fmt.Errorf("what is stored of task %s can't be read: %w", id, err)}
 	}
 	if err == nil && m != nil {
@@ -87,6 +90,9 @@ func (w *writer) unmark(id string) error {
 		return nil
 	}
 	w.cold.marks[id] = nil
+	if m.shelf == "" { // its entries and its count can't be found; reads step over entries without a record
+		return w.delete(coldPrefix, id)
+	}
 	c := w.countOf(m)
 	c.tasks, c.bytes = c.tasks-1, c.bytes-m.bytes
 	return errors.Join(w.delete(coldPrefix, id), w.eachEntry(id, m, w.b.delete))

@@ -196,6 +196,10 @@ func (s *search) reorder(c *cursor) (string, error) {
 	case c.order == task.ByID:
 		r := task.Record{Task: task.Task{ID: c.at.position}}
 		_, err := s.dec.Record(value, &r, record.Listed)
+		if errors.Is(err, errDamaged) { // the page reports it
+			record.Salvage(&r, c.at.state, err)
+			err = nil
+		}
 		return s.q.Order.Position(&r), err
 	case s.q.Order == task.ByID:
 		return c.at.position[task.PositionTimeSize:], nil
@@ -220,7 +224,7 @@ func (s *search) id(c *cursor) string {
 func (s *search) record(c *cursor) (id string, value []byte, err error) {
 	switch id = s.id(c); {
 	case c.it != nil && c.order == task.ByID && c.of == task.None:
-		value, err = c.it.ValueAndErr()
+		value, err = valueAt(c.it)
 		return id, value, err
 	case c.at.state == task.None:
 		s.key = appendKey(s.key[:0], unfinishedPrefix, id)
@@ -237,7 +241,7 @@ func (s *search) record(c *cursor) (id string, value []byte, err error) {
 	if !there {
 		return id, nil, s.records.Error()
 	}
-	value, err = s.records.ValueAndErr()
+	value, err = valueAt(s.records)
 	return id, value, err
 }
 
@@ -249,4 +253,13 @@ func first(cursors []*cursor) (best *cursor) {
 		}
 	}
 	return best
+}
+
+// valueAt returns the value at an iterator. It is not nil even if damage has left it empty.
+func valueAt(it *pebble.Iterator) ([]byte, error) {
+	value, err := it.ValueAndErr()
+	if value == nil {
+		value = []byte{}
+	}
+	return value, err
 }

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -9,11 +10,38 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 )
 
 // errDamaged marks stored values that differ from those written.
 var errDamaged = record.ErrDamaged
+
+// errNoSegment is damage that ends when the file is put back.
+var errNoSegment = fmt.Errorf("is missing: %w", errDamaged)
+
+// isLasting reports whether a read has met damage that no later read can get past.
+func isLasting(err error) bool {
+	return errors.Is(err, errDamaged) && !errors.Is(err, errNoSegment) || isDamage(err)
+}
+
+// decode is d.Record, but reports a damaged record and returns what record.Salvage leaves of it. stored
+// is the final state in its key, or None.
+func (in *instance) decode(
+	d *record.Decoder, value []byte, r *task.Record, want record.Parts, stored task.State,
+) (apart bool, err error) {
+	if apart, err = d.Record(value, r, want); !errors.Is(err, errDamaged) {
+		return apart, err
+	}
+	in.salvage(r, stored, err)
+	d.Apart = d.Apart[:0]
+	return false, nil
+}
+
+func (in *instance) salvage(r *task.Record, stored task.State, damage error) {
+	in.damaged(fmt.Errorf("task %s: %w", r.ID, damage))
+	record.Salvage(r, stored, damage)
+}
 
 // restore is the remedy for a data directory that can't be opened.
 const restore = "keep it as it is, and restore a backup into another directory (docs/operate/durability.md, docs/operate/backup.md)"

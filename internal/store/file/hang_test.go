@@ -103,7 +103,7 @@ func TestClose_DiskHangs_Returns(t *testing.T) {
 	}
 }
 
-// TestWrite_DamagedRecord_RefusesOnlyItsChanges: changes that need the damaged record are refused, and all others
+// TestWrite_DamagedRecord_RefusesOnlyItsChanges: a change that needs the damaged record is refused, and all others
 // are written.
 func TestWrite_DamagedRecord_RefusesOnlyItsChanges(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
@@ -115,13 +115,13 @@ func TestWrite_DamagedRecord_RefusesOnlyItsChanges(t *testing.T) {
 	}
 	for range 2 {
 		verdicts, err := s.Write(t.Context(), []task.Change{
-			{Forget: "bad"}, storetest.Later(queued("bad"), task.Failed), storetest.Later(storetest.Full("good", task.Running), task.Queued),
+			storetest.Later(queued("bad"), task.Failed), storetest.Later(storetest.Full("good", task.Running), task.Queued),
 		})
-		if err != nil || len(verdicts) != 3 {
+		if err != nil || len(verdicts) != 2 {
 			t.Fatal(verdicts, err)
 		}
 		for i, v := range verdicts {
-			if refused := i < 2; refused != (v.Code == task.Refused) || refused != strings.Contains(v.Reason, "the data is damaged") {
+			if refused := i == 0; refused != (v.Code == task.Refused) || refused != strings.Contains(v.Reason, "the data is damaged") {
 				t.Errorf("change %d: %+v", i, v)
 			}
 		}

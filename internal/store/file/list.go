@@ -107,6 +107,10 @@ func (in *instance) fillPage(ctx context.Context, s *search, cursors []*cursor) 
 		r, matches := task.Record{Task: task.Task{ID: id}}, false
 		if value != nil && err == nil {
 			matches, err = matching(&s.dec, value, &r, s.q)
+			if errors.Is(err, errDamaged) {
+				in.salvage(&r, c.at.state, err)
+				matches, err = s.q.Matches(&r), nil
+			}
 		}
 		matches = matches && (c.of == task.None || c.of == r.State) // else the entry is left over
 		if matches && err == nil && len(s.q.Metadata) > 0 {
@@ -134,10 +138,8 @@ func (in *instance) fillPage(ctx context.Context, s *search, cursors []*cursor) 
 func matching(d *record.Decoder, value []byte, r *task.Record, q *task.Query) (bool, error) {
 	if q.Function != "" || q.State != task.None {
 		var head task.Record
-		if _, err := d.Record(value, &head, record.Head); err != nil {
-			return false, err
-		}
-		if q.Function != "" && head.Function != q.Function || q.State != task.None && head.State != q.State {
+		_, err := d.Record(value, &head, record.Head) // the second decoding has the error again
+		if err == nil && (q.Function != "" && head.Function != q.Function || q.State != task.None && head.State != q.State) {
 			return false, nil
 		}
 	}
@@ -161,6 +163,10 @@ func (in *instance) matchesMetadata(d *record.Decoder, r *task.Record, q *task.Q
 		matches = q.MatchesMetadata(metadata)
 		return err
 	})
+	if isLasting(err) {
+		in.damaged(fmt.Errorf("task %s: %w", r.ID, err))
+		return false, read, nil
+	}
 	return matches, read, err
 }
 

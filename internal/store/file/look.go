@@ -1,7 +1,9 @@
 package file
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -123,7 +125,9 @@ func (w *writer) look(id string, forget bool) error {
 	if !seen && (forget || unsure) {
 		old := task.Record{Task: task.Task{ID: id}}
 		there, _, err := w.read(w.unfinishedKey(id), &old, record.All)
-		if err != nil && (!unsure || !errors.As(err, new(*refusal))) { // the rest of a failed write is replaced unread
+		if forget && errors.Is(err, errDamaged) {
+			w.dropMessages, w.dec.Apart, old = true, nil, task.Record{}
+		} else if err != nil && (!unsure || !errors.As(err, new(*refusal))) { // the rest of a failed write is replaced unread
 			return err
 		}
 		if there && err == nil {
@@ -136,7 +140,7 @@ func (w *writer) look(id string, forget bool) error {
 			}
 		}
 	}
-	w.dropMessages = forget && (seen || unsure)
+	w.dropMessages = w.dropMessages || forget && (seen || unsure)
 	w.drop = append(w.drop, unfinished)
 	if seen {
 		w.drop = append(w.drop, keys.done, keys.forget, appendKey(nil, resultPrefix, id))
@@ -175,6 +179,9 @@ func (w *writer) lookFinished(state task.State, id string, forget bool) (there b
 		want = record.All
 	}
 	there, apart, err := w.read(key, &old, want)
+	if forget && errors.Is(err, errDamaged) {
+		return true, w.dropDamaged(key, &old, state)
+	}
 	if err != nil || !there {
 		return false, err
 	}
@@ -188,6 +195,26 @@ func (w *writer) lookFinished(state task.State, id string, forget bool) (there b
 		err = w.dropNotes(&old)
 	}
 	return true, err
+}
+
+// dropDamaged collects the keys of a finished task whose record, under key, could only be decoded in
+// part. Entries may stay in the indexes of listings, which step over them. But one in the retention
+// index would delete a later task of this ID, so it searches all of that.
+func (w *writer) dropDamaged(key []byte, part *task.Record, state task.State) error {
+	part.State = state
+	w.drop = indexKeys(append(w.drop, bytes.Clone(key), appendKey(nil, resultPrefix, part.ID)), part)
+	w.dropMessages = true
+	var due [][]byte
+	err := w.blocking(func() error {
+		return w.in.scan(context.WithoutCancel(w.s.room.life), forgetPrefix, "", func(rest string, _ []byte) error {
+			if head := forgetKeyHead - len(forgetPrefix); len(rest) > head && rest[head:] == part.ID {
+				due = append(due, []byte(forgetPrefix+rest))
+			}
+			return nil
+		})
+	})
+	w.drop = append(w.drop, due...)
+	return err
 }
 
 // read reads a record. A damaged record refuses only the change that needs it. Any

@@ -29,7 +29,7 @@ func (in *instance) load(ctx context.Context, p task.Page) (page []task.Record, 
 			return errPageFull
 		}
 		r := task.Record{Task: task.Task{ID: id}}
-		_, err := d.Record(value, &r, record.All)
+		_, err := in.decode(&d, value, &r, record.All, task.None)
 		if err == nil {
 			err = in.messages(&d, &r)
 		}
@@ -84,7 +84,7 @@ func (in *instance) size(r *task.Record) error {
 		r.PayloadBytes = len(t.Payload)
 		return err
 	})
-	if errors.Is(err, errDamaged) { // it is reported when the task is read
+	if errors.Is(err, errDamaged) || isDamage(err) { // it is reported when the task is read
 		return nil
 	}
 	return err
@@ -121,7 +121,8 @@ func (in *instance) scan(ctx context.Context, prefix, from string, f func(rest s
 	return it.Error()
 }
 
-// Get returns a task with its payload, or nil if there is none. It blocks for the disk.
+// Get returns a task with its payload, or nil if there is none. The error may be a
+// *task.DamagedError. It blocks for the disk.
 func (s *Store) Get(ctx context.Context, id string) (*task.Record, error) {
 	r, err := reading(ctx, s, func(in *instance) (*task.Record, error) { return in.get(id) })
 	if err != nil && err != errClosed {
@@ -214,18 +215,25 @@ func (in *instance) get(id string) (*task.Record, error) {
 		if r == nil || err != nil {
 			return nil, err
 		}
+		if r.Damage != nil {
+			return nil, &task.DamagedError{Rest: r, Cause: r.Damage}
+		}
 		if apart {
 			there, err := in.body([]byte(resultPrefix+id), func(v []byte) error {
 				r.Outcome.Result = append([]byte(nil), v...)
 				return nil
 			})
+			if !there && err == nil {
+				err = in.checkResult(id)
+			}
+			if isLasting(err) {
+				r.LoseOutcome(err)
+				return nil, &task.DamagedError{Rest: r, Cause: err}
+			}
 			if err != nil {
 				return nil, err
 			}
 			if !there {
-				if err := in.checkResult(id); err != nil {
-					return nil, err
-				}
 				continue // a concurrent write retried or deleted the task
 			}
 		}
@@ -233,6 +241,10 @@ func (in *instance) get(id string) (*task.Record, error) {
 			return nil, err
 		}
 		there, err := in.body([]byte(contentPrefix+id), func(v []byte) error { return d.Content(v, &r.Task) })
+		if isLasting(err) {
+			r.Payload, r.Metadata, r.Damage = nil, nil, err
+			return nil, &task.DamagedError{Rest: r, Cause: err}
+		}
 		if there || err != nil {
 			return r, err
 		}
@@ -247,7 +259,7 @@ func (in *instance) get(id string) (*task.Record, error) {
 func (in *instance) checkResult(id string) (err error) {
 	now, release := in.snapshot()
 	defer func() { err = errors.Join(err, release()) }()
-	_, apart, err := findIn(now, &record.Decoder{}, id, record.All)
+	_, apart, err := in.findIn(now, &record.Decoder{}, id, record.All)
 	if !apart || err != nil {
 		return err
 	}
@@ -260,7 +272,7 @@ func (in *instance) checkResult(id string) (err error) {
 // find returns a task's record with the wanted parts, or nil if there is none. It also
 // finds a task that is moved at the same time.
 func (in *instance) find(d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
-	if r, apart, err = findIn(in.view, d, id, want); r != nil || err != nil {
+	if r, apart, err = in.findIn(in.view, d, id, want); r != nil || err != nil {
 		return r, apart, err
 	}
 	// The content never moves. A snapshot takes the database's main lock, so only this rare
@@ -269,7 +281,7 @@ func (in *instance) find(d *record.Decoder, id string, want record.Parts) (r *ta
 		return nil, false, err
 	}
 	now, release := in.snapshot()
-	r, apart, err = findIn(now, d, id, want)
+	r, apart, err = in.findIn(now, d, id, want)
 	return r, apart, errors.Join(err, release())
 }
 
@@ -284,10 +296,11 @@ func (in *instance) snapshot() (_ pebble.Reader, release func() error) {
 
 // findIn looks for a record under one key after the other. It looks among the unfinished tasks
 // twice, since a task may be retried meanwhile, and older ones may lack a content key.
-func findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
+func (in *instance) findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
+	stored := task.None // the final state of the key that is being read
 	read := func(v []byte) (err error) {
 		r = &task.Record{Task: task.Task{ID: id}}
-		apart, err = d.Record(v, r, want)
+		apart, err = in.decode(d, v, r, want, stored)
 		return err
 	}
 	unfinished := []byte(unfinishedPrefix + id)
@@ -295,12 +308,13 @@ func findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (
 		return r, apart, err
 	}
 	var key []byte
-	for _, state := range finishedStates {
-		key = appendFinishedKey(key[:0], state, id)
+	for _, stored = range finishedStates {
+		key = appendFinishedKey(key[:0], stored, id)
 		if there, err := valueIn(db, key, read); there || err != nil {
 			return r, apart, err
 		}
 	}
+	stored = task.None
 	if there, err := valueIn(db, appendKey(key[:0], coldPrefix, id), read); there || err != nil {
 		return r, apart, err
 	}

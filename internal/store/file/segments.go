@@ -180,7 +180,7 @@ func (in *instance) bodyHead(key []byte, size int64, f func([]byte) error) (ther
 			return there, err
 		}
 		if ref == missing {
-			return true, fmt.Errorf("%s is missing: %w", segment.Name(ref.Segment), errDamaged)
+			return true, fmt.Errorf("%s %w", segment.Name(ref.Segment), errNoSegment)
 		}
 		if end := in.segments.synced.Load(); ref.Segment > end.Segment || ref.Segment == end.Segment && ref.Offset >= end.Size {
 			in.gate.awaitSync()

@@ -16,7 +16,7 @@ const maxBatch = 512 << 20
 
 // Write returns once all accepted changes are on disk. It returns a verdict for each
 // change, or nil if all are stored. It refuses changes that are larger than
-// Options.MaxValue, that fail task.Change.Check, or whose stored record is damaged, and
+// Options.MaxValue, that fail task.Change.Check, or that revive a damaged record, and
 // new tasks for which the disk lacks space. It postpones outcomes for which it does.
 //
 // A Write of up to 512 MiB is atomic: after a crash or an error, all accepted changes are

@@ -43,15 +43,18 @@ GROUP BY shelf HAVING sum(tasks) > 0`, journals)
 		return nil, err
 	}
 	var d record.Decoder
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c task.ShelfCount, err error) {
-		var name []byte
-		var lastSeq int64
-		if err = row.Scan(&name, &c.Tasks, &c.Bytes, &lastSeq); err == nil {
-			c.Shelf, err = d.Shelf(name)
+	all := []task.ShelfCount{} // not nil; see Store.Shelves
+	var c task.ShelfCount
+	var name []byte
+	var lastSeq int64
+	_, err = pgx.ForEachRow(rows, []any{&name, &c.Tasks, &c.Bytes, &lastSeq}, func() error {
+		if shelf, damage := d.Shelf(name); damage == nil { // else its tasks fail when their time has come
+			c.Shelf, c.LastSeq = shelf, uint64(lastSeq)
+			all = append(all, c)
 		}
-		c.LastSeq = uint64(lastSeq)
-		return c, err
+		return nil
 	})
+	return all, err
 }
 
 // recount makes the tasks warm that have left the state in which they became cold, and those in

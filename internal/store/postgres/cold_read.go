@@ -62,6 +62,9 @@ func (s *Store) readCold(ctx context.Context, journals []int32, q *task.ColdQuer
 	if err := s.reads.SendBatch(ctx, &b).Close(); err != nil {
 		return nil, err
 	}
+	if err := s.salvageCold(ctx, slices.Concat(shelves, others)...); err != nil {
+		return nil, err
+	}
 	for i, want := range q.Shelves {
 		shelves[i] = merged(shelves[i], want.Limit, (*task.ColdRecord).OnShelf)
 	}
@@ -77,8 +80,10 @@ func (s *Store) intoPages(pages [][]task.ColdRecord) func(pgx.Rows) error {
 		var shelf pgtype.DriverBytes
 		var r task.ColdRecord
 		_, err := pgx.ForEachRow(rows, []any{&n, &w.id, &w.journal, &w.record, &w.messages, &shelf, &r.Cold.At, &r.Cold.Wake, &r.Cold.Bytes, &r.Cut}, func() (err error) {
-			if r.Cold.Shelf, err = d.Shelf(shelf); err == nil {
-				r.Record, err = w.task(s, &d, record.All)
+			r.Record, err = w.task(s, &d, record.All)
+			var damage error
+			if r.Cold.Shelf, damage = d.Shelf(shelf); damage != nil {
+				r.Damage = damage
 			}
 			pages[n] = append(pages[n], r)
 			return err

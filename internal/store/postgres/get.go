@@ -27,10 +27,12 @@ type get struct {
 
 	found *task.Record
 	err   error
+	// badMetadata is why found lacks its metadata.
+	badMetadata error
 }
 
 // Get returns a task with its payload, or nil if there is none. If the task is unfinished,
-// its Journal says which balancer holds it.
+// its Journal says which balancer holds it. The error may be a *task.DamagedError.
 //
 // Calls that arrive during a query share the next one: to open all partitions costs the
 // server much more than to read a task.
@@ -112,6 +114,8 @@ func (s *Store) answer(calls []*get) {
 		}
 		if err != nil {
 			g.found, g.err = nil, err
+		} else if g.found != nil {
+			g.found, g.err = s.whole(ctx, g.found, g.badMetadata)
 		}
 		close(g.done)
 	}
@@ -140,9 +144,11 @@ func (s *Store) readTasks(ctx context.Context, calls []*get) error {
 				return err
 			}
 			r, err := w.task(s, &d, record.All)
-			if g.err = err; err == nil {
-				g.found = &r
+			if g.err = err; err != nil {
+				continue
 			}
+			g.found = &r
+			r.Metadata, g.badMetadata = w.decodeMetadata(&d)
 		}
 	}
 	return rows.Err()

@@ -81,13 +81,22 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 		if err != nil {
 			return nil, "", err
 		}
-		if q.Matches(&r) && q.MatchesMetadata(r.Metadata) {
+		metadata, _ := w.decodeMetadata(&d) // damaged metadata match no condition, and Get reports them
+		if (r.Damage != nil || q.Matches(&r)) && q.MatchesMetadata(metadata) {
 			r.ListedAttempt = r.LastAttempt()
-			r.Attempts, r.Metadata, r.PayloadBytes, r.CountedLost = nil, nil, 0, r.LostAttempts
+			r.Attempts, r.PayloadBytes, r.CountedLost = nil, 0, r.LostAttempts
 			found = append(found, candidate{&r, position})
 		}
 	}
-	return found, cut, rows.Err()
+	if err := rows.Err(); err != nil {
+		return nil, "", err
+	}
+	for _, c := range found {
+		if err := s.salvage(ctx, c.Record); err != nil {
+			return nil, "", err
+		}
+	}
+	return slices.DeleteFunc(found, func(c candidate) bool { return c.Damage != nil && !q.Matches(c.Record) }), cut, nil
 }
 
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which

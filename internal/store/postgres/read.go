@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -26,18 +27,17 @@ type row struct {
 	size     pgtype.Int4 // of the payload
 }
 
-// task decodes the row.
+// task decodes the row, except for its metadata. If the record is damaged, it sets Damage: call
+// Store.salvage then.
 func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record, error) {
 	r := task.Record{Task: task.Task{ID: w.id}}
-	_, err := d.Record(w.record, &r, want)
-	if err == nil && want == record.All {
-		err = record.SetMessages(&r, d.Apart, w.messages)
-	}
-	if err == nil && len(w.metadata) > 0 {
-		err = d.Content(w.metadata, &r.Task)
-	}
-	if err != nil {
+	switch _, err := d.Record(w.record, &r, want); {
+	case errors.Is(err, record.ErrDamaged):
+		r.Damage, r.State = err, task.None
+	case err != nil:
 		return r, fmt.Errorf("task %s: %w", w.id, err)
+	case want == record.All:
+		record.SetMessages(&r, d.Apart, w.messages)
 	}
 	r.Payload, r.Outcome.Result = w.payload, w.result
 	if w.size.Valid {
@@ -51,11 +51,22 @@ func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record,
 	return r, nil
 }
 
+// decodeMetadata returns the row's metadata. The error is a record.ErrDamaged.
+func (w *row) decodeMetadata(d *record.Decoder) (map[string]string, error) {
+	if len(w.metadata) == 0 {
+		return nil, nil
+	}
+	return d.Metadata(w.metadata)
+}
+
 // query runs a statement that selects rows into the destinations that fields returns, and
 // appends the tasks to page.
 func (s *Store) query(ctx context.Context, page []task.Record, want record.Parts, fields func(*row) []any, sql string, args ...any) (found []task.Record, err error) {
 	err = retryBroken(ctx, s.reads, func() error {
 		found, err = s.queryOnce(ctx, page, want, fields, sql, args...)
+		for i := len(page); i < len(found) && err == nil; i++ {
+			err = s.salvage(ctx, &found[i])
+		}
 		return err
 	})
 	return found, err
@@ -74,9 +85,6 @@ func (s *Store) queryOnce(ctx context.Context, page []task.Record, want record.P
 		w = row{}
 		if err := rows.Scan(into...); err != nil {
 			return nil, err
-		}
-		if len(w.record) == 0 {
-			continue // see List
 		}
 		r, err := w.task(s, &d, want)
 		if err != nil {

@@ -273,11 +273,11 @@ func (d *Decoder) pairs() (metadata map[string]string) {
 }
 
 // version reads the version of a value. newest is the newest version that can be
-// decoded.
+// decoded. No later release adds one, so any other is damage.
 func (d *Decoder) version(newest byte) byte {
 	v := d.byte()
 	if d.err == nil && (v < encoding || v > newest) {
-		d.err = fmt.Errorf("a stored value has encoding %d, this balancer knows up to %d: %w", v, newest, ErrNewer)
+		d.err = fmt.Errorf("a stored value has encoding %d, this balancer knows up to %d: %w", v, newest, ErrDamaged)
 	}
 	return v
 }

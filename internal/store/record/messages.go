@@ -63,16 +63,20 @@ func AppendMessages(b []byte, c *task.Change) []byte {
 	return b
 }
 
-// SetMessages sets the texts of r from the output of AppendMessages.
-func SetMessages(r *task.Record, apart []Text, messages []byte) error {
+// LostMessage stands for a message that a store does not have. A database that had gone back in time
+// could leave the attempts of release 0.4.0 so.
+const LostMessage = "(the store has lost this message)"
+
+// SetMessages sets the texts of r from the output of AppendMessages. A message that is missing becomes
+// LostMessage, and a stack stays empty.
+func SetMessages(r *task.Record, apart []Text, messages []byte) {
 	for _, t := range apart {
 		text, found := findMessage(messages, t.Key(r))
-		if !found {
-			return ErrDamaged
+		if !found && !t.Stack {
+			text = LostMessage
 		}
 		*t.In(r) = text
 	}
-	return nil
 }
 
 func findMessage(b []byte, key int) (string, bool) {

@@ -1,0 +1,46 @@
+package task
+
+import (
+	"errors"
+	"strings"
+)
+
+// ErrDamagedNotes means that the stored notes of a task can't be decoded, or are not those that its
+// record counts. To read them again is of no use.
+var ErrDamagedNotes = errors.New("its notes are damaged")
+
+// DamagedError is the error of a read that has found one task damaged. To read it again is of no use.
+type DamagedError struct {
+	// Rest is what can be read of the task. Its Damage is set.
+	Rest  *Record
+	Cause error
+}
+
+func (e *DamagedError) Error() string { return e.Cause.Error() }
+
+func (e *DamagedError) Unwrap() error { return e.Cause }
+
+// damagePrefix begins the message of each DamageFailure. It is stored: never change it.
+const damagePrefix = "the task is damaged in the store: "
+
+// DamageFailure returns the failure of a task that can't go on because of damage.
+func DamageFailure(damage error) *Failure {
+	return &Failure{Reason: ReasonStoreRefused, Message: damagePrefix + damage.Error()}
+}
+
+// Damaged reports whether parts of the task can't be read, or it has failed for that reason. Such a
+// task must not run again: it may have lost its payload, its options or its dependencies.
+func (r *Record) Damaged() bool {
+	f := r.Outcome.Failure
+	return r.Damage != nil || f != nil && f.Reason == ReasonStoreRefused && strings.HasPrefix(f.Message, damagePrefix)
+}
+
+// LoseOutcome marks a task as damaged. If it has finished, it counts as FAILED in place of the
+// outcome that can't be read.
+func (r *Record) LoseOutcome(damage error) {
+	r.Damage = damage
+	if r.State.Terminal() {
+		r.State = Failed
+		r.Outcome = Outcome{State: Failed, Attempt: r.Outcome.Attempt, Failure: DamageFailure(damage)}
+	}
+}

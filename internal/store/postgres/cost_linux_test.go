@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
 
 	"reparto/client"
 	"reparto/client/admin"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
@@ -36,6 +38,7 @@ func TestCost_OneTaskAtATime_DoesNotRise(t *testing.T) {
 		run      func(*cluster, int)
 	}{
 		{"plain", cost{5, 1788}, (*cluster).runInTurn},
+		{"awaited", cost{4, 1720}, (*cluster).runAndWait},
 		{"waited", cost{6, 2556}, (*cluster).runAfterWaiting},
 		{"step", cost{4, 593}, (*cluster).runSteps},
 		{"chain", cost{8, 3997}, (*cluster).runChain},
@@ -149,6 +152,25 @@ func (c *cluster) runInTurn(tasks int) {
 	for range tasks {
 		c.enqueue(0, smallTask)
 		c.awaitOutcomes()
+	}
+}
+
+// runAndWait also checks that the caller gets the task as it is stored, although it is not read.
+func (c *cluster) runAndWait(tasks int) {
+	api := pb.NewTaskServiceClient(testkit.Dial(c.t, c.addresses[0]))
+	var last *pb.RunTaskResponse
+	for i := range tasks {
+		t := &pb.EnqueueTask{Function: smallTask.Function, Payload: smallTask.Payload}
+		if i == tasks-1 {
+			t.Metadata, t.Key, t.Priority = map[string]string{"colour": "red"}, "k", 2
+		}
+		var err error
+		last, err = api.RunTask(c.t.Context(), &pb.RunTaskRequest{Task: t})
+		c.must(err)
+	}
+	stored, err := api.GetTask(c.t.Context(), &pb.GetTaskRequest{TaskId: last.GetTask().GetTaskId(), View: pb.TaskView_TASK_VIEW_BASIC})
+	if c.must(err); !proto.Equal(last.GetTask(), stored.GetTask()) {
+		c.t.Errorf("the caller gets %v, and the store has %v", last.GetTask(), stored.GetTask())
 	}
 }
 

@@ -139,6 +139,8 @@ type Explanation struct {
 	FreeSlots int `json:"free_slots"`
 	// StuckSlots is how many of Slots are occupied by handlers that have outlived their attempts.
 	StuckSlots int `json:"stuck_slots"`
+	// Stuck is true if a handler of this task is one of those. It is also set if the task has an outcome.
+	Stuck bool `json:"stuck,omitempty"`
 	// Paused is true if the function is paused; see admin.Admin.Pause.
 	Paused bool `json:"paused"`
 	// Limited is true if the task waits for a limit of its function or its key.
@@ -250,8 +252,8 @@ func infoOf(t *pb.Task) TaskInfo {
 func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 	return Explanation{
 		ID: x.GetTaskId(), State: stateOf(x.GetState()), Text: x.GetExplanation(), Workers: int(x.GetWorkers()), Slots: int(x.GetSlots()),
-		StuckSlots: int(x.GetStuckSlots()),
-		FreeSlots:  int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
+		StuckSlots: int(x.GetStuckSlots()), Stuck: x.GetStuck(),
+		FreeSlots: int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
 		Waiting: waitingOf(x.GetWaiting()), Cause: causeOf(x.GetCause()), WorkersWithoutInputs: int(x.GetWorkersWithoutInputs()),
 		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),

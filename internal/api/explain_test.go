@@ -120,3 +120,12 @@ func TestExplanationToWire_AllFields_AreConverted(t *testing.T) {
 		}
 	}
 }
+
+func TestExplanationToWire_HandlerOfTheTaskIsStuck_SaysSoInEachState(t *testing.T) {
+	for _, state := range []task.State{task.Running, task.Failed} {
+		x := dispatch.Explanation{Record: &task.Record{State: state}, StuckAt: []string{"w1"}}
+		if !explanationToWire(&x).GetStuck() {
+			t.Errorf("%v: stuck is not set", state)
+		}
+	}
+}

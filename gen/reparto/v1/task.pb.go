@@ -4201,7 +4201,7 @@ type RescheduleTasksRequest struct {
 	RunAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
 	Delay      *durationpb.Duration   `protobuf:"bytes,5,opt,name=delay,proto3" json:"delay,omitempty"`
 	TimeToLive *durationpb.Duration   `protobuf:"bytes,6,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// Only the tasks in a backoff: those that are delayed or snoozed keep their times.
+	// Only the tasks of which an attempt has failed or was lost. Delayed ones keep their times.
 	RetriesOnly   bool `protobuf:"varint,7,opt,name=retries_only,json=retriesOnly,proto3" json:"retries_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5185,8 +5185,11 @@ type ExplainTaskResponse struct {
 	// Connected workers that offer the function, but can't get the task because it has inputs;
 	// see Register.notes. They are not among `workers`.
 	WorkersWithoutInputs int32 `protobuf:"varint,47,opt,name=workers_without_inputs,json=workersWithoutInputs,proto3" json:"workers_without_inputs,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// An attempt of this task ended at least a second ago, and its handler has not returned. This is
+	// also set if the task has an outcome. Older balancers never set it.
+	Stuck         bool `protobuf:"varint,48,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainTaskResponse) Reset() {
@@ -5364,6 +5367,13 @@ func (x *ExplainTaskResponse) GetWorkersWithoutInputs() int32 {
 		return x.WorkersWithoutInputs
 	}
 	return 0
+}
+
+func (x *ExplainTaskResponse) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
 }
 
 type RunTaskRequest struct {
@@ -6359,7 +6369,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"error_type\x18\a \x01(\tR\terrorType\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xba\x06\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xd0\x06\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -6386,7 +6396,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0escheduled_time\x18, \x01(\v2\x1a.google.protobuf.TimestampR\rscheduledTime\x12-\n" +
 	"\awaiting\x18- \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x12'\n" +
 	"\x05cause\x18. \x01(\v2\x11.reparto.v1.CauseR\x05cause\x124\n" +
-	"\x16workers_without_inputs\x18/ \x01(\x05R\x14workersWithoutInputs\"l\n" +
+	"\x16workers_without_inputs\x18/ \x01(\x05R\x14workersWithoutInputs\x12\x14\n" +
+	"\x05stuck\x180 \x01(\bR\x05stuck\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +

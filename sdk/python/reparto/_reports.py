@@ -91,6 +91,7 @@ class Explanation:
         schedule_id, scheduled_time: The schedule that has enqueued the task, and the tick.
         waiting, waiting_for: How many dependencies have no outcome, and the first 100 of them.
         cause_id: As in `TaskInfo`.
+        stuck: An attempt ended at least a second ago, and its handler has not returned.
     """
 
     id: str
@@ -115,6 +116,7 @@ class Explanation:
     waiting: int
     waiting_for: tuple[str, ...]
     cause_id: str | None
+    stuck: bool = False
 
 
 def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
@@ -126,6 +128,7 @@ def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
         slots=r.slots,
         free_slots=r.free_slots,
         stuck_slots=r.stuck_slots,
+        stuck=r.stuck,
         workers_without_inputs=r.workers_without_inputs,
         paused=r.paused,
         limited=r.limited,

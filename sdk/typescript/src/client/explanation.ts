@@ -16,6 +16,8 @@ export interface Explanation {
   freeSlots: number;
   /** The slots whose handlers go on although they were cancelled. */
   stuckSlots: number;
+  /** A handler of this task is one of those. */
+  stuck: boolean;
   /** An operator has paused the function. */
   paused: boolean;
   /** The task waits for a limit of its function or its key. */
@@ -46,6 +48,7 @@ export function explanationOf(x: ExplainTaskResponse): Explanation {
     state: nameOfState(x.state),
     text: x.explanation,
     ...{ workers, workersWithoutInputs, slots, freeSlots, stuckSlots, paused, limited },
+    stuck: x.stuck,
     position: Number(x.position),
     behindId: x.behindTaskId || undefined,
     runAt: dateOf(x.runAt),

@@ -40,6 +40,7 @@ from ._errors import (
 )
 from ._filters import TaskFilter
 from ._function import Function, TaskId
+from ._function_limits import Limits, Rate
 from ._graphs import Step
 from ._hooks import Next, PlainNext
 from ._info import Attempt, NoRetry, Progress, RetriedDependents, State, StepInfo, TaskInfo
@@ -94,6 +95,7 @@ __all__ = [
     "FailureReasons",
     "Function",
     "Input",
+    "Limits",
     "Next",
     "NoRetry",
     "NoVerdict",
@@ -107,6 +109,7 @@ __all__ = [
     "PlainNext",
     "ProcessDied",
     "Progress",
+    "Rate",
     "RepartoError",
     "RetriedDependents",
     "Retry",

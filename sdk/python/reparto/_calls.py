@@ -27,6 +27,7 @@ from ._function import (
     target_of,
 )
 from ._graphs import AnyStep, Step
+from ._limit_calls import _LimitCalls
 from ._options import EnqueueOptions, SubmitOptions, TaskOptions
 from ._queries import _Queries
 from ._results import _Results
@@ -41,7 +42,7 @@ P = TypeVar("P")
 R = TypeVar("R")
 
 
-class _Calls(_Results, _Queries):
+class _Calls(_Results, _Queries, _LimitCalls):
     """All methods of `Client`."""
 
     @property

@@ -3,6 +3,8 @@
 from collections.abc import Collection
 
 from ._errors import Code, NoVerdict
+from ._function_limits import features_for, limits_of
+from ._limits_pb2 import SetFunctionLimitsRequest
 from ._server_info_pb2 import ServerInfo
 from .v1 import task_pb2 as pb
 from .v1.schedule_pb2 import PutScheduleRequest
@@ -11,11 +13,16 @@ _OPTIONS = {
     "after": "the option after, or the condition waiting",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
+    "cluster-limits": "the limits scope, key_order and key_debounce",
+    "debounce-max": "the limit key_debounce_max",
     "dependents": "the condition after, or the option include_dependents",
     "error-types": "the condition error_type",
     "failed-retention": "the option failed_retention",
+    "function-defaults": "defaults among the limits",
+    "keep-first": "the limit keep-first",
     "keep-paused": "the option keep_paused",
     "key-filter": "the condition key",
+    "key-patterns": "limits for some keys",
     "keys": "the option key",
     "manual": "manual tasks",
     "output": "the output of tasks",
@@ -40,6 +47,8 @@ def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
 
 def needed_by_request(request: object) -> tuple[str, ...]:
     """Return the features for a call that enqueues no task itself."""
+    if isinstance(request, SetFunctionLimitsRequest):
+        return features_for(limits_of(request.limits))
     if isinstance(request, PutScheduleRequest):
         return needed_by(request.schedule.task) + (("keep-paused",) if request.keep_paused else ())
     used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}

@@ -10,6 +10,8 @@ from . import _keywords
 from ._background import Background
 from ._calls import _Calls
 from ._filters import Order, TaskFilter
+from ._function import AnyFunction
+from ._function_limits import Limits
 from ._info import TaskInfo
 from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
@@ -160,6 +162,14 @@ class _SyncQueries:
     def failure_reasons(self, **filter: Unpack[TaskFilter]) -> FailureReasons:
         """Count the FAILED tasks by function and reason; see `Client.failure_reasons`."""
         return self._block(lambda: self._client.failure_reasons(**filter))
+
+    def set_limits(self, function: AnyFunction, limits: Limits) -> None:
+        """Replace all limits of a function; see `Client.set_limits`."""
+        self._block(lambda: self._client.set_limits(function, limits))
+
+    def get_limits(self, function: AnyFunction) -> Limits:
+        """Return the limits of a function; see `Client.get_limits`."""
+        return self._block(lambda: self._client.get_limits(function))
 
     def _block(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         return self._background.block(call)

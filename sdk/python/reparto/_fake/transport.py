@@ -21,6 +21,7 @@ from .._text import quote
 from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from . import limits
+from .admin import AdminService
 from .attempts import Attempt
 from .calls import TaskService
 from .schedules import ScheduleService
@@ -39,6 +40,7 @@ class FakeTransport:
         self.tasks = Tasks(blobs)
         self.workers = list(workers)
         self._services = {
+            "AdminService": AdminService(),
             "TaskService": TaskService(self.tasks),
             "ScheduleService": ScheduleService(self.tasks),
         }

@@ -1,0 +1,139 @@
+"""The limits of a function, and their messages."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from . import _keywords
+from . import _limits_pb2 as pb
+from ._options import duration
+from ._text import quote
+from ._time import Duration
+
+#: The names of each enum's values, by their numbers in admin.proto. The first is the default.
+_CHOICES = {
+    "on_limit": ("wait", "refuse", "keep-latest", "wait", "keep-first"),
+    "admit": ("all", "would-meet-deadline"),
+    "scope": ("balancer", "cluster", "balancer"),
+    "key_order": ("none", "strict", "none"),
+}
+_COUNTS = "max_running", "key_max_running", "default_max_attempts"
+_DURATIONS = "key_debounce", "key_debounce_max", "default_attempt_timeout", "default_retention"
+
+
+@_keywords.checked
+@dataclass(frozen=True)
+class Rate:
+    """`count` starts in each `per`, evenly spaced. After a pause, `burst` may start at once."""
+
+    count: int
+    per: Duration = 1
+    burst: int = 0
+
+
+@_keywords.checked
+@dataclass(frozen=True, kw_only=True)
+class Limits:
+    """The limits of a function, named like the flags of `client functions limits`.
+
+    0 and None mean no limit. A pattern is a key, or a prefix and *. `Client.get_limits` returns
+    durations as `timedelta`.
+
+    Attributes:
+        max_running, key_max_running: How many tasks run at a time, in all and for each key.
+        rate, key_rate: How often a task starts, in all and for each key.
+        key_max_running_for, key_rate_for: By pattern, what replaces the limit for some keys.
+        key_weights: By pattern, the turns of a key for each turn of an ordinary one.
+        on_limit: What happens to a new task that can't run at once.
+        admit: Whether to refuse a task that is predicted to miss its deadline.
+        scope: Whether the limits hold at each balancer, or for all on a store together.
+        key_order: With "strict", the tasks of a key run one after another.
+        key_debounce, key_debounce_max: Only the last task of a key's burst runs, after this time.
+        default_max_attempts, default_attempt_timeout, default_retention: For tasks without them.
+    """
+
+    max_running: int = 0
+    key_max_running: int = 0
+    rate: Rate | None = None
+    key_rate: Rate | None = None
+    key_max_running_for: Mapping[str, int] = field(default_factory=dict)
+    key_rate_for: Mapping[str, Rate | None] = field(default_factory=dict)
+    key_weights: Mapping[str, int] = field(default_factory=dict)
+    on_limit: Literal["wait", "refuse", "keep-latest", "keep-first"] = "wait"
+    admit: Literal["all", "would-meet-deadline"] = "all"
+    scope: Literal["balancer", "cluster"] = "balancer"
+    key_order: Literal["none", "strict"] = "none"
+    key_debounce: Duration | None = None
+    key_debounce_max: Duration | None = None
+    default_max_attempts: int = 0
+    default_attempt_timeout: Duration | None = None
+    default_retention: Duration | None = None
+
+
+def message(limits: Limits) -> pb.FunctionLimits:
+    """Raise TypeError or ValueError for a value of the wrong kind. The balancer checks ranges."""
+    if not isinstance(limits, Limits):
+        raise TypeError(f"invalid limits {quote(limits)}: give Limits(max_running=..., ...)")
+    fields: dict[str, Any] = {name: getattr(limits, name) for name in _COUNTS}
+    fields |= {name: duration(name, getattr(limits, name)) for name in _DURATIONS}
+    for name, choices in _CHOICES.items():
+        if (choice := getattr(limits, name)) not in choices:
+            raise ValueError(f"invalid {name} {quote(choice)}: give one of {sorted({*choices})}")
+        fields[name] = choices.index(choice)
+    converted = pb.FunctionLimits(
+        rate=_rate(limits.rate), key_rate=_rate(limits.key_rate), **fields
+    )
+    for pattern, most in limits.key_max_running_for.items():
+        converted.key_max_running_for.add(pattern=pattern, max_running=most)
+    for pattern, rate in limits.key_rate_for.items():
+        converted.key_rate_for.add(pattern=pattern, rate=_rate(rate))
+    for pattern, weight in limits.key_weights.items():
+        converted.key_weights.add(pattern=pattern, weight=weight)
+    return converted
+
+
+def limits_of(limits: pb.FunctionLimits) -> Limits:
+    fields: dict[str, Any] = {name: getattr(limits, name) for name in _COUNTS}
+    fields |= {name: getattr(limits, name).ToTimedelta() or None for name in _DURATIONS}
+    for name, choices in _CHOICES.items():
+        number = getattr(limits, name)
+        # `message` refuses the value of a later balancer, so that it is not lost unnoticed.
+        fields[name] = choices[number] if number < len(choices) else f"unknown ({number})"
+    return Limits(
+        rate=_rate_of(limits.rate),
+        key_rate=_rate_of(limits.key_rate),
+        key_max_running_for={each.pattern: each.max_running for each in limits.key_max_running_for},
+        key_rate_for={each.pattern: _rate_of(each.rate) for each in limits.key_rate_for},
+        key_weights={each.pattern: each.weight for each in limits.key_weights},
+        **fields,
+    )
+
+
+def features_for(limits: Limits) -> tuple[str, ...]:
+    """Return those without which a balancer would ignore a limit."""
+    used = {
+        "cluster-limits": limits.scope == "cluster"
+        or limits.key_order == "strict"
+        or limits.key_debounce,
+        "debounce-max": limits.key_debounce_max,
+        "keep-first": limits.on_limit == "keep-first",
+        "key-patterns": limits.key_max_running_for or limits.key_rate_for,
+        "function-defaults": limits.default_max_attempts
+        or limits.default_attempt_timeout
+        or limits.default_retention,
+    }
+    return tuple(feature for feature, value in used.items() if value)
+
+
+def _rate(rate: Rate | None) -> pb.Rate | None:
+    if rate is None:
+        return None
+    if not isinstance(rate, Rate):
+        raise TypeError(f'invalid rate {quote(rate)}: give Rate(50, per="1s")')
+    return pb.Rate(count=rate.count, per=duration("per", rate.per), burst=rate.burst)
+
+
+def _rate_of(rate: pb.Rate) -> Rate | None:
+    return Rate(rate.count, rate.per.ToTimedelta(), rate.burst) if rate.count else None

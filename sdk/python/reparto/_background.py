@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
-from typing import Any, TypeVar
+from concurrent.futures import Future
+from typing import Any, NamedTuple, TypeVar
 
-from . import _green, _status
+from . import _forks, _green, _status
 from ._base import _Base
-from ._endpoint import refuse_fork
 from ._threads import post
 
 T = TypeVar("T")
@@ -19,19 +20,33 @@ T = TypeVar("T")
 _END: Any = object()
 
 
+class _Place(NamedTuple):
+    """A thread or a lock works only in the place that has made it."""
+
+    process: int
+    has_greenlets: bool
+
+
+def _here() -> _Place:
+    return _Place(os.getpid(), _green.has_greenlets())
+
+
 class Background:
     """Runs a client's calls in a thread, from the first of them until `close` or its own end."""
 
     def __init__(self, client: _Base) -> None:
         self._client = client
-        self._lock = threading.Lock()
+        # A lock from before a fork may be held, and one from before a patch blocks all greenlets.
+        self._locks: dict[_Place, threading.Lock] = {}
+        self._place: _Place | None = None  # where the thread was started
         self._background: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
         self._closed = False
 
     def close(self) -> None:
-        with self._lock:
+        here = _here()
+        with self._lock(here):
             background, self._background, self._closed = self._background, None, True
-        if background and background[1].is_alive():  # it is not after a fork
+        if background and self._place == here:
             loop, thread = background
             post(loop, loop.stop)
             thread.join()
@@ -46,10 +61,20 @@ class Background:
             yield item
 
     def block(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        refuse_fork()
-        with self._lock:
+        return outcome_of(self.start(call))
+
+    def start(self, call: Callable[[], Coroutine[Any, Any, T]]) -> Future[T]:
+        """Begin a call. Cancelling the future cancels it."""
+        _forks.refuse_fork()
+        here = _here()
+        with self._lock(here):
             if self._closed:
                 raise _status.closed()
+            if self._place and self._place != here:
+                if self._place.process != here.process:
+                    raise _forks.refusal()
+                self._background = None  # gevent has patched; the real thread idles from now on
+                self._client._leave_loop()
             if not self._background:
                 _green.prepare()
                 loop = asyncio.new_event_loop()
@@ -58,12 +83,19 @@ class Background:
                 )
                 thread.start()
                 weakref.finalize(self, post, loop, loop.stop).atexit = False
-                self._background = loop, thread
-            future = asyncio.run_coroutine_threadsafe(call(), self._background[0])
-        try:
-            return future.result()
-        finally:
-            future.cancel()
+                self._background, self._place = (loop, thread), here
+            return asyncio.run_coroutine_threadsafe(call(), self._background[0])
+
+    def _lock(self, here: _Place) -> threading.Lock:
+        return self._locks.get(here) or self._locks.setdefault(here, threading.Lock())
+
+
+def outcome_of(call: Future[T]) -> T:
+    """Wait for a call. An interruption, such as Ctrl-C, cancels it."""
+    try:
+        return call.result()
+    finally:
+        call.cancel()
 
 
 def _serve(loop: asyncio.AbstractEventLoop, client: _Base) -> None:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+import threading
 import weakref
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
-from threading import get_ident
 from typing import TYPE_CHECKING
 
-from . import _environment, _keywords, _outgoing, _status
+from . import _environment, _forks, _keywords, _outgoing, _status
 from ._connection import Connection
-from ._endpoint import refuse_fork
 from ._environment import DEFAULT_ADDRESS
 from ._options import ClientOptions, TaskOptions
 from ._time import ConnectTimeout, seconds
@@ -51,11 +50,12 @@ class _Base:
         return self._stand_in if self._stand_in and not self._closed else self._connect()
 
     def _connect(self) -> Connection:
-        refuse_fork()
-        connection = self._connection
+        connection = None if _forks.reported else self._connection
         # Cheaper than asyncio.get_running_loop, which makes a system call before Python 3.12.
-        if connection and connection.thread == get_ident() and connection.loop.is_running():
+        thread = threading.get_ident()  # gevent may replace this function after the import
+        if connection and connection.thread == thread and connection.loop.is_running():
             return connection
+        _forks.refuse_fork()
         if self._closed:
             raise _status.closed()
         self._leave_closed_loop()
@@ -73,8 +73,11 @@ class _Base:
     def _leave_closed_loop(self) -> None:
         """No call can continue on a closed loop, so another loop may have the client."""
         if self._connection and self._connection.loop.is_closed():
-            self._connection = None
-            self._abandon()
+            self._leave_loop()
+
+    def _leave_loop(self) -> None:
+        self._connection = None
+        self._abandon()
 
     def _prepare(self, function: str, options: TaskOptions) -> None:
         _outgoing.prepare(self._middleware, function, options)

@@ -20,6 +20,7 @@ from ._info import failure_in, result_of
 from ._store_errors import is_expired
 from ._storing import Storing
 from ._submit import EXPIRY_GRACE, Call, Submitter
+from ._switches import is_on
 from ._threads import post
 from ._time import ConnectTimeout, backoff, milliseconds
 from ._unary import Unary, is_temporary
@@ -70,7 +71,8 @@ class Connection:
         self, function: str, payload: _codecs.Content, returns: Any, options: _options.SubmitOptions
     ) -> Any:
         task = _options.stream_task(function, options)
-        idempotent, wants_file = options.get("idempotent", False), _codecs.is_file(returns)
+        idempotent = is_on("idempotent", options.get("idempotent"))
+        wants_file = _codecs.is_file(returns)
         if wants_file or not isinstance(payload, bytes) or len(payload) > INLINE:
             request = _options.submit_request(task)
             await self._attach(request, payload)

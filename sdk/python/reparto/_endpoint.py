@@ -12,7 +12,7 @@ from typing import Callable, NamedTuple
 
 import grpc
 
-from . import _address, _green, _keywords, _lookup
+from . import _address, _forks, _green, _keywords, _lookup
 from ._credentials import LastGood, clean_token, read_pem, read_token
 from ._status import Unsent
 from ._text import shorten
@@ -29,27 +29,6 @@ _CHANNEL_OPTIONS = [
 # Despite its name, this is the time for connecting to one address: 20 s by default.
 _HURRY = "grpc.min_reconnect_backoff_ms", 2000
 _SUSPECT_FOR = 5.0
-
-_connected = False
-_forked = False
-
-
-def _after_fork() -> None:
-    global _forked
-    _forked = _connected
-
-
-if hasattr(os, "register_at_fork"):  # not on Windows
-    os.register_at_fork(after_in_child=_after_fork)
-
-
-def refuse_fork() -> None:
-    """Raise RuntimeError if a parent process has connected; gRPC could hang in this one."""
-    if _forked:
-        raise RuntimeError(
-            "this process was forked after reparto had connected, and gRPC does not survive a "
-            'fork: connect only after forking, or use multiprocessing.get_context("spawn")'
-        )
 
 
 @_keywords.checked
@@ -127,10 +106,8 @@ class Endpoint:
 
         It tries `addresses` in their order, if there are any, instead of looking up the name.
         """
-        global _connected
-        refuse_fork()
         _green.prepare()
-        _connected = True
+        _forks.note_connection()
         certificates, hurried, target = self.settings()
         options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS, *([_HURRY] if hurried else [])]
         if addresses:

@@ -4,7 +4,7 @@ import os
 
 from ._endpoint import TLS, Endpoint
 from ._options import ClientOptions
-from ._text import quote
+from ._switches import is_on
 
 
 class _Default(str):
@@ -12,9 +12,6 @@ class _Default(str):
 
 
 DEFAULT_ADDRESS: str = _Default("localhost:9090")
-
-_TRUE = {"1", "t", "true", "y", "yes", "on"}
-_FALSE = {"", "0", "f", "false", "n", "no", "off"}
 
 
 def complete(address: str, given: ClientOptions) -> tuple[str, ClientOptions]:
@@ -44,7 +41,7 @@ def endpoint(address: str, options: ClientOptions) -> Endpoint:
         tls=options.get("tls", False),
         token=options.get("token"),
         token_file=options.get("token_file"),
-        insecure=options.get("insecure", False),
+        insecure=is_on("insecure", options.get("insecure")),
     )
 
 
@@ -53,7 +50,4 @@ def _text(name: str) -> str | None:
 
 
 def _flag(name: str) -> bool:
-    value = (_text(name) or "").strip().lower()
-    if value not in _TRUE | _FALSE:
-        raise ValueError(f"invalid REPARTO_{name} {quote(value)}: give true or false")
-    return value in _TRUE
+    return is_on(f"REPARTO_{name}", _text(name))

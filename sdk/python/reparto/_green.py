@@ -13,7 +13,7 @@ def prepare() -> None:
         raise RuntimeError("gRPC hangs under eventlet: use gevent, or the balancer's HTTP port")
     if not (monkey := sys.modules.get("gevent.monkey")):
         return
-    if monkey.is_module_patched("threading"):
+    if has_greenlets():
         _adapt_to_gevent()
     elif monkey.is_module_patched("selectors"):
         raise RuntimeError(
@@ -22,12 +22,20 @@ def prepare() -> None:
         )
 
 
+def has_greenlets() -> bool:
+    """Report whether gevent has made threads greenlets."""
+    monkey = sys.modules.get("gevent.monkey")
+    return bool(monkey and monkey.is_module_patched("threading"))
+
+
 @functools.cache
 def _adapt_to_gevent() -> None:
     import greenlet
     from grpc.experimental.gevent import init_gevent
 
     init_gevent()  # otherwise a greenlet that waits for gRPC blocks all others
+    if uwsgi := sys.modules.get("uwsgi"):
+        _let_uwsgi_exit(uwsgi)
 
     # asyncio records the running loop for each real thread. All greenlets would see ours, so that
     # no second one could start, and Django would refuse to use its database.
@@ -42,3 +50,20 @@ def _adapt_to_gevent() -> None:
             earlier(event, greenlets)
 
     earlier = greenlet.settrace(on_switch)
+
+
+def _let_uwsgi_exit(uwsgi: Any) -> None:
+    """Under gevent, uWSGI skips `atexit`. A thread of gRPC then keeps the process from ending."""
+    from grpc._cython import cygrpc
+
+    earlier = getattr(uwsgi, "atexit", None)
+
+    def at_exit() -> None:
+        try:
+            if earlier:
+                earlier()
+        finally:
+            if end_thread := getattr(cygrpc, "shutdown_await_next_greenlet", None):
+                end_thread()
+
+    uwsgi.atexit = at_exit

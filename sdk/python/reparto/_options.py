@@ -18,6 +18,7 @@ from ._backoff import Backoff
 from ._endpoint import TLS
 from ._function import AnyFunction, target_of
 from ._outgoing import ClientMiddleware
+from ._switches import is_on
 from ._text import quote
 from ._time import Duration, milliseconds, seconds
 from .v1 import task_pb2 as pb
@@ -152,9 +153,9 @@ def stream_task(function: str, options: SubmitOptions) -> pb.StreamTask:
         raise TypeError(f"invalid function {quote(function)}: give its name")
     _keywords.check(options, SubmitOptions.__annotations__, ("payload", "returns"))
     task = pb.StreamTask(function=function, **common(options))
-    if options.get("idempotent") and not task.task_id:
+    if is_on("idempotent", options.get("idempotent")) and not task.task_id:
         task.task_id = new_id()
-    if options.get("fail_fast"):
+    if is_on("fail_fast", options.get("fail_fast")):
         task.fail_fast = True
     if (timeout := options.get("timeout")) is not None:
         task.timeout_ms = max(1, milliseconds(seconds("timeout", timeout)))
@@ -192,7 +193,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),
-        manual=bool(options.get("manual")),
+        manual=is_on("manual", options.get("manual")),
         **common(options),
     )
     if not task.task_id:

@@ -12,6 +12,7 @@ from . import _graphs
 from ._graphs import AnyStep
 from ._info import State, time_of
 from ._options import duration, timestamp
+from ._switches import is_on
 from ._text import quote
 from ._time import Duration
 from .v1 import schedule_pb2 as pb
@@ -146,7 +147,7 @@ def timing_message(timing: Timing) -> pb.Schedule:
         end_time=timestamp("end", timing.get("end")),
         jitter=duration("jitter", timing.get("jitter")),
     )
-    if timing.get("from_start"):
+    if is_on("from_start", timing.get("from_start")):
         if not schedule.every.seconds or not timing.get("start") or timing.get("offset"):
             raise ValueError("from_start needs start and every, and no offset")
         first = schedule.start_time.seconds + bool(schedule.start_time.nanos)  # not before start
@@ -161,13 +162,14 @@ def put_request(id: str, task: AnyStep, options: ScheduleOptions) -> pb.PutSched
         overlap=overlap_value(options.get("overlap")),
         catch_up=_choice("catch_up", options.get("catch_up"), CatchUp),
         catch_up_window=duration("catch_up_window", options.get("catch_up_window")),
-        paused=options.get("paused", False),
+        paused=is_on("paused", options.get("paused")),
         note=options.get("note"),
         pause_after_failures=options.get("pause_after_failures"),
         runs_left=options.get("runs_left"),
     )
     schedule.MergeFrom(timing_message(options))
-    keep_paused, version = options.get("keep_paused", False), options.get("if_version")
+    keep_paused = is_on("keep_paused", options.get("keep_paused"))
+    version = options.get("if_version")
     return pb.PutScheduleRequest(schedule=schedule, if_version=version, keep_paused=keep_paused)
 
 

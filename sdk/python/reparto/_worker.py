@@ -13,9 +13,10 @@ from typing import Any, Callable, Mapping, Sequence, TypeVar, overload
 from . import _environment, _green, _keywords, _lookup, _outgoing, _reload, _signals, _source
 from ._backoff import Backoff
 from ._codecs import Codec
-from ._endpoint import TLS, refuse_fork
+from ._endpoint import TLS
 from ._environment import DEFAULT_ADDRESS
 from ._errors import WorkerError
+from ._forks import refuse_fork
 from ._function import Function, Target, register
 from ._handler import Handler
 from ._hooks import ErrorHook, Hooks, LifeHook, Middleware
@@ -27,6 +28,7 @@ from ._retry_policy import RetryOn, RetryPolicy
 from ._runner import Runner
 from ._runners import Runners
 from ._settings import MAX_SLOTS, Settings, check_range, random_id
+from ._switches import is_on
 from ._text import quote
 from ._threads import post
 from ._time import Duration, seconds
@@ -139,16 +141,16 @@ class Worker:
             tracing=Tracing(tracer_provider, "reparto/worker") if tracer_provider else None,
             client_address=address,
             client_options=access,
-            capture_logs=capture_logs,
+            capture_logs=is_on("capture_logs", capture_logs),
             hooks=Hooks(),
             limits=process_limits,
             cleanup_timeout=seconds("cleanup_timeout", cleanup_timeout),
             start_timeout=seconds("start_timeout", start_timeout or 0),
         )
         self._handlers: dict[str, Handler] = {}
-        if all_addresses:
+        self._all_addresses = is_on("all_addresses", all_addresses)
+        if self._all_addresses:
             _lookup.split(self._settings.endpoint.address)
-        self._all_addresses = all_addresses
         self._runner: Runner | Runners | None = None
         self._stop_early = False
         self._lives: contextlib.AsyncExitStack | None = None  # set from the first hook to the last
@@ -327,7 +329,7 @@ class Worker:
         """
         if _source.intercept_run:
             _source.intercept_run(self)
-        if reload and not _reload.is_supervised():
+        if is_on("reload", reload) and not _reload.is_supervised():
             modules = ["__main__", *map(_source.module_of, self._functions())]
             if status := _reload.supervise(_reload.directories(modules)):
                 raise SystemExit(status)

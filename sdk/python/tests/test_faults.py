@@ -196,6 +196,25 @@ def test_gevent_works_or_is_refused(balancer, python, thread, expected):
     assert expected in output(python("-c", GEVENT.format(thread=thread), balancer.address))
 
 
+LATE_GEVENT = """
+import sys, reparto
+
+client = reparto.Client.sync(sys.argv[1])
+if {used}:
+    client.enqueue("f")
+from gevent import monkey, spawn
+monkey.patch_all()
+print(len({{call.get() for call in [spawn(client.enqueue, "f") for _ in range(10)]}}))
+client.close()
+"""
+
+
+@pytest.mark.parametrize("used", [False, True])
+def test_gevent_may_patch_after_the_client_was_made(balancer, python, used):
+    pytest.importorskip("gevent")
+    assert output(python("-c", LATE_GEVENT.format(used=used), balancer.address)) == "10\n"
+
+
 FORK = """
 import contextlib, os, sys, reparto
 from unittest import mock
@@ -213,6 +232,10 @@ def in_child(action):
 
 in_child(lambda: client.enqueue("f", id="before"))
 
+with contextlib.suppress(TypeError):  # it starts the client's thread, but opens no channel
+    client.enqueue("f", key=7)
+in_child(lambda: client.enqueue("f"))
+
 # The parent gets no real channel: with one, grpcio 1.51 sometimes hangs inside fork itself.
 with mock.patch("grpc.insecure_channel", side_effect=OSError), contextlib.suppress(OSError):
     client.get("before")
@@ -226,7 +249,7 @@ client.close()
 def test_fork_after_connecting_gets_a_clear_error(balancer, python):
     before, *after, parent = output(python("-c", FORK, balancer.address)).splitlines()
     assert (before, parent) == ("before", "parent")
-    assert ["was forked" in line for line in after] == [True, True]
+    assert ["was forked" in line for line in after] == [True] * 3
 
 
 @pytest.mark.parametrize("call", ["enqueue", "submit"])

@@ -100,6 +100,7 @@ class Context(_Steps):
         "_received",
         "_report",
         "_reason",
+        "_noticed",
         "_exit",
         "_task",
         "_interruptible",
@@ -112,6 +113,7 @@ class Context(_Steps):
         "_standing",
         "_run",
         "_observer",
+        "_uploaded",
     )
 
     def __init__(
@@ -132,11 +134,14 @@ class Context(_Steps):
         self._standing: Standing | None = None  # of its session, until the handler begins
         self._run: Run | None = None
         self._observer: Observer | None = None  # of a fake
+        # Why the handler should stop. The SDK reads this, since `cancelled` would set `_noticed`.
         self._reason: str | None = None
+        self._noticed = False  # the user's code has learnt of that stop, and may have acted on it
         self._exit: BaseException | None = None  # of a task or callback that the handler started
         self._task: asyncio.Task[None] | None = None
         self._interruptible = False  # its asyncio task has begun, and no thread runs its handler
         self._wakeup: threading.Event | None = None
+        self._uploaded: tuple[bytes, str] | None = None  # a result and its reference; see Executor
         # For gRPC methods.
         self._on_cancel: Callable[[], None] | None = None
         self._result_metadata: dict[str, str] | None = None
@@ -229,8 +234,12 @@ class Context(_Steps):
 
     @property
     def cancelled(self) -> bool:
-        """Whether the handler should stop. It keeps its slot until it does; its result is void."""
-        return self._reason is not None
+        """Whether the handler should stop. It keeps its slot until it does.
+
+        Once a handler has learnt of its stop, here or by an exception, what it returns is no result.
+        If it returns without having learnt of it, its work is done, and its result is sent.
+        """
+        return self.cancel_reason is not None
 
     @property
     def cancel_reason(self) -> str | None:
@@ -240,15 +249,17 @@ class Context(_Steps):
         "ATTEMPT_TIMEOUT"; "WORKER_STOPPING", after which another worker gets the task; or "PANIC"
         if a task or callback that the handler started has exited.
         """
-        return self._reason
+        if reason := self._reason:
+            self._noticed = True
+        return reason
 
     def raise_if_cancelled(self) -> None:
         """Raise `asyncio.CancelledError` if the handler should stop.
 
         Call it now and then in a plain `def`. An `async def` gets that error at its next `await`.
         """
-        if self._reason is not None:
-            raise asyncio.CancelledError(self._reason)
+        if reason := self.cancel_reason:
+            raise asyncio.CancelledError(reason)
 
     def sleep(self, seconds: float) -> None:
         """Block like `time.sleep`, but raise `asyncio.CancelledError` once the task is cancelled.
@@ -296,7 +307,11 @@ class Context(_Steps):
         if self._sink and (taken := self._sink.emit(self, data)):
             if asyncio._get_running_loop():
                 return asyncio.wrap_future(taken)
-            taken.result()
+            try:
+                taken.result()
+            except asyncio.CancelledError:
+                self._noticed = True
+                raise
         return _DONE
 
     def log(self, message: object, *args: object) -> None:
@@ -345,22 +360,22 @@ class Context(_Steps):
 
     def _suspension(self) -> list[pb.Suspend]:
         """Return what the task waits for, if its handler is suspended."""
-        return self._run.activity.suspension if self._run and not self.cancelled else []
+        return self._run.activity.suspension if self._run and not self._reason else []
 
     def _raise_if_unwound(self, error: BaseException | None) -> None:
         """Raise what takes the place of the handler's result or error, such as `Suspended`."""
-        if self._run and not self.cancelled:
+        if self._run and not self._reason:
             self._run.course.raise_if_unwound(error)
 
     def _settle(self, error: BaseException | None) -> None:
         """Like `_raise_if_unwound`, once that result or error is final."""
-        if self._run and not self.cancelled:
+        if self._run and not self._reason:
             self._run.course.settle(error)
 
     async def _finish(self, error: BaseException | None) -> None:
         """Like `_settle`, but first wait for the steps that still run."""
         if self._run:
-            await self._run.course.finish(error, lambda: self.cancelled)
+            await self._run.course.finish(error, lambda: bool(self._reason))
 
     def _last_record(self) -> LastRecord:
         return self._run.course.last_record if self._run else LastRecord()
@@ -379,6 +394,24 @@ class Context(_Steps):
             self._wakeup.set()
         if on_cancel := self._on_cancel:
             on_cancel()
+
+    def _interrupt(self) -> None:
+        """Cancel the handler's asyncio task, after `_cancel`. Call it on that task's loop."""
+        if self._task and self._interruptible:
+            self._noticed = True
+            self._task.cancel(self._reason)
+
+    def _is_void(self) -> bool:
+        """Report whether what the handler returns may be only a part of its work."""
+        if not self._reason:
+            return False
+        if self._noticed or self._exit:
+            return True
+        return self._run is not None and self._run.activity.is_cut_short()
+
+    def _raise_if_void(self) -> None:
+        if self._is_void():
+            raise asyncio.CancelledError(self._reason)
 
     def _timeout_reason(self) -> str:
         task = self._assignment

@@ -1,6 +1,8 @@
 """Runs one task: fetches its payload, calls its handler, and stores its result."""
 
+import asyncio
 import contextlib
+import contextvars
 import functools
 import os
 import tempfile
@@ -21,6 +23,9 @@ from ._time import ConnectTimeout
 from ._unary import Unary
 from .v1.payload_pb2 import PrepareUploadRequest
 
+#: That of the running handler.
+current_executor: contextvars.ContextVar["Executor"] = contextvars.ContextVar("reparto.executor")
+
 
 class Executor:
     """Owns the threads of plain handlers, and the connection for blobs.
@@ -37,6 +42,7 @@ class Executor:
     ) -> None:
         self._settings = settings
         self._limits = limits
+        self._loop = asyncio.get_running_loop()
         #: Whether the pool may call a handler itself, instead of `run`.
         self.direct = not (settings.tracing or settings.hooks.middleware or settings.limits)
         self._unary = Unary(settings.endpoint, ConnectTimeout(60))
@@ -85,19 +91,21 @@ class Executor:
                 await ctx._finish(error)
                 raise
             await ctx._finish(None)
-            if ctx.cancelled and hasattr(result, "read") and hasattr(result, "close"):
+            if ctx._is_void() and hasattr(result, "read") and hasattr(result, "close"):
                 result.close()
-            ctx.raise_if_cancelled()  # what a handler returns then may be half of its work
+            ctx._raise_if_void()
             stored = await self.store(handler.encode(result), ctx)
         return stored
 
     async def store(self, result: Content, ctx: Context) -> bytes | str:
         """Upload a result if it is large and may be uploaded. Close it if it is a file."""
-        least = self._limits.min_blob if ctx._assignment.upload_result else 0
+        if ctx._uploaded and ctx._uploaded[0] is result:
+            return ctx._uploaded[1]
+        least = self._least_upload(ctx)
         if isinstance(result, bytes) and not 0 < least <= len(result):
             return result
         try:
-            ctx.raise_if_cancelled()
+            ctx._raise_if_void()
             async with self._blobs.source(result) as source:
                 if 0 < least <= source.size:
                     request = PrepareUploadRequest(
@@ -114,6 +122,22 @@ class Executor:
         finally:
             if not isinstance(result, bytes):
                 result.close()
+
+    def store_ahead(self, result: bytes, ctx: Context) -> None:
+        """Do the work of `store` for a plain handler, which must know whether its result fits.
+
+        It blocks, and raises the `Fail` or `Retry` with which the attempt would end.
+        """
+        if 0 < self._least_upload(ctx) <= len(result):
+            stored = asyncio.run_coroutine_threadsafe(self.store(result, ctx), self._loop).result()
+            if isinstance(stored, str):
+                ctx._uploaded = result, stored
+        elif len(result) > (most := self._limits.max_result):
+            raise Fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
+
+    def _least_upload(self, ctx: Context) -> int:
+        """Return the size from which a result is uploaded; 0 if none is."""
+        return self._limits.min_blob if ctx._assignment.upload_result else 0
 
     def _call(self, handler: Handler, ctx: Context, payload: Any) -> Awaitable[Any]:
         in_thread = functools.partial(self._in_thread, handler, ctx)
@@ -170,7 +194,7 @@ def inputs_prefix(pid: int) -> str:
 
 
 def call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:
-    while ctx._standing and not ctx._standing.sure() and not ctx.cancelled:
+    while ctx._standing and not ctx._standing.sure() and not ctx._reason:
         time.sleep(0.05)
     ctx._standing = None
     # Pool.cancel does these two steps in the opposite order. So either the handler does not begin,

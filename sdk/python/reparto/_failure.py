@@ -46,7 +46,7 @@ def failure_of(
     if ctx._suspension():
         return Failure(reason="CANCELLED", retry=True, message="suspended")
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
-    if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
+    if reason := ctx._reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
     if isinstance(error, ProcessDied):
         if not quiet:
@@ -86,7 +86,7 @@ def failure_of(
 def ends_task(failure: Failure, ctx: Context) -> bool:
     """Report whether no attempt will follow, as far as a worker can tell."""
     if failure.reason == "CANCELLED":
-        return ctx.cancel_reason in ("TASK_CANCELLED", "PARENT_FINISHED", "DEADLINE")
+        return ctx._reason in ("TASK_CANCELLED", "PARENT_FINISHED", "DEADLINE")
     return not failure.retry or ctx.last_attempt
 
 

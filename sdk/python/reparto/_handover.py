@@ -1,5 +1,6 @@
 """Runs the usual task of a plain handler without an asyncio task that waits for its thread."""
 
+import asyncio
 import contextvars
 import functools
 import inspect
@@ -60,7 +61,7 @@ class Handover:
 
     def withdraw(self, ctx: Context) -> None:
         """Resume a cancelled task that still waits for a thread."""
-        self._returned(ctx, None, None)
+        self._returned(ctx, None, asyncio.CancelledError(ctx._reason))
 
     async def result(self, ctx: Context) -> Any:
         result, error = self.outcomes.pop(ctx)
@@ -68,7 +69,7 @@ class Handover:
             raise error
         if type(result) is not bytes and inspect.isawaitable(result):
             result = await await_returned(ctx, result)
-        if ctx._reason and hasattr(result, "read") and hasattr(result, "close"):
+        if ctx._reason and ctx._is_void() and hasattr(result, "read") and hasattr(result, "close"):
             result.close()
         return result
 

@@ -60,6 +60,8 @@ class Hooks:
         self.middleware: list[Middleware] = []
         self.plain_middleware: list[Middleware] = []
         self.on_error: list[ErrorHook] = []
+        #: The SDK's own, for a process that has died after its task was cancelled.
+        self.on_kill: list[Callable[[Context, BaseException], None]] = []
         self.worker = Life()
         self.process = Life()
 

@@ -65,21 +65,21 @@ class Method(Handler):
             if is_async(target.unary_unary):
                 call, context = target.unary_unary, AsyncContext(ctx, metadata)
             ctx.raise_if_cancelled()
-            ctx._on_cancel = context._end
+            ctx._on_cancel = context._stop
             request = _convert(target.request_deserializer, payload, context, "decode the request")
             value = await call(request, context)
-            if not (context._failed or ctx.cancelled):
+            if not (context._failed or ctx._is_void()):
                 response = _convert(
                     target.response_serializer, value, context, "encode the response"
                 )
         except Exception as error:
-            if not (isinstance(error, grpc.aio.AbortError) or ctx.cancelled):
+            if not (isinstance(error, grpc.aio.AbortError) or ctx._reason):
                 log_error(error, "call %s of %s failed", ctx.task_id, ctx.function)
             context._fail(grpc.StatusCode.UNKNOWN, f"Exception calling application: {error}")
         finally:
             ctx._on_cancel = None
             context._end()
-        ctx.raise_if_cancelled()  # a method that stops early expects its response to be dropped
+        ctx._raise_if_void()  # a method that stops early expects its response to be dropped
         context._conclude()
         return response
 

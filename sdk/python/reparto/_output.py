@@ -58,7 +58,7 @@ class Outputs:
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         with self._lock:
-            if ctx.cancelled or not (out := self._of(ctx)):
+            if ctx._reason or not (out := self._of(ctx)):
                 return answered(None)
             if not self.knows_saves:
                 return answered(pb.Saved(error=TOO_OLD))
@@ -67,7 +67,7 @@ class Outputs:
     def contact(self, ctx: Context) -> Answer | None:
         with self._lock:
             token = ctx._assignment.token
-            if ctx.cancelled or self._running.get(token) is not ctx:
+            if ctx._reason or self._running.get(token) is not ctx:
                 return answered(None)
             return self._contact.ask(token)
 

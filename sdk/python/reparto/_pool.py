@@ -11,10 +11,10 @@ from typing import ClassVar, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers, _capture, _exits
 from ._context import Context, current
-from ._errors import Fail
-from ._executor import Executor
+from ._errors import Fail, ProcessDied
+from ._executor import Executor, current_executor
 from ._exits import from_signal
-from ._failure import STOPPING, cancellation, failure_of, is_snooze, log_error
+from ._failure import FAILED, STOPPING, cancellation, failure_of, is_snooze, log_error
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from ._handover import Handover
@@ -62,6 +62,7 @@ class Pool:
         self._loop = asyncio.get_running_loop()
         # Each handler begins with a copy of these, not with those of the handler before it.
         self._variables = contextvars.copy_context()
+        self._variables.run(current_executor.set, self._executor)
         self._waiting: OrderedDict[int, Context] = OrderedDict()
         self._running: dict[int, Context] = {}  # those with a slot
         self._batch: list[Context] = []  # those of them that begin in the next turn of the loop
@@ -109,12 +110,12 @@ class Pool:
     def cancel(self, token: int, reason: str) -> None:
         if waiting := self._waiting.pop(token, None):
             self.answers.add(token, _answers.encode(waiting._assignment, cancellation(reason)))
-        elif (ctx := self._running.get(token)) and not ctx.cancelled:
+        elif (ctx := self._running.get(token)) and not ctx._reason:
             ctx._cancel(reason)  # only once, so that the handler can clean up
             self._cancelled[ctx] = time.monotonic()
             self.outputs.cancel(token)
-            if ctx._task and ctx._interruptible:
-                ctx._task.cancel(reason)
+            if ctx._task:
+                ctx._interrupt()
             elif ctx._interruptible:
                 self._handover.withdraw(ctx)
 
@@ -150,7 +151,7 @@ class Pool:
             log.warning(
                 "the handler of task %s (%s) still runs %.0f s after its attempt ended (%s); "
                 "such handlers hold %d of %d slots: make it stop when it is cancelled",
-                *(ctx.task_id, ctx.function, now - self._cancelled[ctx], ctx.cancel_reason),
+                *(ctx.task_id, ctx.function, now - self._cancelled[ctx], ctx._reason),
                 *(len(self._outliving), self._settings.slots),
             )
 
@@ -158,8 +159,13 @@ class Pool:
         """Fail a task because code that its handler started has exited; see _exits.Catcher."""
         if ctx._sink is not self.outputs:
             return False
-        log_error(error, "code that task %s of %s started has exited", ctx.task_id, ctx.function)
-        if self._running.get(token := ctx._assignment.token) is ctx and not ctx.cancelled:
+        fails = self._running.get(token := ctx._assignment.token) is ctx and not ctx._reason
+        if fails:
+            message = f"{FAILED}: code that it started has exited"
+        else:
+            message = "code that task %s of %s started has exited"
+        log_error(error, message, ctx.task_id, ctx.function)
+        if fails:
             ctx._exit = error
             self.cancel(token, "PANIC")
         return True
@@ -297,7 +303,7 @@ class Pool:
                     if ctx._run:
                         await ctx._finish(None)
                     if ctx._reason:
-                        ctx.raise_if_cancelled()
+                        ctx._raise_if_void()
                     if type(result) is not bytes or handler.returns is not bytes:
                         result = handler.encode(result)
                     if type(result) is bytes and not 0 < answers.min_blob <= len(result):
@@ -325,13 +331,16 @@ class Pool:
 
     async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
         ended = ctx._suspension() or self._loop.is_closed()
-        if not ctx.cancelled and not ended:
+        if not ctx._reason and not ended:
             with contextlib.suppress(asyncio.CancelledError):  # the context has the reason
                 if await self._stopping.explains(error):
                     ctx._cancel(STOPPING)
         failure, token = failure_of(error, ctx, handler), ctx._assignment.token
         if is_snooze(failure):
             self.answers.note_snooze()
-        elif (ctx._exit or not ctx.cancelled) and not ended:
+        elif (ctx._exit or not ctx._reason) and not ended:
             await self._settings.hooks.report(ctx, ctx._exit or error)
+        elif isinstance(error, ProcessDied):
+            for hook in self._settings.hooks.on_kill:
+                hook(ctx, error)
         self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

@@ -123,8 +123,12 @@ class Runner:
     def move(self, address: str) -> None:
         """Continue at another address. The old connection may have broken unnoticed."""
         self._settings.endpoint.address = address
+        self.register_again("the balancer has a new address")
+
+    def register_again(self, why: str) -> None:
+        """Begin a new session, with the functions that have handlers now. Running tasks continue."""
         if self._session:
-            self._session.stream.abort("the balancer has a new address")
+            self._session.stream.abort(why)
 
     def stop(self) -> None:
         if self._stopping.done():

@@ -55,6 +55,10 @@ class Runners:
         for runner in self._runners.values():
             runner.stop()
 
+    def register_again(self, why: str) -> None:
+        for runner in self._runners.values():
+            runner.register_again(why)
+
     async def _run(self) -> None:
         try:
             await asyncio.wait([self._stopping])

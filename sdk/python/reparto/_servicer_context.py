@@ -93,7 +93,8 @@ class BaseContext:
         with self._lock:
             if self._callbacks is not None:
                 self._callbacks.append(callback)
-            return self._callbacks is not None
+                return True
+            return not self._has_ended()
 
     @property
     def _failed(self) -> bool:
@@ -114,6 +115,16 @@ class BaseContext:
         if self._headers is not None:
             raise ValueError("the initial metadata has already been sent")
         self._headers = tuple(metadata or ())
+
+    def _stop(self) -> None:
+        """Like `_end`, for a cancellation while the method runs."""
+        if self._callbacks:
+            self._ctx._noticed = True
+        self._end()
+
+    def _has_ended(self) -> bool:
+        """Answer the method's own question, by which it may learn of a cancellation."""
+        return self._ctx.cancelled or self._callbacks is None
 
     def _end(self) -> None:
         """Run the callbacks, once: the call has finished or was cancelled."""
@@ -143,7 +154,7 @@ class SyncContext(BaseContext):
     """The grpc.ServicerContext of a plain def."""
 
     def is_active(self) -> bool:
-        return self._callbacks is not None
+        return not self._has_ended()
 
     def cancel(self) -> None:
         self._code, self._details = grpc.StatusCode.CANCELLED, "CANCELLED"
@@ -167,7 +178,7 @@ class AsyncContext(BaseContext):
     """The grpc.aio.ServicerContext of an async def."""
 
     def done(self) -> bool:
-        return self._callbacks is None
+        return self._has_ended()
 
     def cancelled(self) -> bool:
         return self._ctx.cancelled

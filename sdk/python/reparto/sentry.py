@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import hashlib
 import logging
 from collections.abc import Iterator
 from typing import Any
@@ -19,9 +20,13 @@ from sentry_sdk.utils import event_from_exception
 from ._context import Context, current_context
 from ._failure import FAILED, ends_task, failure_of
 from ._hooks import Next
+from ._processes.relay import RelayedOutputs
 from ._worker import Worker
 
 __all__ = ["install"]
+
+#: Versions before 2.2 lack this function. There, each call returns a different value.
+_last_event_id = getattr(sentry_sdk, "last_event_id", object)
 
 #: The attempt whose error the middleware has seen.
 _seen: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.sentry")
@@ -36,6 +41,7 @@ def install(worker: Worker) -> None:
     hooks = worker._settings.hooks
     if not any(isinstance(each, _Reporter) for each in hooks.middleware):
         worker.on_error((reporter := _Reporter(worker)).on_error)
+        hooks.on_kill.append(reporter.on_error)
         hooks.middleware.insert(0, reporter)  # the other middleware may set a user
 
 
@@ -47,7 +53,7 @@ class _Reporter:
         with _scope(ctx):
             try:
                 result = await call_next(ctx, payload)
-                if ctx.cancel_reason == "ATTEMPT_TIMEOUT":
+                if ctx._reason == "ATTEMPT_TIMEOUT":
                     self._report(ctx, TimeoutError("the attempt timed out"))
                 return result
             except BaseException as error:
@@ -68,11 +74,15 @@ class _Reporter:
             event, hint = event_from_exception(
                 error, options, {"type": "reparto", "handled": False}
             )
+            # A child and its parent may both report an attempt. Sentry keeps one event of an ID.
+            attempt = f"{ctx.task_id} {ctx.attempt} {ctx._assignment.token}"
+            event["event_id"] = hashlib.sha256(attempt.encode()).hexdigest()[:32]
             sentry_sdk.capture_event(event, hint, tags={"reparto.reason": failure.reason})
 
 
 @contextlib.contextmanager
 def _scope(ctx: Context) -> Iterator[None]:
+    """A child sends an attempt's events before it answers, since the next task may end it."""
     with sentry_sdk.isolation_scope() as scope:
         scope.clear_breadcrumbs()
         scope.set_new_propagation_context()
@@ -82,7 +92,12 @@ def _scope(ctx: Context) -> Iterator[None]:
         scope.set_tag("reparto.attempt", ctx.attempt)
         if ctx.key:
             scope.set_tag("reparto.key", ctx.key)
-        yield
+        earlier = _last_event_id()
+        try:
+            yield
+        finally:
+            if isinstance(ctx._sink, RelayedOutputs) and _last_event_id() != earlier:
+                sentry_sdk.flush()  # a child has no other task that this could delay
 
 
 def _without_repeats(event: Any, hint: Any) -> Any:

@@ -8,7 +8,7 @@ import threading
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Context, TaskFailed, Worker, WorkerError, _standing
+from reparto import Backoff, Context, TaskFailed, Worker, WorkerError, _standing, testing
 from reparto._pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
@@ -25,7 +25,27 @@ def polls(ctx: Context) -> str:
     return "half"
 
 
-@pytest.mark.parametrize("handler", [waits, polls])
+def looks(ctx: Context) -> str:
+    stopped(ctx)
+    return "half" if ctx.cancelled else "all"
+
+
+def swallows_a_wait(ctx: Context) -> str:
+    with contextlib.suppress(BaseException):
+        ctx.step("long", lambda: stopped(ctx))
+    return "half"
+
+
+def looks_away(ctx: Context) -> None:
+    stopped(ctx)
+
+
+def stopped(ctx):
+    """Block until the stop, as code does that never asks for it."""
+    asyncio.run(until(lambda: ctx._reason))
+
+
+@pytest.mark.parametrize("handler", [waits, polls, looks, swallows_a_wait])
 async def test_result_after_a_stop_is_no_outcome(balancer, client, handler):
     worker = Worker(balancer.address, drain_timeout=0, cleanup_timeout=PATIENCE)
     worker.task("f")(handler)
@@ -34,6 +54,49 @@ async def test_result_after_a_stop_is_no_outcome(balancer, client, handler):
         running = worker._runner._pool._running
         await until(lambda: running and not any(ctx._standing for ctx in running.values()))
     assert not (await client.get(task)).done
+
+
+@pytest.mark.parametrize(
+    ("way", "stop"),
+    [("alone", "drain"), ("middleware", "drain"), ("after a step", "drain")]
+    + [("alone", "timeout"), ("fake", "timeout")],
+)
+async def test_result_of_a_handler_that_missed_its_stop_counts(balancer, client, way, stop):
+    worker, runs = Worker(balancer.address, drain_timeout=0, cleanup_timeout=PATIENCE), []
+
+    @worker.task("f")
+    def invoice(ctx: Context) -> str:
+        if way == "after a step":
+            ctx.step("first", int)
+        runs.append(ctx.attempt)
+        if stop == "drain":
+            worker.stop()
+        stopped(ctx)
+        return "sent"
+
+    async def passes(ctx, payload, call_next):
+        return await call_next(ctx, payload)
+
+    if way == "middleware":
+        worker.middleware(passes)
+    options = {
+        "attempt_timeout": 1 if stop == "timeout" else None,
+        "backoff": Backoff(initial="1h"),
+    }
+    if way == "fake":
+        assert await testing.FakeClient(worker).run("f", **options) == b"sent"
+    else:
+        async with worker:
+            assert await client.run("f", **options) == b"sent"
+    assert runs == [1]
+
+
+async def test_result_after_the_last_timeout_is_too_late_in_the_fake_too(client, worker):
+    worker.task("f")(looks_away)
+    async with worker:
+        for each in client, testing.FakeClient(worker):
+            with pytest.raises(TaskFailed, match="ATTEMPT_TIMEOUT"):
+                await each.run("f", attempt_timeout=0.2, max_attempts=1)
 
 
 async def test_program_that_is_ended_alone_fails_its_task(client, worker):

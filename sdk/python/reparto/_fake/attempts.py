@@ -14,9 +14,9 @@ from .._answers import Answers, too_large
 from .._client import Client
 from .._context import Context, current
 from .._errors import Fail
-from .._executor import Executor
+from .._executor import Executor, current_executor
 from .._exits import from_signal
-from .._failure import failure_of, is_snooze
+from .._failure import cancellation, failure_of, is_snooze
 from .._handler_clients import HandlerClients
 from .._outgoing import ClientMiddleware
 from .._steps.saves import Answer, answered
@@ -79,11 +79,11 @@ class Attempt:
         self._ctx._task = contextvars.Context().run(lambda: asyncio.create_task(self._run()))
 
     def contact(self, ctx: Context) -> Answer | None:
-        return answered(None) if ctx.cancelled or self._record.ctx is not ctx else None
+        return answered(None) if ctx._reason or self._record.ctx is not ctx else None
 
     def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
         with self._tasks.lock:
-            if ctx.cancelled or self._record.ctx is not ctx:
+            if ctx._reason or self._record.ctx is not ctx:
                 return answered(None)
             saved = saves.apply(self._tasks, self._record, save)
         if self._check:
@@ -122,7 +122,7 @@ class Attempt:
             outcome = await self._call_real()
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
-            if not (ctx.cancelled or is_snooze(outcome) or ctx._suspension()):
+            if not (ctx._reason or is_snooze(outcome) or ctx._suspension()):
                 await self._settings.hooks.report(ctx, error)
             if isinstance(error, KeyboardInterrupt) and from_signal(error):
                 raise
@@ -137,7 +137,7 @@ class Attempt:
 
     async def _check_replay(self, succeeded: bool) -> None:
         ctx, record = self._ctx, self._record
-        if not self._check or ctx.cancelled:
+        if not self._check or ctx._reason:
             return
         if problem := await self._check.problem(record.begun if succeeded else ()):
             message = f"check_replay: task {ctx.task_id} of {ctx.function}: {problem}"
@@ -163,6 +163,7 @@ class Attempt:
         limits = Answers()
         limits.max_result = most = self._tasks.max_payload
         executor = Executor(self._settings, {ctx.function: self._handler}, limits)
+        current_executor.set(executor)
         with contextlib.closing(executor):
             ctx._interruptible = True
             ctx.raise_if_cancelled()
@@ -174,6 +175,9 @@ class Attempt:
     def _conclude(self, outcome: bytes | pb.Failure) -> None:
         tasks, record, task = self._tasks, self._record, self._record.task
         record.ctx = None
+        reason = self._ctx._reason
+        if reason == "DEADLINE" or reason == "ATTEMPT_TIMEOUT" and self._ctx.last_attempt:
+            outcome = cancellation(reason)  # a balancer has ended the task before a late result
         self._entry.end_time.GetCurrentTime()
         if isinstance(outcome, pb.Failure):
             self._entry.failure.CopyFrom(outcome)
@@ -186,9 +190,9 @@ class Attempt:
         elif waits := self._ctx._suspension():
             self._entry.failure.reason = "SUSPENDED"
             tasks.suspend(record, waits)
-        elif self._ctx.cancel_reason in ("TASK_CANCELLED", "PARENT_FINISHED", "WORKER_STOPPING"):
+        elif self._ctx._reason in ("TASK_CANCELLED", "PARENT_FINISHED", "WORKER_STOPPING"):
             tasks.queue(record)  # it was retried meanwhile, or the fake is closed
-        elif self._ctx.cancel_reason == "DEADLINE":
+        elif self._ctx._reason == "DEADLINE":
             tasks.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
         else:
             self._retry_or_fail(outcome)

@@ -75,15 +75,10 @@ class Record:
 
     def stop(self, reason: str) -> None:
         """Cancel the running attempt, from any thread."""
-        if (ctx := self.ctx) and not ctx.cancelled:
+        if (ctx := self.ctx) and not ctx._reason:
             ctx._cancel(reason)
             if ctx._task:
-                post(ctx._task.get_loop(), _interrupt, ctx)
-
-
-def _interrupt(ctx: Context) -> None:
-    if ctx._task and ctx._interruptible:
-        ctx._task.cancel()
+                post(ctx._task.get_loop(), ctx._interrupt)
 
 
 def invalid(reason: str, message: str) -> NoVerdict:

@@ -96,7 +96,7 @@ class Processes:
         assert task
 
         def give_back() -> None:
-            if task and not ctx.cancelled:
+            if task and not ctx._reason:
                 ctx._cancel(STOPPING)
                 task.cancel()
 

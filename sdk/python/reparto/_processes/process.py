@@ -86,7 +86,7 @@ class Process:
         if ctx := self._stuck:
             message = "killed process %d, whose task %s of %s has not stopped after %s%s"
             where = f"\n{handler_stack(dump)}".rstrip()
-            log.warning(message, self.pid, ctx.task_id, ctx.function, ctx.cancel_reason, where)
+            log.warning(message, self.pid, ctx.task_id, ctx.function, ctx._reason, where)
         resolve(self.started, f"it {how}\n{stack}".rstrip())
         if self._answer:
             self._remove_inputs()
@@ -155,7 +155,7 @@ class Process:
 
     def _cancel(self) -> None:
         assert self._ctx
-        self._pipe.send(("cancel", self._ctx._assignment.token, self._ctx.cancel_reason))
+        self._pipe.send(("cancel", self._ctx._assignment.token, self._ctx._reason))
         self._loop.call_later(self._cleanup_timeout, self._kill_if_busy, self.tasks)
 
     def _kill_if_busy(self, task: int) -> None:
@@ -194,7 +194,7 @@ class Process:
             else:
                 answer = ctx._sink.save(ctx, save)
             answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
-        elif not ctx.cancelled:
+        elif not ctx._reason:
             taken = "taken", ctx._assignment.token
             if blocked := ctx._sink.emit(ctx, content):
                 blocked.add_done_callback(

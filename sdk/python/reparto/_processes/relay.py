@@ -48,7 +48,7 @@ class RelayedOutputs(Outputs):
                 raise RuntimeError("a process that the handler has forked can't save steps")
 
         with self._lock:
-            if ctx.cancelled or ctx._assignment.token != self._token:
+            if ctx._reason or ctx._assignment.token != self._token:
                 return answered(None)
             return self._saves.add(save, send, sys.maxsize)
 

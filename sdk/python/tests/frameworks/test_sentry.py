@@ -92,3 +92,53 @@ def test_worker_of_django_reports_by_itself(shop):
         """
     )
     assert [*events(shop)] == failed.split()
+
+
+SLOW_TRANSPORT = """
+import time
+from sentry_sdk.worker import BackgroundWorker
+
+class Slow(ToFile):
+    worker = BackgroundWorker()
+
+    def capture_envelope(self, envelope):
+        self.worker.submit(lambda: time.sleep(0.05) or ToFile.capture_envelope(self, envelope))
+
+    def flush(self, timeout, callback=None):
+        self.worker.flush(60)
+
+sentry_sdk.init = functools.partial(sentry_sdk.init, transport=Slow())
+"""
+
+ENDINGS = """
+import asyncio, os, sys
+
+DOWN = ConnectionError("the mail server is down")
+
+@worker.task("equal")
+def equal() -> None:
+    raise DOWN.with_traceback(None)
+
+@worker.task("stray")
+async def stray() -> None:
+    asyncio.get_running_loop().call_soon(sys.exit)
+    await asyncio.Future()
+
+worker.task("crash")(lambda: os._exit(1))
+worker.task("hang")(lambda: time.sleep(100))
+"""
+
+
+@pytest.mark.parametrize("processes", [[], ["--processes=1"]])
+def test_no_event_is_lost_if_failures_are_equal_or_a_process_ends(project, sync, processes):
+    project.append("tracked.py", TRANSPORT + SLOW_TRANSPORT)
+    project.add_guide("recipes.md")
+    project.append("tracked.py", ENDINGS)
+    worker = project.start("-m", "reparto", "tracked:worker", *processes)
+    ids = [sync.enqueue(function) for function in ["stray", *["equal"] * 20]]
+    if processes:
+        ids += [sync.enqueue("crash"), sync.enqueue("hang", attempt_timeout=1, max_attempts=1)]
+    assert all(outcome.error for outcome in sync.as_completed(ids))
+    worker.terminate()
+    assert worker.wait() == 0
+    assert {*events(project)} == {*ids}

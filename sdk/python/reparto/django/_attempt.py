@@ -23,15 +23,19 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from .._context import Context, current
-from .._errors import Fail, NoVerdict, Retry
-from .._failure import ends_task, failure_of
+from .._errors import Fail, NoVerdict, Retry, Snooze, TaskFailed
+from .._executor import current_executor
+from .._failure import cancellation, ends_task, failure_of
 from .._handler import Handler
+from .._hooks import PlainNext
+from .._info import TaskInfo
 from .._retry_policy import RetryPolicy
 from .._stack import stack_of
 from .._threads import post
-from . import _functions, _result
+from . import _functions, _overlap, _result
 from ._call import PATH, Call
 from ._configured import Configured
+from ._functions import Catalog
 from ._result import TaskError, TaskResult
 
 #: Marks an exception that Django's own receiver of task_finished has logged.
@@ -44,38 +48,90 @@ def is_no_repeat(record: logging.LogRecord) -> bool:
 
 
 class Attempts:
-    """Runs the tasks of all functions of one worker. Any number of threads may call `run`."""
+    """Runs the tasks of all functions of one worker. Any number of threads may call it.
 
-    def __init__(self, backend: Configured, tasks: list[Task], worker_id: str) -> None:
-        self._backend, self._worker_id = backend, worker_id
-        self._tasks = {task.module_path: task for task in tasks}
+    `run` is the handler, and needs `finish` as a middleware outside of the project's own.
+    `in_threads` means that nothing stops a plain def after its timeout.
+    """
+
+    def __init__(
+        self, backend: Configured, catalog: Catalog, worker_id: str, *, in_threads: bool
+    ) -> None:
+        self._backend, self._worker_id, self._in_threads = backend, worker_id, in_threads
+        self._tasks = catalog.former | catalog.current
+        self._started: dict[Context, TaskResult] = {}  # from task_started to the end of `finish`
         self.policy = RetryPolicy(self._retries)
         self._handler = Handler(self.run, policy=self.policy)
 
     def run(self, ctx: Context, payload: bytes) -> bytes:
-        result, sender = self._begin(ctx, payload), type(self._backend)
+        result = self._begin(ctx, payload)
         if ctx._observer and ctx._observer.is_rehearsal:
             _call(ctx, result)
             return b""
-        task_started.send_robust(sender, task_result=result)
+        self._started[ctx] = result
+        task_started.send_robust(type(self._backend), task_result=result)
+        value = normalize_json(_settled_call(ctx, result))
+        return json.dumps(value, separators=(",", ":")).encode()
+
+    def finish(self, ctx: Context, payload: object, call_next: PlainNext) -> Any:
+        """Send task_finished, once nothing in this worker can change the outcome."""
         try:
-            value = normalize_json(_settled_call(ctx, result))
-            ctx.raise_if_cancelled()
-            encoded = json.dumps(value, separators=(",", ":")).encode()
+            returned = call_next(ctx, payload)
+            if ctx not in self._started:
+                return returned
+            ctx._raise_if_void()
+            if isinstance(encoded := self._handler.encode(returned), bytes):
+                current_executor.get().store_ahead(encoded, ctx)
+            self._report_return(ctx, self._started[ctx], encoded)
+            return encoded
         except BaseException as error:
-            if ends_task(failure_of(error, ctx, self._handler, quiet=True), ctx):
-                path = f"{type(error).__module__}.{type(error).__qualname__}"
-                result.errors.append(
-                    TaskError(exception_class_path=path, traceback=stack_of(error))
-                )
-                _result.update(result, status=Status.FAILED, finished_at=timezone.now())
-                task_finished.send_robust(sender, task_result=result)  # they read sys.exc_info
-                vars(error)[_LOGGED] = logging.getLogger("django.tasks").isEnabledFor(logging.ERROR)
+            if ctx in self._started:
+                self._report_error(ctx, self._started[ctx], error)
             raise
+        finally:
+            self._started.pop(ctx, None)
+
+    def _report_error(self, ctx: Context, result: TaskResult, error: BaseException) -> None:
+        if ends_task(failure_of(error, ctx, self._handler, quiet=True), ctx):
+            path = f"{type(error).__module__}.{type(error).__qualname__}"
+            result.errors.append(TaskError(exception_class_path=path, traceback=stack_of(error)))
+            _result.update(result, status=Status.FAILED, finished_at=timezone.now())
+            self._announce_end(result)  # the receivers read sys.exc_info
+            vars(error)[_LOGGED] = logging.getLogger("django.tasks").isEnabledFor(logging.ERROR)
+
+    def _report_return(self, ctx: Context, result: TaskResult, encoded: Any) -> None:
+        is_late = ctx._reason or not ctx.time_remaining
+        if is_late and self._report_refusal(ctx, result):
+            return
         _result.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now())
-        _result.update(result, _return_value=value)
-        task_finished.send_robust(sender, task_result=result)
-        return encoded
+        with contextlib.suppress(TypeError, ValueError):  # a middleware may return anything
+            _result.update(result, _return_value=json.loads(encoded))
+        self._announce_end(result)
+
+    def _report_refusal(self, ctx: Context, result: TaskResult) -> bool:
+        """Report whether a late result will not count, and announce the failure if there is one."""
+        failure = cancellation(ctx._reason or ctx._timeout_reason())
+        info = self._info(ctx)
+        if info and info.error:
+            _result.update_from(result, info)
+        elif info and info.done:
+            return True  # another attempt has succeeded, and has said so
+        elif ends_task(failure, ctx):
+            _result.refuse(result, TaskFailed(failure.reason, failure.message))
+            _result.update(result, finished_at=timezone.now())
+        else:  # of a task with steps, only the last attempt may answer late
+            return bool(info and info.has_saves and info.attempts[-1].number > ctx.attempt)
+        self._announce_end(result)
+        return True
+
+    def _announce_end(self, result: TaskResult) -> None:
+        task_finished.send_robust(type(self._backend), task_result=result)
+
+    def _info(self, ctx: Context) -> TaskInfo | None:
+        try:
+            return self._backend.client.get(ctx.task_id)
+        except NoVerdict:  # the worker may lack the right to see the task
+            return None
 
     def _task(self, ctx: Context) -> Task:
         try:
@@ -84,9 +140,11 @@ class Attempts:
             raise Retry("can't import the task", reason="UNKNOWN_FUNCTION") from error
 
     def _retries(self, error: BaseException) -> bool:
-        if isinstance(error, OperationalError | InterfaceError):
-            return True
         options = self._backend.config.options_of(self._task(current.get()))
+        if options["retry_database_errors"] and isinstance(
+            error, OperationalError | InterfaceError
+        ):
+            return True
         return RetryPolicy(options["retry_on"]).matches(error)
 
     def _begin(self, ctx: Context, payload: bytes) -> TaskResult:
@@ -99,20 +157,30 @@ class Attempts:
             message = f"invalid payload for {task.module_path}: {error}"
             raise Fail(message, reason="INVALID_PAYLOAD") from None
         result, now = _result.new(task, ctx.task_id, call, _time_in(ctx.task_id)), timezone.now()
-        if ctx.attempt > 1 or not result.enqueued_at:
-            with contextlib.suppress(NoVerdict):  # the worker may lack the right to see the task
-                _result.update_from(result, self._backend.client.get(ctx.task_id))
+        info = self._info(ctx) if ctx.attempt > 1 or not result.enqueued_at else None
+        if ctx.attempt > 1 and not self._backend.config.options_of(task)["retry_while_running"]:
+            self._refuse_overlap(ctx, task, info)
+        if info:
+            _result.update_from(result, info)
         # Django counts the attempts by this list.
         workers = [""] * ctx.attempt + result.worker_ids[:-1] + [self._worker_id]
         _result.update(
             result,
             status=Status.RUNNING,
-            enqueued_at=result.enqueued_at or now,
             started_at=result.started_at or now,
             last_attempted_at=now,
             worker_ids=workers[-ctx.attempt :],
         )
+        _result.keep_times_in_order(result)
         return result
+
+    def _refuse_overlap(self, ctx: Context, task: Task, info: TaskInfo | None) -> None:
+        if info:
+            unstoppable = self._in_threads and not inspect.iscoroutinefunction(task.func)
+            _overlap.refuse(self._backend.client, info, unstoppable=unstoppable)
+        # An older balancer does not say where a handler is stuck.
+        if any(each.task_id == ctx.task_id and each._reason for each in self._started.copy()):
+            raise Snooze("5s")
 
 
 def _settled_call(ctx: Context, result: TaskResult) -> Any:
@@ -141,6 +209,7 @@ async def _until_cancelled(ctx: Context, start: Callable[[], Awaitable[Any]]) ->
 
     def interrupt() -> None:
         if running and ctx._on_cancel:
+            ctx._noticed = True
             running.cancel()
 
     ctx._on_cancel = functools.partial(post, running.get_loop(), interrupt)

@@ -2,29 +2,33 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextvars
 import json
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from concurrent.futures import Future
 from datetime import datetime
-from typing import Any, TypeVar, cast
+from datetime import timezone as zones
+from typing import Any, cast
 
 from asgiref.sync import sync_to_async
 from django import tasks
 from django.db import connections, transaction
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
-from django.utils import timezone
 
+from .. import _options
+from .._background import outcome_of
 from .._errors import Code, NoVerdict
 from .._graphs import Step
-from .._info import State
-from . import _checks, _functions, _result
+from . import _checks, _commit, _functions, _result
 from ._call import PATH, Call, step_of
+from ._caller import Found, Stored
 from ._configured import Configured
+from ._outbox import Outbox, Row
 from ._result import TaskResult
 from ._task import Task
-
-T = TypeVar("T")
 
 
 class Backend(Configured):
@@ -39,12 +43,11 @@ class Backend(Configured):
     def enqueue(
         self, task: tasks.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
     ) -> TaskResult:
-        call, step = self._prepare(task, args, kwargs)
-        result = _result.new(task, self._store(step), call, timezone.now())
-        if self._outbox and connections[self._outbox.database].in_atomic_block:
-            _result.update(result, _uncommitted=True)
-            transaction.on_commit(lambda: self._announce(result), self._outbox.database)
-        else:
+        result, step = self._new(task, args, kwargs)
+        if self._outbox:
+            self._add_to(self._outbox, result, step)
+        elif not (self._waits_for_commit and self._defer(result, step)):
+            _note(result, outcome_of(self._send(result, step)))
             self._announce(result)
         return result
 
@@ -53,74 +56,144 @@ class Backend(Configured):
     ) -> TaskResult:
         if self._outbox:
             return cast(TaskResult, await super().aenqueue(task, args, kwargs))
-        call, step = self._prepare(task, args, kwargs)
-        result = _result.new(task, await self._in_thread(self._store, step), call, timezone.now())
-        await task_enqueued.asend(type(self), task_result=result)
+        result, step = self._new(task, args, kwargs)
+        # Only the thread that has the caller's connections knows their transactions.
+        if not (self._waits_for_commit and await sync_to_async(self._defer)(result, step)):
+            _note(result, await asyncio.wrap_future(self._send(result, step)))
+            await task_enqueued.asend(type(self), task_result=result)
         return result
 
     def get_result(self, result_id: str) -> TaskResult:
-        if not re.fullmatch(r"[\w.:@-]{1,128}", id := str(result_id), re.ASCII):
-            raise TaskResultDoesNotExist(result_id)
-        if self._outbox and (row := self._outbox.find(id)):
-            result = self._decode(id, row.path, row.payload, row.created_at)
-            if row.refusal:
-                _result.refuse(result, row.refusal)
-            return result
-        try:
-            return self._read(id)
-        except NoVerdict as error:
-            if error.code is Code.NOT_FOUND:
-                raise TaskResultDoesNotExist(result_id) from None
-            raise
+        id = _checked_id(result_id)
+        row = self._outbox.find(id) if self._outbox else None
+        return self._result_of(id, outcome_of(self._caller.find(id, row)), row)
 
     async def aget_result(self, result_id: str) -> TaskResult:
-        return await self._in_thread(self.get_result, result_id)
+        id = _checked_id(result_id)
+        row = await sync_to_async(self._outbox.find)(id) if self._outbox else None
+        found = await asyncio.wrap_future(self._caller.find(id, row))
+        # It may import the module of the task, whose code may use the database.
+        return cast(TaskResult, await sync_to_async(self._result_of)(id, found, row))
 
     def check(self, **kwargs: Any) -> list[Any]:
         return list(_checks.problems(self))
 
+    @property
+    def _waits_for_commit(self) -> bool:
+        return self.config.enqueue_on_commit
+
     def _expect(self, id: str) -> None:
         """Called before a wait for a task. The backend for tests runs it then."""
 
-    async def _in_thread(self, function: Callable[[Any], T], argument: object) -> T:
-        """Only a call that uses the database must wait for the thread that has the connection."""
-        return cast(T, await sync_to_async(function, thread_sensitive=bool(self._outbox))(argument))
+    def _wait_for_arrival(self, id: str, end: float | None) -> None:
+        if self._outbox:
+            self._outbox.wait_until_relayed(
+                id, end, lambda row: outcome_of(self._caller.find(id, row))
+            )
 
     def _prepare(
-        self, task: tasks.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
+        self,
+        task: tasks.Task,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        now: datetime | None = None,
     ) -> tuple[Call, Step[bytes]]:
         self.validate_task(task)
-        call = Call.of(task, args, kwargs)
+        call = Call.of(task, args, kwargs, now)
         try:
             return call, step_of(self.config, task, call)
         except ImportError as error:
             raise InvalidTask(str(error)) from None
 
-    def _store(self, step: Step[bytes]) -> str:
-        if not self._outbox:
-            return self.client.enqueue(step.function, step.payload, **step.options)
+    def _new(
+        self, task: tasks.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> tuple[TaskResult, Step[bytes]]:
+        """The result has an ID only if the caller has chosen one."""
+        now = datetime.now(zones.utc)
+        call, step = self._prepare(task, args, kwargs, now)
+        return _result.new(task, step.options.get("id") or "", call, now), step
+
+    def _send(self, result: TaskResult, step: Step[bytes]) -> Future[Stored]:
+        return self._caller.store(step, with_time=_has_chosen_id(result))
+
+    def _defer(self, result: TaskResult, step: Step[bytes]) -> bool:
+        """Send the task after the open transactions, and report whether there are any."""
+        if not (databases := _commit.open_transactions()):
+            return False
+        # This refuses an invalid option while the transaction can still roll back.
+        step.options["id"] = _options.enqueue_task(step.function, step.options).task_id
+        _result.update(result, id=step.options["id"], _uncommitted=True)
+        variables = contextvars.copy_context()  # for middleware and traces
+
+        def send() -> None:
+            _result.update(result, _uncommitted=False)
+            _note(result, outcome_of(variables.run(self._send, result, step)))
+            self._announce(result)
+
+        _commit.after(databases, send)
+        return True
+
+    def _add_to(self, outbox: Outbox, result: TaskResult, step: Step[bytes]) -> None:
         self.client._client._prepare(step.function, step.options)  # its middleware
-        return self._outbox.add(step)
+        id = outbox.add(step)
+        row = outbox.find(id) if _has_chosen_id(result) else None
+        _note(result, Stored(id, row.created_at if row else None))
+        if connections[outbox.database].in_atomic_block:
+            _result.update(result, _uncommitted=True)
+            transaction.on_commit(lambda: self._announce(result), outbox.database)
+        else:
+            self._announce(result)
 
     def _announce(self, result: TaskResult) -> None:
         _result.update(result, _uncommitted=False)
         task_enqueued.send(type(self), task_result=result)
 
-    def _read(self, id: str) -> TaskResult:
-        info = self.client.get(id, payload=True)
-        if info.payload is None:
-            message = f"the task belongs to {info.owner}: its result needs the right payloads"
-            raise NoVerdict(Code.PERMISSION_DENIED, "CONTENT_WITHHELD", message, task_id=id)
-        path = info.metadata.get(PATH, info.function)
-        result = self._decode(id, path, info.payload, info.enqueued_at)
-        _result.update_from(result, info)
-        if info.state is State.SUCCEEDED:
-            _result.update(result, _return_value=json.loads(self.client.wait(id)))
+    def _result_of(self, id: str, found: Found | None, row: Row | None) -> TaskResult:
+        if found:
+            return self._of_balancer(found)
+        if not row:
+            raise TaskResultDoesNotExist(id)
+        task, call = self._decode(id, row.function, row.noted_name, row.payload)
+        result = _result.new(task, id, call, row.created_at)
+        if row.refusal:
+            _result.refuse(result, row.refusal)
         return result
 
-    def _decode(self, id: str, path: str, payload: bytes, at: datetime | None) -> TaskResult:
+    def _of_balancer(self, found: Found) -> TaskResult:
+        info = found.info
+        if info.payload is None:
+            message = f"the task belongs to {info.owner}: its result needs the right payloads"
+            raise NoVerdict(Code.PERMISSION_DENIED, "CONTENT_WITHHELD", message, task_id=info.id)
+        task, call = self._decode(info.id, info.function, info.metadata.get(PATH), info.payload)
+        result = _result.new(task, info.id, call, info.enqueued_at)
+        _result.update_from(result, info)
+        if found.value is not None:
+            _result.update(result, _return_value=json.loads(found.value))
+        return result
+
+    def _decode(
+        self, id: str, function: str, noted_name: str | None, payload: bytes
+    ) -> tuple[tasks.Task, Call]:
         try:
-            call, task = Call.loads(payload), _functions.find(path)
+            call = Call.loads(payload)
+            task = _functions.find(_functions.name_in(self.config, function, noted_name))
         except (ImportError, ValueError) as error:  # it is the task of another program
             raise TaskResultDoesNotExist(id) from error
-        return _result.new(call.applied_to(task, self.alias), id, call, at)
+        return call.applied_to(task, self.alias), call
+
+
+def _checked_id(given: object) -> str:
+    if not re.fullmatch(r"[\w.:@-]{1,128}", id := str(given), re.ASCII):
+        raise TaskResultDoesNotExist(given)
+    return id
+
+
+def _has_chosen_id(result: TaskResult) -> bool:
+    """The payload of such a task has no time; see `Call.of`."""
+    return bool(getattr(result.task, "options", {}).get("id"))
+
+
+def _note(result: TaskResult, stored: Stored) -> None:
+    _result.update(result, id=stored.id)
+    if stored.enqueued_at:
+        _result.update(result, enqueued_at=_result.local(stored.enqueued_at))

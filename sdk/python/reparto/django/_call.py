@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import json
 from collections.abc import Mapping, Sequence
@@ -17,6 +18,7 @@ from .._graphs import Step
 from .._inputs import Input
 from . import _functions
 from ._config import Config
+from ._task import OF_WORKER
 
 #: The entry of the metadata that names a task in the function of a queue.
 PATH = "django-task"
@@ -29,6 +31,7 @@ class Call:
     Attributes:
         results: Where an argument is the ID of a task and stands for its return value: each is a
             path such as ["args", 0, "total"].
+        enqueued_at: By the sender's clock, since the balancer does not answer with its own time.
     """
 
     args: list[Any] = dataclasses.field(default_factory=list)
@@ -37,15 +40,19 @@ class Call:
     priority: int | None = None
     queue_name: str | None = None
     run_after: str | None = None
+    enqueued_at: str | None = None
 
     @classmethod
-    def of(cls, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Call:
+    def of(
+        cls, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], now: datetime | None = None
+    ) -> Call:
         """Raise TypeError or ValueError for an argument that is not JSON, as Django does."""
         call = cls(priority=int(task.priority), queue_name=task.queue_name)
         call.args, call.kwargs = call._plain(args, ["args"]), call._plain(kwargs, ["kwargs"])
         # Calls with the same ID join only if their payloads are equal.
-        if task.run_after and not getattr(task, "options", {}).get("id"):
-            call.run_after = task.run_after.isoformat()
+        if not getattr(task, "options", {}).get("id"):
+            call.run_after = task.run_after.isoformat() if task.run_after else None
+            call.enqueued_at = now.isoformat() if now else None
         return call
 
     @classmethod
@@ -61,6 +68,13 @@ class Call:
     def dumps(self) -> bytes:
         fields = {name: value for name, value in vars(self).items() if value not in (None, [])}
         return json.dumps(fields, separators=(",", ":")).encode()
+
+    def time(self) -> datetime | None:
+        """Return `enqueued_at`, unless it is missing or another client has written no instant."""
+        with contextlib.suppress(TypeError, ValueError):
+            if timezone.is_aware(moment := datetime.fromisoformat(self.enqueued_at or "")):
+                return moment
+        return None
 
     def dependencies(self) -> list[str]:
         return [self._holder(path)[path[-1]] for path in self.results]
@@ -102,10 +116,11 @@ class Call:
 
 def step_of(config: Config, task: Task, call: Call) -> Step[bytes]:
     function, options = _functions.of_task(config, task), config.options_of(task)
-    del options["retry_on"]
+    for option in OF_WORKER:
+        options.pop(option, None)
     options["priority"] = _priority(task.priority)
-    if function != task.module_path:
-        options["metadata"] = {**(options.get("metadata") or {}), PATH: task.module_path}
+    if function != config.in_namespace(name := _functions.name_of(task)):
+        options["metadata"] = {**(options.get("metadata") or {}), PATH: name}
     if time := task.run_after:
         zone = timezone.get_default_timezone()
         options["run_at"] = time if timezone.is_aware(time) else timezone.make_aware(time, zone)

@@ -14,8 +14,9 @@ from django.utils.module_loading import import_string
 from .. import _keywords
 from .._address import _SCHEMES
 from .._sync import SyncClient
-from . import _schedules, _worker
+from . import _functions, _offers, _schedules, _worker
 from ._configured import Configured
+from ._functions import Catalog, NameClash
 
 
 def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
@@ -33,6 +34,31 @@ def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
             yield checks.Warning(str(error), obj=where, id="reparto.W002")
         except (TypeError, ValueError, ImportError) as error:
             yield checks.Error(str(error), obj=where, id=id)
+    if warning := backend.config.warning():
+        yield checks.Warning(warning, obj=where, id="reparto.W003")
+    yield from _unserved(backend, where)
+
+
+def _unserved(backend: Configured, where: str) -> Iterator[checks.CheckMessage]:
+    """Say why no worker might run a task that `enqueue` accepts."""
+    if not backend.queues:
+        message = (
+            "QUEUES is empty, so enqueue accepts any queue, but a worker serves only the default "
+            "and those that the modules tasks name: list all queues, or give the others to --queue"
+        )
+        yield checks.Warning(message, obj=where, id="reparto.W004")
+    try:
+        offers = _offers.of_queues(backend, _functions.discover(backend.config))
+    except NameClash as error:
+        yield checks.Error(str(error), obj=where, id="reparto.E006")
+    except Exception as error:  # the machine of a web server may lack what only workers import
+        message = f"a worker can't start here: {type(error).__name__}: {error}"
+        yield checks.Warning(message, obj=where, id="reparto.W005")
+    else:
+        if excess := offers.excess():
+            yield checks.Warning(
+                f"no worker serves all queues: {excess}", obj=where, id="reparto.W006"
+            )
 
 
 def _entry(backend: Configured) -> None:
@@ -40,7 +66,7 @@ def _entry(backend: Configured) -> None:
     _keywords.check(entry, ["BACKEND", "QUEUES", "OPTIONS"])
     if isinstance(entry.get("QUEUES"), str):
         raise TypeError(f"invalid QUEUES {entry['QUEUES']!r}: give a list of names")
-    _worker.offers(backend, [])
+    _offers.of_queues(backend, Catalog())
 
 
 def _client_and_worker(backend: Configured) -> None:

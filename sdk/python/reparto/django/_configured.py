@@ -6,12 +6,16 @@ from django.core.signals import setting_changed
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.exceptions import InvalidTaskBackend
 
+from .._context import current_context
 from .._sync import SyncClient
+from .._time import seconds
 from . import _config
+from ._caller import Caller
 from ._outbox import Outbox
 
 #: Django makes a backend for each thread, and under ASGI for each request. They share a client.
-_clients: dict[str, SyncClient] = {}
+#: The key has the alias and the timeout of calls.
+_clients: dict[tuple[str, float], SyncClient] = {}
 
 
 def _forget_clients(*, setting: str, **_: object) -> None:
@@ -34,11 +38,25 @@ class Configured(BaseTaskBackend):
     @property
     def client(self) -> SyncClient:
         """The client of this process, for all other calls. Don't close it."""
-        return _clients.get(self.alias) or _clients.setdefault(self.alias, self._new_client())
+        key = self.alias, self._timeout
+        return _clients.get(key) or _clients.setdefault(key, self._new_client())
+
+    @property
+    def _caller(self) -> Caller:
+        return Caller(self.client, self._timeout)
+
+    @property
+    def _timeout(self) -> float:
+        """No person waits for a task, so its calls outlast a restart of the balancer."""
+        return 0 if current_context() else self.config.call_timeout
 
     @property
     def _outbox(self) -> Outbox | None:
         return Outbox(self.config.outbox) if self.config.outbox else None
 
     def _new_client(self) -> SyncClient:
-        return SyncClient(self.config.address, **self.config.access)
+        access = self.config.access.copy()
+        if self._timeout:  # to give up sooner tells a call that was never sent from a lost one
+            given = seconds("connect_timeout", access.get("connect_timeout") or self._timeout)
+            access["connect_timeout"] = min(given, 0.9 * self._timeout)
+        return SyncClient(self.config.address, **access)

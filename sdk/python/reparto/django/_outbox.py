@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
@@ -14,18 +15,24 @@ from .._outbox import OUTBOX_SQL, outbox_row
 from ._call import PATH
 
 _FIND = """
-SELECT coalesce(options -> 'metadata' ->> %s, function), payload, created_at, refusal
-FROM reparto_outbox.task WHERE id = %s ORDER BY seq LIMIT 1"""
+SELECT function, options -> 'metadata' ->> %s, payload, created_at, refusal
+FROM reparto_outbox.task WHERE id = %s ORDER BY refusal IS NOT NULL, seq LIMIT 1"""
 
 #: Seconds to wait for a relay, if the caller has set no limit.
 _RELAY_TIMEOUT = 30
 
 
 class Row(NamedTuple):
-    path: str
+    function: str
+    noted_name: str | None
     payload: bytes
     created_at: datetime
     refusal: NoVerdict | None
+
+    @property
+    def conflicts(self) -> bool:
+        """It was refused because its ID is that of another task, which has its own outcome."""
+        return self.refusal is not None and "TASK_ID_CONFLICT" in self.refusal.message
 
 
 class Outbox:
@@ -44,14 +51,16 @@ class Outbox:
             cursor.execute(_FIND, [PATH, id])
             if not (found := cursor.fetchone()):
                 return None
-        path, payload, created_at, why = found
+        function, noted_name, payload, created_at, why = found
         refusal = NoVerdict(Code.FAILED_PRECONDITION, "", why, task_id=id) if why else None
-        return Row(path, bytes(payload), created_at, refusal)
+        return Row(function, noted_name, bytes(payload), created_at, refusal)
 
-    def wait_until_relayed(self, id: str, end: float | None) -> None:
+    def wait_until_relayed(
+        self, id: str, end: float | None, arrived: Callable[[Row], object]
+    ) -> None:
         """Raise the task's refusal, or TimeoutError when `time.monotonic` passes `end`."""
         end, pause = end or time.monotonic() + _RELAY_TIMEOUT, 0.005
-        while row := self.find(id):
+        while (row := self.find(id)) and not arrived(row):
             if row.refusal:
                 raise row.refusal
             if time.monotonic() > end:

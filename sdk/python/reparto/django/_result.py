@@ -38,11 +38,19 @@ class TaskError(tasks.base.TaskError):
         return cast(type[BaseException], super().exception_class)  # for its errors
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclasses.dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class TaskResult(tasks.TaskResult):
     """Django's result, with further methods. They block, also while the task is in the outbox."""
 
     _uncommitted: bool = dataclasses.field(init=False, default=False, repr=False, compare=False)
+
+    def __eq__(self, other: object) -> bool:
+        """Of the tasks, compare only the functions: what `using` has set is not read back."""
+        if not isinstance(other, TaskResult):
+            return NotImplemented
+        names = [each.name for each in dataclasses.fields(tasks.TaskResult) if each.name != "task"]
+        same_task = self.task.func == other.task.func
+        return same_task and all(getattr(self, name) == getattr(other, name) for name in names)
 
     def wait(self, timeout: Duration | None = None) -> Any:
         """Wait for the task, refresh this result, and return the task's return value.
@@ -92,16 +100,16 @@ class TaskResult(tasks.TaskResult):
                 f"task {self.id} is not committed: its transaction is open or rolled back"
             )
         backend = self.task.get_backend()
-        if backend._outbox:
-            backend._outbox.wait_until_relayed(self.id, end)
+        backend._wait_for_arrival(self.id, end)
         return backend
 
 
 def new(task: tasks.Task, id: str, call: Call, enqueued_at: datetime | None) -> TaskResult:
+    """`enqueued_at` counts only if the call has no time."""
     fields: dict[str, Any] = dict.fromkeys(["started_at", "last_attempted_at", "finished_at"])
     fields |= {"task": task, "id": id, "args": call.args, "kwargs": call.kwargs}
     fields |= {"backend": task.backend, "status": Status.READY, "errors": [], "worker_ids": []}
-    fields["enqueued_at"] = _local(enqueued_at)
+    fields["enqueued_at"] = local(call.time() or enqueued_at)
     return TaskResult(**fields)
 
 
@@ -121,17 +129,24 @@ def update_from(result: TaskResult, info: TaskInfo) -> None:
     update(
         result,
         status=Status.FAILED if info.error else statuses.get(info.state, Status.READY),
-        enqueued_at=_local(info.enqueued_at),
-        started_at=_local(attempts[0].started_at) if attempts else None,
-        last_attempted_at=_local(attempts[-1].started_at) if attempts else None,
-        finished_at=_local(info.finished_at),
+        enqueued_at=result.enqueued_at or local(info.enqueued_at),
+        started_at=local(attempts[0].started_at) if attempts else None,
+        last_attempted_at=local(attempts[-1].started_at) if attempts else None,
+        finished_at=local(info.finished_at),
         worker_ids=[each.worker_id for each in attempts],
         errors=errors,
     )
+    keep_times_in_order(result)
+
+
+def keep_times_in_order(result: TaskResult) -> None:
+    """The sender's clock may be ahead of the others."""
+    if later := result.started_at or result.finished_at:
+        update(result, enqueued_at=min(result.enqueued_at or later, later))
 
 
 def refuse(result: TaskResult, error: RepartoError) -> None:
-    update(result, status=Status.FAILED, errors=[_own_error(error)])
+    update(result, status=Status.FAILED, errors=[*result.errors, _own_error(error)])
 
 
 def _own_error(error: RepartoError) -> TaskError:
@@ -147,7 +162,7 @@ def _error_of(attempt: Attempt) -> TaskError:
     return TaskError(exception_class_path=path, traceback=f"{text}\n")
 
 
-def _local(moment: datetime | None) -> Any:
+def local(moment: datetime | None) -> Any:
     """Return a time that can be compared with `timezone.now()`."""
     if moment and not settings.USE_TZ and timezone.is_aware(moment):
         return timezone.make_naive(moment, timezone.get_default_timezone())

@@ -13,6 +13,8 @@ from .._after import After
 from .._function import Function
 from .._graphs import Step
 from .._retry_policy import RetryPolicy
+from .._text import quote
+from .._worker import check_function
 
 _COMMON = (
     "max_attempts",
@@ -24,7 +26,11 @@ _COMMON = (
     "key",
     "metadata",
 )
-_OF_DEFINITION = (*_COMMON, "retry_on")
+_SWITCHES = "retry_database_errors", "retry_while_running"
+#: The options that the balancer never gets.
+OF_WORKER = ("name", "retry_on", *_SWITCHES)
+_OF_DEFAULTS = (*_COMMON, "retry_on", *_SWITCHES)
+_OF_DEFINITION = (*_OF_DEFAULTS, "name")
 _OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after", "manual")
 _OF_DJANGO = "priority", "queue_name", "backend"
 
@@ -67,12 +73,21 @@ class Task(tasks.Task):
 def task(function: Callable[..., Any] | None = None, **options: Any) -> Any:
     """Like `django.tasks.task`, with further options, which other backends ignore.
 
-    These are `retry_on`, as in `Worker.task`; and max_attempts, backoff, attempt_timeout,
-    time_to_live, retention, failed_retention, key and metadata, as in `Client.enqueue`.
+    Args:
+        name: Names the task in place of its dotted path, so that it may move to another module.
+            The module `tasks` of an installed app must define or import it.
+        retry_on: As in `Worker.task`.
+        retry_database_errors: Also retry `OperationalError` and `InterfaceError`. Default: True.
+        retry_while_running: After a timeout, begin the next attempt although the earlier one has
+            not returned. Default: False.
+        max_attempts, backoff, attempt_timeout, time_to_live, retention, failed_retention, key,
+            metadata: As in `Client.enqueue`.
     """
     _keywords.check(options, (*_OF_DJANGO, "takes_context", *_OF_DEFINITION))
     own = {name: options.pop(name) for name in _OF_DEFINITION if name in options}
-    check_definition(own)
+    if own.get("name") is not None:
+        check_function(own["name"])
+    check_defaults({option: value for option, value in own.items() if option != "name"})
 
     def define(function: Callable[..., Any]) -> Task:
         plain = tasks.task(function, **options)
@@ -82,10 +97,13 @@ def task(function: Callable[..., Any] | None = None, **options: Any) -> Any:
     return define(function) if function else define
 
 
-def check_definition(options: Any) -> None:
-    """Raise TypeError or ValueError unless the options suit the definition of a task."""
-    _keywords.check(options, _OF_DEFINITION)
+def check_defaults(options: Any) -> None:
+    """Raise TypeError or ValueError unless any task could be defined with these options."""
+    _keywords.check(options, _OF_DEFAULTS)
     options = dict(options)
+    for name in _SWITCHES:
+        if not isinstance(value := options.pop(name, False), bool):
+            raise TypeError(f"invalid {name} {quote(value)}: give True or False")
     RetryPolicy(options.pop("retry_on", None), options.get("backoff"))
     if options.get("max_attempts") not in (None, *range(1, 101)):
         raise ValueError(f"invalid max_attempts {options['max_attempts']!r}: give 1 to 100")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Any, cast
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -20,7 +21,7 @@ from .._graphs import Step
 from .._outgoing import checked
 from .._worker import Worker
 from ..testing import FakeSyncClient
-from . import _backend, _configured, _functions, _worker
+from . import _backend, _configured, _functions, _offers, _worker
 from ._attempt import Attempts
 from ._call import Call
 from ._result import TaskResult
@@ -32,7 +33,7 @@ class Backend(_backend.Backend):
     """Records tasks in a `FakeSyncClient`, and runs them in `drain` or when you wait for them.
 
     A task runs in the caller's thread, so it shares the transaction of a TestCase. Retries follow
-    at once. It uses no outbox, and runs no schedules.
+    at once. It ignores `outbox` and `enqueue_on_commit`, and runs no schedules.
     """
 
     @property
@@ -50,7 +51,7 @@ class Backend(_backend.Backend):
 
     def clear(self) -> None:
         """Forget all tasks."""
-        if client := _configured._clients.pop(self.alias, None):
+        if client := _configured._clients.pop((self.alias, self._timeout), None):
             client.close()
 
     @property
@@ -61,27 +62,39 @@ class Backend(_backend.Backend):
     def _outbox(self) -> None:
         return None
 
+    @property
+    def _waits_for_commit(self) -> bool:
+        return False  # a TestCase never commits
+
+    @property
+    def _timeout(self) -> float:
+        return 0
+
     def _expect(self, id: str) -> None:
         with contextlib.suppress(RepartoError):
             async_to_sync(self._fake._async.wait, force_new_loop=True)(id)
 
     def _prepare(
-        self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]
+        self,
+        task: Task,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        now: datetime | None = None,
     ) -> tuple[Call, Step[bytes]]:
-        call, step = super()._prepare(task, args, kwargs)
+        call, step = super()._prepare(task, args, kwargs, now)
         handlers = self._fake._fake.workers[0]._handlers
         handlers.setdefault(step.function, next(iter(handlers.values())))  # QUEUES may allow any
         return call, step
 
     def _new_client(self) -> FakeSyncClient:
-        worker, tasks = Worker("localhost:9090"), _functions.discover(self.alias)
-        attempts = Attempts(self, tasks, WORKER_ID)
+        worker, catalog = Worker("localhost:9090"), _functions.discover(self.config)
+        attempts = Attempts(self, catalog, WORKER_ID, in_threads=False)
 
         async def run(ctx: Context, payload: bytes) -> bytes:
             call = worker._settings.hooks.wrap_plain(attempts.run)
             return cast(bytes, await sync_to_async(call)(ctx, payload))
 
-        _worker.equip(worker, self, _worker.offers(self, tasks), attempts, run)
+        _worker.equip(worker, self, _offers.of_queues(self, catalog), attempts, run)
         fake = FakeSyncClient(worker)
         fake._client._middleware = checked(self.config.access.get("middleware"))
         return fake

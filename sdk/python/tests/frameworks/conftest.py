@@ -16,6 +16,8 @@ from conftest import PATIENCE, SDK
 
 from reparto import Client
 
+WORKER = "manage.py", "reparto_worker"
+
 
 def eventually(condition):
     give_up = time.monotonic() + PATIENCE

@@ -5,9 +5,7 @@ import pytest
 
 from reparto import State, Step
 
-from .conftest import eventually
-
-WORKER = "manage.py", "reparto_worker"
+from .conftest import WORKER, eventually
 
 
 def run_tests(project, *classes):
@@ -79,15 +77,6 @@ def test_worker_serves_its_queues_by_priority(shop, sync):
     assert "unknown queue 'mial'" in shop.run(*WORKER, "--queue=mial", status=2)
 
 
-def test_more_tasks_than_a_worker_has_functions(shop):
-    many = "".join(f"@task\ndef t{n}(): return {n}\n" for n in range(300))
-    shop.append("shop/tasks/many.py", "from django.tasks import task\n" + many)
-    assert "function_per_task" in shop.run(*WORKER, status=2)
-    shop.append("settings.py", "OPTIONS['function_per_task'] = False")
-    shop.start(*WORKER)
-    assert shop.shell("from shop.tasks.many import t99; print(t99.enqueue().wait())") == "99\n"
-
-
 def test_worker_reloads_in_development(shop, sync):
     shop.append("settings.py", "DEBUG = True")
     shop.start(*WORKER)
@@ -129,6 +118,11 @@ MISTAKES = [
     ({"outbox": True}, "E001.*invalid outbox True"),
     ({"defaults": {"max_attempts": 101}}, "E001.*1 to 100"),
     ({"defaults": {"retention": "soon"}}, "E001.*retention"),
+    ({"defaults": {"name": "one"}}, "E001.*'name'"),
+    ({"defaults": {"retry_database_errors": "false"}}, "E001.*True or False"),
+    ({"namespace": "a.b"}, "E001.*invalid namespace"),
+    ({"call_timeout": "soon"}, "E001.*call_timeout"),
+    ({"address": "balancer.invalid:1", "token": "t", "insecure": "false"}, "E003.*unencrypted"),
     ({"prefix": "a b"}, "E002.*invalid function"),
     ({"worker": {"slot": 1}}, "E003.*did you mean 'slots'"),
     ({"configure_worker": "shop.missing"}, "E003.*missing"),

@@ -24,10 +24,10 @@ def fetch(url):
 @pytest.fixture
 def rights(tmp_path):
     """A file with the rights that the guide for Django names, for the token "secret"."""
-    patterns, digest = ["shop.*", "django.*"], hashlib.sha256(b"secret").hexdigest()
+    patterns, digest = ["mysite.*"], hashlib.sha256(b"secret").hexdigest()
     shop = {"name": "shop", "tokens": [f"sha256:{digest}"], "submit": patterns, "work": patterns}
     (file := tmp_path / "auth.yaml").write_text(
-        json.dumps({"principals": [shop | {"schedule": ["django:*"]}]})
+        json.dumps({"principals": [shop | {"schedule": patterns}]})
     )
     return file
 
@@ -41,9 +41,9 @@ def test_django(project, rights):
         project.append("settings.py", f"TASKS['default']['OPTIONS'] |= {access}")
         worker = project.start("manage.py", "reparto_worker")
         project.shell("import demo")
-        assert 2 <= sync.run("shop.tasks.roll", {"args": [2]}, returns=int) <= 12
+        assert 2 <= sync.run("mysite.shop.tasks.roll", {"args": [2]}, returns=int) <= 12
         eventually(lambda: len([*sync.schedules.list()]) == 2)
-        assert sync.wait(sync.schedules.trigger("django:nightly").task_id) == b"3"
+        assert sync.wait(sync.schedules.trigger("mysite.django:nightly").task_id) == b"3"
         worker.terminate()
         assert worker.wait() == 0
     assert "Ran 1 test" in project.run("manage.py", "test")

@@ -3,15 +3,9 @@
 from typing import Any
 
 from django.db import migrations
-from django.tasks import task_backends
 
 from ... import outbox_schema
-from .. import Backend
-
-
-def _databases() -> set[str]:
-    outboxes = [each._outbox for each in task_backends.all() if isinstance(each, Backend)]
-    return {outbox.database for outbox in outboxes if outbox}
+from .. import _installing
 
 
 class InstallOutbox(migrations.RunSQL):
@@ -21,11 +15,11 @@ class InstallOutbox(migrations.RunSQL):
         super().__init__(self.noop, self.noop)
 
     def database_forwards(self, app_label: str, schema_editor: Any, *states: Any) -> None:
-        if schema_editor.connection.alias in _databases():
+        if schema_editor.connection.alias in _installing.databases():
             schema_editor.execute(outbox_schema(), None)
 
 
-# Without an outbox Django must find no migration. It would record it as applied, and not run it
-# when the option is set later.
-if not _databases():
+# A project without an outbox has nothing to migrate. But one whose migrations depend on these may
+# have settings without the option, for its tests.
+if not _installing.databases() and not _installing.is_depended_on():
     __path__ = []

@@ -3,16 +3,23 @@
 import argparse
 import logging
 import os
+import sys
 from typing import Any
 
 from django.conf import settings
+from django.core import checks
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
-from .... import _reload
+from .... import _reload, _source
 from ...._errors import WorkerError
-from ... import Backend, _functions, _schedules, _worker, testing
+from ...._settings import random_id
+from ...._worker import Worker
+from ... import Backend, _functions, _worker, testing
+from ..._children import Start
+from ..._offers import EarlierNames
+from ..._publisher import Publisher
 
 _OF_WORKER = "slots", "processes", "max_tasks", "max_memory"
 
@@ -34,7 +41,16 @@ class Command(BaseCommand):
             help="restart when a Python file changes (default: the setting DEBUG)",
         )
 
+    def check(self, *args: Any, **options: Any) -> None:
+        if _in_child():
+            checks.run_checks()  # for their imports; the parent has printed the messages
+        else:
+            super().check(*args, **options)
+
     def handle(self, *args: str, **options: Any) -> None:
+        if _in_child():
+            worker, _ = _worker.for_command(Start.of_parent())
+            return worker.run()
         alias = options["backend"]
         backend = task_backends[alias] if alias in task_backends else None
         if not isinstance(backend, Backend) or isinstance(backend, testing.Backend):
@@ -44,20 +60,31 @@ class Command(BaseCommand):
             connections.close_all()
             raise SystemExit(_reload.supervise(_reload.directories(["__main__"])))
         _configure_logging(options["verbosity"])
-        _functions.discover(alias)  # an error in the application's code keeps its traceback
-        queues = [name.strip() for names in options["queue"] or () for name in names.split(",")]
-        flags = {name: options[name] for name in _OF_WORKER if options[name] is not None}
+        _functions.discover(backend.config)  # an error in the project's code keeps its traceback
+        if warning := backend.config.warning():
+            logging.getLogger("reparto").warning("%s", warning)
+        start = self._start(backend, options)
+        start.pass_on()
         try:
-            worker = _worker.for_command(alias, queues, flags)
-            schedules = _schedules.Publisher(backend.config, worker)
+            worker, offers = _worker.for_command(start)
+            schedules = Publisher(backend.config, worker)
         except (TypeError, ValueError, OSError) as error:
             raise CommandError(error, returncode=_reload.USAGE) from error
         try:
-            worker.run()
+            _run(worker, EarlierNames(worker, offers.earlier))
         except WorkerError as error:
             raise CommandError(error) from None
         if schedules.problem:
             raise CommandError(schedules.problem)
+
+    def _start(self, backend: Backend, options: dict[str, Any]) -> Start:
+        queues = [name.strip() for names in options["queue"] or () for name in names.split(",")]
+        flags = {name: options[name] for name in _OF_WORKER if options[name] is not None}
+        flags["id"] = backend.config.worker.get("id") or random_id()
+        start = Start(backend.alias, queues, flags, checked=not options.get("skip_checks"))
+        # Any other program may do what must not be done twice.
+        named = sys.argv[1:2] == [type(self).__module__.rpartition(".")[2]]
+        return start.with_main_program() if self._called_from_command_line and named else start
 
     def _reloads(self, flag: bool | None) -> bool:
         if flag is not None:
@@ -65,6 +92,19 @@ class Command(BaseCommand):
         # It starts the whole command line again, which is wrong for call_command.
         possible = self._called_from_command_line and hasattr(os, "posix_spawn")
         return bool(possible and settings.DEBUG)
+
+
+def _in_child() -> bool:
+    return _source.intercept_run is not None
+
+
+def _run(worker: Worker, earlier: EarlierNames) -> None:
+    try:
+        worker.run()
+    except WorkerError as error:
+        if not earlier.withdraw_after(error):
+            raise
+        worker.run()
 
 
 def _configure_logging(verbosity: int) -> None:

@@ -69,6 +69,16 @@ class Additions(SimpleTestCase):
         result.cancel()
         assert result.status == "FAILED" and result.errors[0].exception_class is reparto.NoVerdict
 
+    def test_result_equals_the_one_that_is_read(self):
+        later = timezone.now() + timedelta(days=1)
+        for options in {}, {"key": "acme"}, {"id": "chosen"}:
+            before = timezone.now()
+            result = echo.using(run_after=later, **options).enqueue((1, 2))
+            assert (
+                result == echo.get_result(result.id) != echo.using(run_after=later).enqueue((1, 2))
+            )
+            assert "id" in options or before <= result.enqueued_at <= timezone.now()
+
     def test_steps_and_children(self):
         assert (result := tasks.run.enqueue()).wait() == [[[1], {}], [[], {"name": "12"}]]
         assert not result.errors and {*signals(result)} == {"READY", "RUNNING", "SUCCESSFUL"}

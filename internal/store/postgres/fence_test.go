@@ -166,3 +166,26 @@ func TestStore_PrimaryIsSilent_AllConnectionsFollowTheFirst(t *testing.T) {
 	s.reconnect()
 	storetest.Want(t, s, "after", storetest.Full("after", task.Queued))
 }
+
+func TestDone_ServerHasChangedSinceReceive_DeletesNothing(t *testing.T) {
+	t.Parallel()
+	s := open(t, database(t), "a")
+	if err := s.Send(t.Context(), []task.Message{{Journal: s.own, Kind: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		changes bool
+		left    int
+	}{{true, 1}, {false, 0}} {
+		in, err := s.Receive(t.Context())
+		if err != nil || len(in.Messages) != 1 {
+			t.Fatalf("%+v, %v", in, err)
+		}
+		if step.changes {
+			s.mailServer.Store(new("the old primary"))
+		}
+		if err := s.Done(t.Context(), []uint64{in.Messages[0].ID}); err != nil || count(t, s, "mail") != step.left {
+			t.Fatalf("%+v: %d messages are left, %v", step, count(t, s, "mail"), err)
+		}
+	}
+}

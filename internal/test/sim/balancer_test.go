@@ -49,6 +49,8 @@ func (b *balancer) serve(l *life) {
 	if w.plan.Link {
 		o.Link.Transport = w.broker.Connect(&l.frozen, l.isDead)
 	}
+	o.Reopen = func(o *server.Options) error { return b.reopen(l, o) }
+	defer w.history.locked(func() { w.history.endReopening(l) })
 	connect := b.shareStore
 	if w.plan.Balancers == 1 {
 		connect = b.openDisk
@@ -72,6 +74,22 @@ func (b *balancer) serve(l *life) {
 	l.ready()
 	_ = s.Run(l.ctx) // the log has the reason
 	w.checkStopped(b, s.Memory())
+}
+
+// reopen gives o new connections after the store has gone back.
+func (b *balancer) reopen(l *life, o *server.Options) error {
+	if l.isDead() {
+		return errKilled
+	}
+	if _, err := b.shareStore(l, o); err != nil {
+		return err
+	}
+	o.Cluster.Store.(observedSharedStore).TakeBack()
+	o.Listener = l.host.Listen(b.address)
+	if b.w.plan.Link {
+		o.Link.Transport = b.w.broker.Connect(&l.frozen, l.isDead)
+	}
+	return nil
 }
 
 // shareStore gives o a connection to the shared store. The server closes it.

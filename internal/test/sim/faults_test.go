@@ -29,6 +29,7 @@ const (
 	loseAnswers     faultKind = "lose the answers to writes"
 	failReads       faultKind = "fail the reads of cold tasks and notes"
 	failMail        faultKind = "lose and repeat mail"
+	storeGoesBack   faultKind = "the store goes back" // see setbacks_test.go
 	stopBroker      faultKind = "stop the broker"
 	killWorker      faultKind = "kill a worker"
 	restartWorker   faultKind = "restart a worker"
@@ -57,7 +58,7 @@ type fault struct {
 func (f *fault) hitsWorker() bool { return strings.HasPrefix(f.target, "w") }
 
 func (f *fault) hitsStore() bool {
-	return slices.Contains([]faultKind{cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail, failReads}, f.kind)
+	return slices.Contains([]faultKind{cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail, failReads, storeGoesBack}, f.kind)
 }
 
 // longestDowntime is the longest that a fault lasts.

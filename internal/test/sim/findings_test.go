@@ -98,7 +98,11 @@ func (f *findings) add(next finding) {
 // checkPromises reads the history. The promises 15 and 16 are checked while the world settles.
 func (f *findings) checkPromises() {
 	f.history.dropRefused()
+	f.checkNoDamage()
 	for _, s := range f.history.stories {
+		if !f.checkAcrossSetbacks(s) {
+			continue
+		}
 		for _, check := range []func(*story){
 			f.checkOneOutcome, f.checkInItsTime, f.checkNewTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
 			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
@@ -111,6 +115,10 @@ func (f *findings) checkPromises() {
 			}
 		}
 	}
+	f.checkNoRightOutlives()
+	if len(f.history.setbacks) > 0 { // the others compare tasks, some of which the store has lost or repeated
+		return
+	}
 	f.checkStrictOrder()
 	f.checkLatestWins()
 	f.checkLimitsHold()
@@ -119,7 +127,6 @@ func (f *findings) checkPromises() {
 	f.checkQuota()
 	f.checkBulkIsAtOnce()
 	f.checkTroubleIsReported()
-	f.checkNoRightOutlives()
 }
 
 func (f *findings) countOutcome(s *story) {

@@ -68,6 +68,12 @@ func (l logHandler) Handle(_ context.Context, r slog.Record) error {
 	switch {
 	case r.Message == "disconnected":
 		h.exits = append(h.exits, exit{l.life.name, l.run(), h.now()})
+	case strings.HasPrefix(r.Message, "the store has gone back"):
+		h.beginReopening(l.life)
+	case strings.HasPrefix(r.Message, "a task is damaged"):
+		h.damage = append(h.damage, line)
+	case strings.HasPrefix(r.Message, "the balancer has read its tasks"):
+		h.endReopening(l.life)
 	case strings.HasPrefix(r.Message, "worker "):
 		h.noteSession(l.life, r.Message, l.value("session_id", r), l.value("worker_id", r))
 	case r.Message == "adopting the tasks of another balancer", r.Message == "slots of another balancer withdrawn":

@@ -37,12 +37,14 @@ type history struct {
 	actions      []*action
 	movedBatches map[string]bool // whose retries may have got new times
 	faults       []*fault
+	setbacks     []span // the times whose writes the store has lost
 	exits        []exit
 	limits       []*limitChange
 	reports      []storeReport
 	revoked      moment   // when the guest lost its right
 	guest        []moment // when the guest received something
 	log          []string
+	damage       []string       // the lines of log about damaged tasks
 	counts       map[string]int // of rare paths
 
 	stored        map[string]*storedTask

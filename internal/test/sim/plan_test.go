@@ -161,6 +161,9 @@ func planOf(seed uint64) *plan {
 			p.Features = append(p.Features, f)
 		}
 	}
+	if seed >= firstSetbackSeed && diceOf(seed, string(setbacks)).chance(10) {
+		p.addSetbacks(diceOf(seed, string(setbacks)+" plan"))
+	}
 	if p.keepsTasks() && diceOf(seed, string(repeats)).chance(70) {
 		p.Features = append(p.Features, repeats)
 	}

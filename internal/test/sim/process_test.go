@@ -33,6 +33,7 @@ type life struct {
 	// These are set for a balancer, and the history's mutex guards them.
 	ended        moment // when it began to end, or never
 	backlogReads []backlogRead
+	reopening    *fault // while it starts again because the store has gone back
 
 	ctx    context.Context // ends with SIGTERM
 	stop   context.CancelFunc

@@ -32,10 +32,10 @@ var (
 // Each list has nearly all themes and each shape, and gives each check its cases. List only seeds that have
 // passed many times.
 var (
-	usualSeeds = []uint64{116, 161, 1, 7, 44, 78, 90, 99, 110, 123, 128, 129, 133, 171, 173, 193, 237}
+	usualSeeds = []uint64{116, 161, 1, 7, 44, 78, 90, 99, 110, 123, 128, 129, 133, 171, 173, 193, 237, 2059, 2078}
 	moreSeeds  = []uint64{
 		9, 21, 47, 52, 56, 66, 72, 77, 80, 81, 89, 98, 100, 105, 109, 111, 117, 122, 150, 151, 158, 162, 175, 176, 177, 186, 199,
-		235, 244,
+		235, 244, 2038, 2043, 2091, 2116,
 	}
 )
 

@@ -143,6 +143,9 @@ func (w *world) load() {
 	if w.plan.has(newTimes) {
 		actors.Go(func() { w.giveNewTimes(ctx) })
 	}
+	if w.plan.has(setbacks) {
+		actors.Go(func() { w.setStoreBack(ctx) })
+	}
 	actors.Go(func() { w.operate(ctx) })
 	actors.Go(func() { w.injectFaults(ctx) })
 	actors.Go(func() {

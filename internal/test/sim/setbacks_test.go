@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+)
+
+// setbacks is the fault storeGoesBack: a failover to a standby that lags. It is a feature with dice of its
+// own, since it limits what the checks can judge.
+const setbacks feature = "setbacks"
+
+// firstSetbackSeed leaves the plans of all lower seeds without setbacks.
+const firstSetbackSeed = 2000
+
+// addSetbacks also adds the load whose writes build on earlier ones.
+func (p *plan) addSetbacks(d dice) {
+	p.several(d)
+	p.Features = append(p.Features, setbacks, failures)
+	p.Features = append(p.Features, some(d, []feature{runs, runs, graphs, callbacks, output, backlogs})...)
+}
+
+// setStoreBack makes the store lose its last writes, once or twice in the first half of the load.
+func (w *world) setStoreBack(ctx context.Context) {
+	h, d := w.history, diceOf(w.plan.Seed, string(storeGoesBack))
+	for range pick(d, 1, 1, 2) {
+		if !sleep(ctx, d.between(time.Second, loadTime/5)) {
+			return
+		}
+		var promote func()
+		copied := h.during(func() { promote = w.store.Standby() })
+		sleep(w.ctx, d.between(0, pick(d, 100*time.Millisecond, 2*time.Second, 10*time.Second)))
+		h.count("fault: " + string(storeGoesBack))
+		_, stop := w.storeFaultOf(stopStore, w.balancers[0])
+		f, mend := h.begin(storeGoesBack, ""), stop()
+		promoted := h.during(promote)
+		h.locked(func() { h.setbacks = append(h.setbacks, span{copied.from, promoted.to}) })
+		sleep(w.ctx, pick(d, 0, time.Second, 6*time.Second))
+		mend()
+		h.heal(f)
+	}
+}
+
+// beginReopening records that a balancer is down although its process goes on. The caller holds h.mu.
+func (h *history) beginReopening(l *life) {
+	l.reopening = &fault{span: span{h.now(), never}, kind: down, target: l.name}
+	h.faults, h.takeovers = append(h.faults, l.reopening), append(h.takeovers, l.reopening.from)
+}
+
+// endReopening ends that, if it has begun. The caller holds h.mu.
+func (h *history) endReopening(l *life) {
+	if l.reopening != nil {
+		l.reopening.to, l.reopening = h.now(), nil
+	}
+}
+
+var (
+	nothingIsDamaged = newCheck(everyTaskEnds, "no balancer leaves a task damaged")
+	keptTaskEnds     = newCheck(everyTaskEnds, "a task from before a lost time gets an outcome")
+)
+
+// checkNoDamage: no fault of the simulation changes stored data, so all damage is a balancer's.
+func (f *findings) checkNoDamage() {
+	if damage := f.history.damage; f.judges(nothingIsDamaged, false) && len(damage) > 0 {
+		f.report(everyTaskEnds, nil, "%s", strings.Join(damage[:min(len(damage), 3)], "\n"))
+	}
+}
+
+// checkAcrossSetbacks checks a task that was sent before the store went back. It reports whether the
+// task is a later one, for which all promises hold.
+func (f *findings) checkAcrossSetbacks(s *story) (later bool) {
+	h := f.history
+	if len(h.setbacks) == 0 || s.beganAfter(h.setbacks[len(h.setbacks)-1].to) {
+		return true
+	}
+	if !s.acked || s.submitted || s.parent != nil || !f.settled || slices.ContainsFunc(h.setbacks, s.sent.overlaps) {
+		return false
+	}
+	if f.plan.Retention <= time.Hour || s.firstID != "" { // it may be gone, or was never stored
+		return false
+	}
+	last := s.sights[len(s.sights)-1]
+	if f.judges(keptTaskEnds, h.may(deletions, s, always)) && !last.ended() {
+		f.report(everyTaskEnds, []*story{s}, "the store had the task when it went back, but it has no outcome")
+	}
+	return false
+}
+
+// beganAfter reports whether a task, its parents and its dependencies were all sent after a moment.
+func (s *story) beganAfter(m moment) bool {
+	if s.parent != nil {
+		return s.parent.beganAfter(m)
+	}
+	return s.sent.from > m && !slices.ContainsFunc(s.after, func(o *story) bool { return !o.beganAfter(m) })
+}

@@ -147,8 +147,8 @@ func pointersTo(page []task.Record) []*task.Record {
 func (m marks) start(ctx context.Context, name string) (task.Start, error) {
 	mark := m.unwritten(name)
 	if mark == nil {
-		page, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, From: name, Limit: 1})
-		if err != nil || len(page) == 0 || page[0].Name != name {
+		page, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, Names: []string{name}})
+		if err != nil || len(page) == 0 {
 			return task.Start{}, err
 		}
 		mark = &page[0]

@@ -21,7 +21,8 @@ const (
 
 var indexesForOlder = []index{
 	{"task_journal", `reparto.task (journal, id COLLATE "POSIX")`},
-	{"task_by_key", `reparto.task (reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX") WHERE record >= '\x06'`},
+	{"task_by_key", `reparto.task (reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX")
+		WHERE record >= '\x06'`},
 	{"task_manual", `reparto.task ((enqueued * 1), id COLLATE "POSIX") WHERE ` + isManual},
 }
 

@@ -85,15 +85,17 @@ func (s *Store) dropEmpty(ctx context.Context, all []task.JournalInfo) []task.Jo
 // deleteJournals deletes those of the journals that have neither tasks nor mail and are no
 // homes, and returns them. No Write may run meanwhile.
 func (s *Store) deleteJournals(ctx context.Context, ids []int32) ([]uint32, error) {
-	tasks, mail := "t.journal = j.id", "m.journal = j.id"
-	if s.plain.Load() { // see olderIndexes
-		tasks = "t.journal + 0 = j.id AND wake IS NULL) AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal + 0 = j.id AND wake IS NOT NULL"
-		mail = "m.journal + 0 = j.id"
+	unused := `NOT EXISTS (SELECT FROM reparto.task WHERE journal = j.id)
+	AND NOT EXISTS (SELECT FROM reparto.mail WHERE journal = j.id)`
+	if s.plain.Load() { // in the words of the indexes, since task_journal may be missing; see olderIndexes
+		unused = `NOT EXISTS (SELECT FROM reparto.task WHERE journal + 0 = j.id AND wake IS NULL)
+	AND NOT EXISTS (SELECT FROM reparto.task WHERE journal + 0 = j.id AND wake IS NOT NULL)
+	AND NOT EXISTS (SELECT FROM reparto.mail WHERE journal + 0 = j.id)`
 	}
 	// A home (see task.Home) is looked at with each beat. CASE spares it the rows that an old snapshot keeps.
-	empty := ` FROM reparto.journal j WHERE id = ANY($1) AND holder = $2
-	AND CASE WHEN EXISTS (SELECT FROM reparto.setting h WHERE h.kind = 4 AND h.body = j.id::text::bytea) THEN false
-	ELSE NOT EXISTS (SELECT FROM reparto.task t WHERE ` + tasks + `) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE ` + mail + `) END`
+	empty := ` FROM reparto.journal j WHERE id = ANY($1) AND holder = $2 AND CASE
+	WHEN EXISTS (SELECT FROM reparto.setting h WHERE h.kind = 4 AND h.body = j.id::text::bytea) THEN false
+	ELSE ` + unused + ` END`
 	var found []uint32
 	var beats []int64
 	if err := s.session.QueryRow(ctx, "SELECT array_agg(id), array_agg(beat)"+empty, ids, s.holder).Scan(&found, &beats); err != nil || len(found) == 0 {

@@ -37,7 +37,8 @@ func isBusy(err error) bool {
 // describeSession names the row a of pg_stat_activity by what every user may see of it.
 const describeSession = `CASE WHEN a.pid IS NULL THEN 'a prepared transaction'
 	WHEN a.usename IS NULL THEN format('process %s of the server (autovacuum)', a.pid)
-	ELSE format('session %s of the user %s (%s)', a.pid, a.usename, coalesce(nullif(a.application_name, ''), 'without a name')) END`
+	ELSE format('session %s of the user %s (%s)', a.pid, a.usename,
+		coalesce(nullif(a.application_name, ''), 'without a name')) END`
 
 // selectUsers selects the transactions that have locked the tables $1 or their partitions, except vacuum.
 const selectUsers = `SELECT DISTINCT l.virtualtransaction, ` + describeSession + `
@@ -90,7 +91,8 @@ func clearWay(ctx context.Context, tx pgx.Tx, tables []string) error {
 	// Autovacuum gives way only to a session that has waited for deadlock_timeout. This lock conflicts with
 	// it, and not with writes. The last limit frees the tables if this process freezes.
 	_, err := tx.Exec(ctx, liftLimits(true)+`;
-SELECT set_config('lock_timeout', (setting::bigint + 2000)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';
+SELECT set_config('lock_timeout', (setting::bigint + 2000)::text, true)
+	FROM pg_settings WHERE name = 'deadlock_timeout';
 LOCK TABLE `+strings.Join(tables, ", ")+` IN SHARE UPDATE EXCLUSIVE MODE;
 SET LOCAL lock_timeout = 200;
 SET LOCAL idle_in_transaction_session_timeout = 5000`, pgx.QueryExecModeSimpleProtocol)
@@ -117,9 +119,11 @@ func selectStrings(ctx context.Context, db querier, sql string, args ...any) ([]
 // allTables returns the names of the tables, without partitions.
 func allTables(ctx context.Context, db querier) ([]string, error) {
 	return selectStrings(ctx, db, `SELECT format('reparto.%I', relname) FROM pg_class c
-WHERE relnamespace = 'reparto'::regnamespace AND relkind IN ('r', 'p') AND NOT relispartition AND `+ownRelation+` ORDER BY 1`)
+WHERE relnamespace = 'reparto'::regnamespace AND relkind IN ('r', 'p') AND NOT relispartition
+AND `+ownRelation+` ORDER BY 1`)
 }
 
 // ownRelation is the condition that the row c of pg_class is no part of an extension. An extension that the
 // user "reparto" creates goes into the schema of that name.
-const ownRelation = `NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
+const ownRelation = `NOT EXISTS (SELECT FROM pg_depend
+	WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`

@@ -71,8 +71,9 @@ func TestAlter_AutovacuumRuns_GetsPastIt(t *testing.T) {
 	conn := session(t, url)
 	_, _, err := migrate(t.Context(), conn, DefaultCluster, steps[:6], restoreOlder)
 	check(t, err)
-	execute(t, url, `ALTER TABLE reparto.outcome_rest SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1,
-	autovacuum_vacuum_insert_threshold = 1)`, fillOutcomes, "ALTER SYSTEM SET autovacuum_naptime = 1", "SELECT pg_reload_conf()")
+	const slowVacuum = `ALTER TABLE reparto.outcome_rest
+SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1, autovacuum_vacuum_insert_threshold = 1)`
+	execute(t, url, slowVacuum, fillOutcomes, "ALTER SYSTEM SET autovacuum_naptime = 1", "SELECT pg_reload_conf()")
 	vacuums := func() bool {
 		return ask(t, conn, `SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
 WHERE relation = 'reparto.outcome_rest'::regclass AND backend_type = 'autovacuum worker'`) == "1"
@@ -114,9 +115,8 @@ func TestLowerReaders_SearchTakesLong_WritesGoOn(t *testing.T) {
 		done <- err
 		return nil
 	})
-	testkit.Eventually(t, "the search has begun", func() bool {
-		return ask(t, conn, fmt.Sprint("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ", surveying.PgConn().PID())) == "1"
-	})
+	waiting := fmt.Sprint("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ", surveying.PgConn().PID())
+	testkit.Eventually(t, "the search has begun", func() bool { return ask(t, conn, waiting) == "1" })
 	run(t, conn, "SET lock_timeout = 1; UPDATE reparto.meta SET reads_from = 3 WHERE reads_from < 3")
 	run(t, slow, "COMMIT")
 	check(t, testkit.Receive(t, "the end of the search", done))

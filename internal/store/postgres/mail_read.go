@@ -14,7 +14,8 @@ import (
 const (
 	// selectAllMail reads the whole table. It is for tables without the indexes of version 7.
 	selectAllMail = `SELECT id, journal, kind, body FROM (
-	SELECT id, journal, kind, body, row_number() OVER w AS n, sum(octet_length(body)) OVER w - octet_length(body) AS before
+	SELECT id, journal, kind, body, row_number() OVER w AS n,
+		sum(octet_length(body)) OVER w - octet_length(body) AS before
 	FROM reparto.mail WHERE journal = ANY($1) WINDOW w AS (PARTITION BY journal ORDER BY id)) m
 WHERE n <= $2 AND before < $3 ORDER BY id`
 
@@ -28,7 +29,8 @@ WHERE n <= $2 AND before < $3 ORDER BY id`
 WHERE before < $3 ORDER BY id`
 
 	// selectOpen selects the next transaction's number, and those of the open ones before it.
-	selectOpen = `SELECT pg_snapshot_xmax(s)::text::bigint, ARRAY(SELECT pg_snapshot_xip(s)::text::bigint) FROM pg_current_snapshot() s`
+	selectOpen = `SELECT pg_snapshot_xmax(s)::text::bigint, ARRAY(SELECT pg_snapshot_xip(s)::text::bigint)
+FROM pg_current_snapshot() s`
 )
 
 // mailCursor spares a receiver the messages that it has deleted, all of which an old snapshot keeps in the table.

@@ -14,7 +14,8 @@ import (
 // tablesOwner selects the role that owns the tables, or else the empty schema if the user has its rights.
 // It is NULL if there is neither.
 const tablesOwner = `coalesce(
-	(SELECT relowner FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = 'reparto' AND relname = 'meta'),
+	(SELECT relowner FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE nspname = 'reparto' AND relname = 'meta'),
 	(SELECT nspowner FROM pg_namespace WHERE nspname = 'reparto' AND ` + mayActAsSchemaOwner + `))`
 
 const (
@@ -34,15 +35,18 @@ WHERE oid = `+tablesOwner+` AND rolname <> current_user AND pg_has_role(oid, `+s
 // wanted unless it is empty, or the present owner. New tables go to the owner of the database if the user has
 // its rights, and otherwise to the user.
 func chooseOwner(ctx context.Context, db querier, wanted string) (owner string, may bool, err error) {
-	err = db.QueryRow(ctx, `SELECT name, pg_has_role(name, `+setRole+`) FROM coalesce(nullif($1::name, ''), pg_get_userbyid(coalesce(`+tablesOwner+`,
-	(SELECT datdba FROM pg_database WHERE datname = current_database() AND to_regnamespace('reparto') IS NULL
-		AND pg_has_role(datdba, 'usage') AND pg_has_role(datdba, `+setRole+`)))), current_user) name`, wanted).Scan(&owner, &may)
+	const databaseOwner = `(SELECT datdba FROM pg_database WHERE datname = current_database()
+	AND to_regnamespace('reparto') IS NULL AND pg_has_role(datdba, 'usage') AND pg_has_role(datdba, ` + setRole + `))`
+	const choose = `SELECT name, pg_has_role(name, ` + setRole + `) FROM coalesce(
+	nullif($1::name, ''), pg_get_userbyid(coalesce(` + tablesOwner + `, ` + databaseOwner + `)), current_user) name`
+	err = db.QueryRow(ctx, choose, wanted).Scan(&owner, &may)
 	return owner, may, err
 }
 
 // selectStrays selects the statements that give the role $1 the tables and functions that it does not own.
 const selectStrays = `SELECT format('ALTER TABLE reparto.%I OWNER TO %I', relname, $1::name) FROM pg_class c
-WHERE relnamespace = 'reparto'::regnamespace AND relkind IN ('r', 'p') AND pg_get_userbyid(relowner) <> $1::name AND ` + ownRelation + `
+WHERE relnamespace = 'reparto'::regnamespace AND relkind IN ('r', 'p')
+AND pg_get_userbyid(relowner) <> $1::name AND ` + ownRelation + `
 UNION ALL SELECT format('ALTER FUNCTION %s OWNER TO %I', oid::regprocedure, $1::name) FROM pg_proc p
 WHERE pronamespace = 'reparto'::regnamespace AND pg_get_userbyid(proowner) <> $1::name
 AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype = 'e')`
@@ -64,7 +68,8 @@ func handOver(ctx context.Context, conn *pgx.Conn, cluster, wanted string) (owne
 		}
 		role := pgx.Identifier{owner}.Sanitize()
 		if !may {
-			return fmt.Errorf("the tables must belong to the user %s, and this user can't act as it: connect as that user, or GRANT %s TO this one", owner, role)
+			return fmt.Errorf("the tables must belong to the user %s, and this user can't act as it: "+
+				"connect as that user, or GRANT %s TO this one", owner, role)
 		}
 		if err := createSchema(ctx, tx, role); err != nil {
 			return err
@@ -95,9 +100,10 @@ func reassign(ctx context.Context, tx pgx.Tx, owner string) error {
 // createSchema creates the schema for role unless it exists. IF NOT EXISTS would need the right to create it.
 func createSchema(ctx context.Context, tx pgx.Tx, role string) error {
 	var exists bool
-	if err := tx.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'reparto')").Scan(&exists); err != nil || exists {
+	err := tx.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'reparto')").Scan(&exists)
+	if err != nil || exists {
 		return err
 	}
-	_, err := tx.Exec(ctx, "CREATE SCHEMA reparto AUTHORIZATION "+role)
+	_, err = tx.Exec(ctx, "CREATE SCHEMA reparto AUTHORIZATION "+role)
 	return err
 }

@@ -81,7 +81,8 @@ func TestMigrate_ByAnAdministrator_TablesBelongToTheBalancers(t *testing.T) {
 			t.Parallel()
 			m := newTeam(t, appOwnsDatabase)
 			prepare(m)
-			if done, err := Migrate(t.Context(), m.as("admin"), MigrateOptions{}); err != nil || done.Owner != m.user("app") {
+			done, err := Migrate(t.Context(), m.as("admin"), MigrateOptions{})
+			if err != nil || done.Owner != m.user("app") {
 				t.Fatalf("%+v, error %v", done, err)
 			}
 			m.wantUsable()

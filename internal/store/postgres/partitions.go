@@ -16,16 +16,19 @@ const partitionDays = 9
 // create the missing partitions, the days of those that have passed, the size of the latter, that of the
 // default partition, and whether that has its constraint.
 const selectPartitionWork = `WITH today AS (SELECT (now() AT TIME ZONE 'UTC')::date + $1::int AS today),
-days AS (SELECT today + n AS day, 'outcome_' || to_char(today + n, 'YYYYMMDD') AS name FROM today, generate_series(0, $2::int - 1) n),
+days AS (SELECT today + n AS day, 'outcome_' || to_char(today + n, 'YYYYMMDD') AS name
+	FROM today, generate_series(0, $2::int - 1) n),
 partitions AS (SELECT c.relname::text AS name, c.relpages FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
 	WHERE i.inhparent = 'reparto.outcome'::regclass),
 passed AS (SELECT * FROM partitions WHERE name ~ '^outcome_[0-9]{8}$' AND name < (SELECT min(name) FROM days))
-SELECT ARRAY(SELECT format('CREATE TABLE reparto.%I PARTITION OF reparto.outcome FOR VALUES FROM (%L) TO (%L)', name, day, day + 1)
+SELECT ARRAY(SELECT format('CREATE TABLE reparto.%I PARTITION OF reparto.outcome FOR VALUES FROM (%L) TO (%L)',
+			name, day, day + 1)
 		FROM days WHERE name NOT IN (SELECT name FROM partitions)),
 	ARRAY(SELECT right(name, 8) FROM passed),
 	(SELECT coalesce(sum(relpages), 0) FROM passed),
 	(SELECT relpages FROM partitions WHERE name = 'outcome_rest'),
-	EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'reparto.outcome_rest'::regclass AND conname = '` + restConstraint + `' AND convalidated)`
+	EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'reparto.outcome_rest'::regclass
+		AND conname = '` + restConstraint + `' AND convalidated)`
 
 // partitionWork is what is to be done about the partitions.
 type partitionWork struct {
@@ -56,9 +59,11 @@ func (s *Store) partitionAtStart(ctx context.Context) (postponed bool, err error
 	}
 	switch err := s.partition(ctx, 0); {
 	case isBusy(err): // there are enough for days
-		s.o.Log.Warn("PostgreSQL: another session holds a lock on the outcomes; their partitions are maintained later", "error", err)
+		s.o.Log.Warn("PostgreSQL: another session holds a lock on the outcomes; their partitions are maintained later",
+			"error", err)
 	case isCode(err, noIdentity): // the default partition takes all outcomes meanwhile
-		s.o.Log.Warn(`PostgreSQL: the outcomes are in a publication and have no key yet; their partitions are maintained after "client store migrate"`, "error", err)
+		s.o.Log.Warn(`PostgreSQL: the outcomes are in a publication and have no key yet; `+
+			`their partitions are maintained after "client store migrate"`, "error", err)
 	default:
 		return false, err
 	}
@@ -134,11 +139,16 @@ const restConstraint = "drop_this_on_a_subscriber"
 // sealRest gives the default partition a constraint, so that the server need not look through it for the rows
 // of each new partition. It reads that partition once, beside the writes.
 func sealRest(ctx context.Context, conn *pgx.Conn) error {
+	const add = "ALTER TABLE reparto.outcome_rest ADD CONSTRAINT " + restConstraint +
+		" CHECK (drop_on = 'infinity') NOT VALID"
+	const added = `SELECT EXISTS (SELECT FROM pg_constraint
+WHERE conrelid = 'reparto.outcome_rest'::regclass AND conname = $1)`
 	err := changePartitions(ctx, conn, func(tx pgx.Tx) ([]string, error) {
-		return selectStrings(ctx, tx, `SELECT unnest($1::text[])
-WHERE NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'reparto.outcome_rest'::regclass AND conname = $2)`,
-			[]string{moveStrays, "ALTER TABLE reparto.outcome_rest ADD CONSTRAINT " + restConstraint + " CHECK (drop_on = 'infinity') NOT VALID"},
-			restConstraint)
+		var exists bool
+		if err := tx.QueryRow(ctx, added, restConstraint).Scan(&exists); err != nil || exists {
+			return nil, err
+		}
+		return []string{moveStrays, add}, nil
 	})
 	if err == nil {
 		_, err = conn.Exec(ctx, "ALTER TABLE reparto.outcome_rest VALIDATE CONSTRAINT "+restConstraint)
@@ -160,7 +170,8 @@ func createPartitions(ctx context.Context, conn *pgx.Conn, ahead int) error {
 // then drops it. It does nothing while another balancer is at it.
 func (s *Store) dropPartition(ctx context.Context, conn *pgx.Conn, day string) error {
 	var locked bool // until conn is closed
-	if err := conn.QueryRow(ctx, "SELECT pg_try_advisory_lock($1, 0)", lockRescue).Scan(&locked); err != nil || !locked {
+	err := conn.QueryRow(ctx, "SELECT pg_try_advisory_lock($1, 0)", lockRescue).Scan(&locked)
+	if err != nil || !locked {
 		return err
 	}
 	if err := awaitUsers(ctx, conn, []string{"reparto.outcome"}); err != nil { // the search would be in vain
@@ -174,7 +185,8 @@ func (s *Store) dropPartition(ctx context.Context, conn *pgx.Conn, day string) e
 	if linked {
 		needed += " OR " + neededOutcome
 	}
-	rescue := "UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE " + ofDay + " AND id > $1 AND id <= $2 AND (" + needed + ")"
+	rescue := `UPDATE reparto.outcome o SET drop_on = 'infinity'
+WHERE ` + ofDay + " AND id > $1 AND id <= $2 AND (" + needed + ")"
 	err = eachRange(ctx, conn, "reparto.outcome WHERE "+ofDay, func(after, last string) error {
 		_, err := conn.Exec(ctx, rescue, after, last)
 		return err

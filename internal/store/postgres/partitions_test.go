@@ -22,7 +22,8 @@ func TestPartition_ManyOutcomesWithoutADay_NoneIsReadWhileWritesWait(t *testing.
 	t.Parallel()
 	url := database(t)
 	s, conn := open(t, url, "a"), session(t, url)
-	run(t, conn, `INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, enqueued, finished)
+	run(t, conn, `INSERT INTO reparto.outcome
+	(id, journal, function, owner, state, forget_at, drop_on, record, enqueued, finished)
 SELECT generate_series(1, 1000), 1, 'f', '', 4, 'infinity', 'infinity', '\x00', 0, 0`)
 	run(t, conn, noteReads)
 	check(t, s.partition(t.Context(), 1))
@@ -58,9 +59,12 @@ func TestPartition_NeededOutcomesInManyRanges_AreAllKept(t *testing.T) {
 	url := database(t)
 	s, conn := open(t, url, "a"), session(t, url)
 	storetest.Write(t, s, storetest.New(storetest.Small("waits", task.Scheduled)))
-	run(t, conn, fmt.Sprintf(`INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, enqueued, finished)
-SELECT to_char(n, 'FM00000'), 1, 'f', '', 4, now(), reparto.drop_on(now()), '\x00', 0, 0 FROM generate_series(1, %[1]d + 2) n;
-INSERT INTO reparto.edge SELECT 'waits', n, to_char(n, 'FM00000') FROM unnest(ARRAY[1, %[1]d, %[1]d + 1]) n`, rangeRows))
+	run(t, conn, fmt.Sprintf(`INSERT INTO reparto.outcome
+	(id, journal, function, owner, state, forget_at, drop_on, record, enqueued, finished)
+SELECT to_char(n, 'FM00000'), 1, 'f', '', 4, now(), reparto.drop_on(now()), '\x00', 0, 0
+FROM generate_series(1, %[1]d + 2) n;
+INSERT INTO reparto.edge
+SELECT 'waits', n, to_char(n, 'FM00000') FROM unnest(ARRAY[1, %[1]d, %[1]d + 1]) n`, rangeRows))
 	check(t, s.partition(t.Context(), 2))
 	kept := ask(t, conn, "SELECT string_agg(id, ' ' ORDER BY id) FROM reparto.outcome")
 	if want := fmt.Sprintf("00001 %05d %05d", rangeRows, rangeRows+1); kept != want {

@@ -65,7 +65,8 @@ func (s *Store) countTasks(ctx context.Context) error {
 			return err
 		}
 	}
-	count := `UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal = j.id) WHERE holder = $1`
+	count := `UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal = j.id)
+WHERE holder = $1`
 	if s.indexed.Load() {
 		count = countTasksByShelves
 	}
@@ -84,10 +85,12 @@ func (s *Store) deleteOutcomes(ctx context.Context) error {
 		unneeded = " AND NOT " + neededOutcome
 	}
 	sql := `WITH last AS (SELECT max(forget_at) AS at FROM (
-	SELECT forget_at FROM reparto.outcome_rest WHERE forget_at > $1 AND forget_at < now() ORDER BY forget_at LIMIT $2) page),
+	SELECT forget_at FROM reparto.outcome_rest WHERE forget_at > $1 AND forget_at < now()
+	ORDER BY forget_at LIMIT $2) page),
 due AS (SELECT ctid AS place, ` + neededChild + ` AS needed FROM reparto.outcome_rest o
 	WHERE forget_at > $1 AND forget_at <= (SELECT at FROM last)` + unneeded + `),
-kept AS (UPDATE reparto.outcome_rest SET forget_at = now() + interval '1 day' WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE needed))),
+kept AS (UPDATE reparto.outcome_rest SET forget_at = now() + interval '1 day'
+	WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE needed))),
 deleted AS (DELETE FROM reparto.outcome_rest WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE NOT needed)))
 SELECT at FROM last`
 	for after := new(time.Time); after != nil; {

@@ -199,7 +199,7 @@ func createMeta(ctx context.Context, tx pgx.Tx, cluster string) error {
 }
 
 // pauseWrites clears the way to all tables, and makes each Write wait at its fence until tx ends. There it has
-// locked no table yet, so tx may lock them in any order.
+// locked no table of tasks yet, so tx may lock these in any order.
 func pauseWrites(ctx context.Context, tx pgx.Tx) error {
 	tables, err := allTables(ctx, tx)
 	if err != nil || !slices.Contains(tables, "reparto.journal") {

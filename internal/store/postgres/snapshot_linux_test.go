@@ -52,6 +52,8 @@ func (d *dumped) passMessage(int) {
 	check(d.t, d.Done(d.t.Context(), wantMessages(d.t, d.Store, "new")))
 }
 
+func (d *dumped) sweepMail(int) { check(d.t, d.deleteStrayMail(d.t.Context())) }
+
 func (d *dumped) leaveDeadMail() {
 	d.exec(fmt.Sprintf(`INSERT INTO reparto.mail (journal, kind, body)
 SELECT %d, 0, repeat('m', 500)::bytea FROM generate_series(1, 5000); DELETE FROM reparto.mail`, d.own))
@@ -83,7 +85,7 @@ func TestStore_OldSnapshot_LaterCallsCostNoMore(t *testing.T) {
 	}{
 		"mail":             {(*dumped).passMessage, (*dumped).leaveDeadMail},
 		"mail after beats": {(*dumped).passMessage, (*dumped).beatForHours},
-		"stray mail":       {func(d *dumped, _ int) { check(d.t, d.deleteStrayMail(d.t.Context())) }, (*dumped).leaveDeadMail},
+		"stray mail":       {(*dumped).sweepMail, (*dumped).leaveDeadMail},
 		"fence":            {(*dumped).writeCold, (*dumped).beatForHours},
 		"cold tasks":       {(*dumped).writeCold, nil},
 		"steps":            {(*dumped).saveStep, nil},
@@ -139,7 +141,8 @@ SELECT n, 1, 'f', '', 4, now() - random() * interval '1 hour', 'infinity', '\x00
 			var each []int
 			for _, rows := range []int{4000, 60_000} {
 				d := openDumped(t, server)
-				d.exec(fmt.Sprintf("SELECT setseed(0); INSERT INTO reparto.%s %s FROM generate_series(1, %d) n", table, c.values, rows))
+				d.exec("SELECT setseed(0)")
+				d.exec(fmt.Sprintf("INSERT INTO reparto.%s %s FROM generate_series(1, %d) n", table, c.values, rows))
 				each = append(each, 100*d.blocks(func() { check(t, c.job(d)) })/rows)
 				if left := ask(t, d.observer, "SELECT count(*) FROM reparto."+table); left != "0" {
 					t.Errorf("%s of %d rows are left", left, rows)

@@ -213,7 +213,8 @@ const notesReaders = 6
 // or after upgradeWait; the upgrade then goes on until the Store is closed.
 func (s *Store) upgradeAside(ctx context.Context) {
 	u := &upgrade{server: s.server, cluster: s.o.Cluster, waiting: func(sessions string) {
-		s.o.Log.Info("the change of the tables waits for other sessions; the balancer works meanwhile", "database", s.Database, "sessions", sessions)
+		s.o.Log.Info("the change of the tables waits for other sessions; the balancer works meanwhile",
+			"database", s.Database, "sessions", sessions)
 	}}
 	done := make(chan struct{})
 	s.work.Go(func() {
@@ -228,15 +229,18 @@ func (s *Store) upgradeAside(ctx context.Context) {
 		switch {
 		case s.life.Err() != nil:
 		case err != nil:
-			s.o.Log.Warn(`the tables were not changed, and the balancer uses them as they are; run "client store migrate"`, "error", s.explain(s.life, "change the tables", err))
+			s.o.Log.Warn(`the tables were not changed, and the balancer uses them as they are; run "client store migrate"`,
+				"error", s.explain(s.life, "change the tables", err))
 		case u.done.From < u.done.To:
-			s.o.Log.Info("the tables were changed", "database", s.Database, "from_version", u.done.From, "to_version", u.done.To)
+			s.o.Log.Info("the tables were changed",
+				"database", s.Database, "from_version", u.done.From, "to_version", u.done.To)
 		}
 	})
 	select {
 	case <-done:
 	case <-ctx.Done():
 	case <-time.After(upgradeWait):
-		s.o.Log.Info("the tables are being changed, which waits for open transactions; the balancer uses them meanwhile", "database", s.Database)
+		s.o.Log.Info("the tables are being changed, which waits for open transactions; the balancer uses them meanwhile",
+			"database", s.Database)
 	}
 }

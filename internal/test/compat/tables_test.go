@@ -30,12 +30,14 @@ func TestTables_SharedWithTheFourthRelease_BothFindAllTasks(t *testing.T) {
 			t.Parallel()
 			old, next, url := released(t, "57b4b32f"), today(t), servers.SharedPostgres(t).Database(t)
 			start := func(version programs, node string, more ...string) *balancer {
-				return version.startBalancer(t, anyPort, append(more, "--http", "", "--store", url, "--node", node, "--max-warm-tasks", "200")...)
+				flags := []string{"--http", "", "--store", url, "--node", node, "--max-warm-tasks", "200"}
+				return version.startBalancer(t, anyPort, append(flags, more...)...)
 			}
 			a := start(old, "a")
 			ids := a.enqueueKinds("before")
 			if c.migrate != nil {
-				if p := next.start(t, "client", append([]string{"store", "migrate", url}, c.migrate...)...); p.Exit() != 0 {
+				p := next.start(t, "client", append([]string{"store", "migrate", url}, c.migrate...)...)
+				if p.Exit() != 0 {
 					t.Fatal(p.Output())
 				}
 			}
@@ -64,7 +66,8 @@ func (b *balancer) enqueueKinds(prefix string) (ids []string) {
 	for group := range 3 {
 		all := make([]client.DurableTask, 100)
 		for i := range all {
-			all[i] = client.DurableTask{ID: fmt.Sprint(prefix, "-", group, "-", i), Function: "echo", Payload: []byte("x")}
+			id := fmt.Sprint(prefix, "-", group, "-", i)
+			all[i] = client.DurableTask{ID: id, Function: "echo", Payload: []byte("x")}
 		}
 		for _, e := range c.EnqueueAll(b.t.Context(), all) {
 			check(b.t, e.Err)

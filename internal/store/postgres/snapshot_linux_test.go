@@ -108,7 +108,8 @@ func TestStore_OldSnapshot_LaterCallsCostNoMore(t *testing.T) {
 				c.age(d)
 				calls(1)() // it may step over what has come since the last one
 			}
-			if later := d.blocks(calls(20)); later > 2*first { // the indexes get another level
+			const spare = 12 // for each call, since the indexes get another level
+			if later := d.blocks(calls(20)); later > first+20*spare {
 				t.Errorf("20 calls touch %d blocks at first, and %d later", first, later)
 			}
 		})
@@ -148,7 +149,8 @@ SELECT n, 1, 'f', '', 4, now() - random() * interval '1 hour', 'infinity', '\x00
 					t.Errorf("%s of %d rows are left", left, rows)
 				}
 			}
-			if each[1] > each[0]*3/2 {
+			const spare = 4 // for each row, since the indexes get another level
+			if t.Log("blocks for 100 rows:", each); each[1] > each[0]+100*spare {
 				t.Errorf("100 rows cost %d blocks among few, and %d among many", each[0], each[1])
 			}
 		})

@@ -99,13 +99,13 @@ func TestExplanationToWire_AllFields_AreConverted(t *testing.T) {
 	}{
 		"queued": {task.Queued, false, 1, same(func(to *pb.ExplainTaskResponse) {})},
 		"scheduled": {task.Scheduled, false, 1, same(func(to *pb.ExplainTaskResponse) {
-			to.RunAt = timestamppb.New(base)
+			to.RunAt, to.WaitsFor = timestamppb.New(base), []string{"delay"}
 		})},
 		"running": {task.Running, false, time.Second, same(func(to *pb.ExplainTaskResponse) {
 			to.RunningFor, to.LastHeardAgo = durationpb.New(time.Minute), durationpb.New(time.Second)
 		})},
 		"running out of sight": {task.Running, false, -1, same(func(to *pb.ExplainTaskResponse) { to.RunningFor = durationpb.New(time.Minute) })},
-		"awaited":              {task.Running, true, -1, same(func(to *pb.ExplainTaskResponse) { to.RunAt = timestamppb.New(base) })},
+		"awaited":              {task.Running, true, -1, same(func(to *pb.ExplainTaskResponse) { to.RunAt, to.WaitsFor = timestamppb.New(base), []string{"worker"} })},
 		"over":                 {task.Succeeded, false, 1, &pb.ExplainTaskResponse{TaskId: "a"}},
 	} {
 		x := full

@@ -8,12 +8,6 @@ import (
 	"reparto/internal/core/task"
 )
 
-// suspended reports whether the handler of a task waits for children, or sleeps.
-func suspended(r *task.Record) bool {
-	n := len(r.Attempts)
-	return r.AwaitsChildren() || r.State == task.Scheduled && n > 0 && r.Attempts[n-1].Suspended()
-}
-
 func explainSuspension(r *task.Record) string {
 	switch wakes := r.Due.Before(r.Deadline); {
 	case r.AwaitsChildren() && wakes:

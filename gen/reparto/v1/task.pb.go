@@ -5187,7 +5187,12 @@ type ExplainTaskResponse struct {
 	WorkersWithoutInputs int32 `protobuf:"varint,47,opt,name=workers_without_inputs,json=workersWithoutInputs,proto3" json:"workers_without_inputs,omitempty"`
 	// An attempt of this task ended at least a second ago, and its handler has not returned. This is
 	// also set if the task has an outcome. Older balancers never set it.
-	Stuck         bool `protobuf:"varint,48,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	Stuck bool `protobuf:"varint,48,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// What keeps the task from its queue: "delay", "backoff", "sleep", "children", "dependencies",
+	// "answer", "worker" (which may come back for it), "turn" (in the order of its key), "older-task"
+	// (under keep-latest) or "cancel" (which a bulk action is about to do). Later versions may add
+	// others. It is empty for a task that runs, or only waits for a slot or a limit.
+	WaitsFor      []string `protobuf:"bytes,49,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5374,6 +5379,13 @@ func (x *ExplainTaskResponse) GetStuck() bool {
 		return x.Stuck
 	}
 	return false
+}
+
+func (x *ExplainTaskResponse) GetWaitsFor() []string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return nil
 }
 
 type RunTaskRequest struct {
@@ -6369,7 +6381,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"error_type\x18\a \x01(\tR\terrorType\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xd0\x06\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xed\x06\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -6397,7 +6409,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\awaiting\x18- \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x12'\n" +
 	"\x05cause\x18. \x01(\v2\x11.reparto.v1.CauseR\x05cause\x124\n" +
 	"\x16workers_without_inputs\x18/ \x01(\x05R\x14workersWithoutInputs\x12\x14\n" +
-	"\x05stuck\x180 \x01(\bR\x05stuck\"l\n" +
+	"\x05stuck\x180 \x01(\bR\x05stuck\x12\x1b\n" +
+	"\twaits_for\x181 \x03(\tR\bwaitsFor\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +

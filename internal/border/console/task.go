@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -70,7 +71,7 @@ func (p *page) task() (any, error) {
 	}
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
-	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves)
+	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor)
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
@@ -100,7 +101,7 @@ func (p *page) task() (any, error) {
 	if t.Failure != nil {
 		d.Failure, d.NoRetry = &named{cause(t.Failure.Reason, t.Failure.ErrorType), clean(t.Failure.Message)}, p.noRetry(t)
 	}
-	d.Facts, d.Attempts = p.facts(t), p.attempts(t)
+	d.Facts, d.Attempts = append(p.waitFacts(x), p.facts(t)...), p.attempts(t)
 	d.Stack = p.lastStack(d.Attempts)
 	if !t.ContentWithheld {
 		d.Contents = append(d.Contents, p.content("payload", t.Payload, t.PayloadBlob, t))
@@ -113,6 +114,32 @@ func (p *page) task() (any, error) {
 	}
 	d.Commands = p.commands(t)
 	return d, nil
+}
+
+// waitWords has the key of the words for each name in ExplainTaskResponse.waits_for.
+var waitWords = map[string]string{
+	"delay":        "WaitDelay",
+	"backoff":      "WaitBackoff",
+	"sleep":        "WaitSleep",
+	"children":     "WaitChildren",
+	"dependencies": "WaitDependencies",
+	"answer":       "WaitAnswer",
+	"worker":       "WaitWorker",
+	"turn":         "WaitTurn",
+	"older-task":   "WaitOlderTask",
+	"cancel":       "WaitCancel",
+}
+
+// waitFacts names what keeps a task from its queue, if anything does.
+func (p *page) waitFacts(x *pb.ExplainTaskResponse) []fact {
+	var names []string
+	for _, wait := range x.GetWaitsFor() {
+		names = append(names, cmp.Or(p.T[waitWords[wait]], clean(wait))) // a newer balancer may know more
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []fact{{Name: p.T["WaitsFor"], Value: strings.Join(names, ", ")}}
 }
 
 // mayChange reports whether the page shows buttons that change a task.

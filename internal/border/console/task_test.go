@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
@@ -26,6 +27,14 @@ func TestTask_Failed_ShowsStacksAndWhyNoAttemptFollowed(t *testing.T) {
 	s.post("signin", "token", s.tokens["watcher"])
 	_, _, page = s.get("tasks/t")
 	shows(t, page, "did not ask for a retry", "!.py")
+}
+
+func TestTask_Delayed_NamesWhatItWaitsFor(t *testing.T) {
+	store, r := memory.New(), full("t", task.Scheduled)
+	r.Attempts, r.Due, r.Deadline = nil, time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
+	storetest.Write(t, store, storetest.New(r))
+	_, _, page := open(t, store, nil).get("tasks/t")
+	shows(t, page, "Waits for its time")
 }
 
 func TestTask_KeyAndMetadata_LinkToTheTasksThatHaveThem(t *testing.T) {

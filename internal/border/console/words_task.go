@@ -2,6 +2,18 @@ package console
 
 // taskWords are the texts about a task's attempts, output and defaults.
 var taskWords = map[string]text{
+	"WaitsFor":         {"Waits for", "Espera"},
+	"WaitDelay":        {"its time", "su hora"},
+	"WaitBackoff":      {"its next attempt", "su próximo intento"},
+	"WaitSleep":        {"the end of a sleep", "el fin de una pausa"},
+	"WaitChildren":     {"its children", "a sus tareas hijas"},
+	"WaitDependencies": {"its dependencies", "a sus dependencias"},
+	"WaitAnswer":       {"an answer", "una respuesta"},
+	"WaitWorker":       {"the return of its worker", "el regreso de su trabajador"},
+	"WaitTurn":         {"its turn in its key", "su turno en su clave"},
+	"WaitOlderTask":    {"an older task of its key", "a una tarea anterior de su clave"},
+	"WaitCancel":       {"its cancellation", "su cancelación"},
+
 	"AttemptsText":           {"%d made, %d failed, %d lost.", "%d en total, %d fallidos, %d perdidos."},
 	"AttemptsLimit":          {"The task fails once %d have failed.", "La tarea falla cuando han fallado %d."},
 	"RetryThemAndDependents": {"Retry these tasks and their dependents (%s)", "Reintentar estas tareas y sus dependientes (%s)"},

@@ -9,7 +9,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A task with open dependencies (task.After) is SCHEDULED until its deadline. State does not know
+// A task with open dependencies (task.After) has task.WaitDependencies. State does not know
 // the dependencies: the caller finds their outcomes, and reports each with Resolve. It begins with
 // that once a new task is on disk, or at the effect Await, and stops at EndAwait.
 
@@ -46,10 +46,10 @@ func (s *State) admitWait(t *task.Task) error {
 	return nil
 }
 
-// beginWait schedules a new or restored task that has open dependencies.
-func (s *State) beginWait(e *entry) {
+// awaitDependencies is for a new or restored task that has open dependencies.
+func (s *State) awaitDependencies(e *entry) {
 	w, a := &wait{}, *e.task.After()
-	s.addWait(e, w)
+	s.countDependent(e, w)
 	if e.d.stored == task.None {
 		w.notes = task.OpenNotes(a.IDs)
 		a.IDs = slices.Clone(a.IDs[:min(len(a.IDs), task.ListedDependencies)])
@@ -58,11 +58,10 @@ func (s *State) beginWait(e *entry) {
 	}
 	a.Cause = nil // of the outcome before a retry
 	e.task.SetAfter(a)
-	s.schedule(e, e.task.Deadline)
 }
 
-// addWait counts a task that begins to wait for its open dependencies.
-func (s *State) addWait(e *entry, w *wait) {
+// countDependent counts a task that begins to wait for its open dependencies.
+func (s *State) countDependent(e *entry, w *wait) {
 	if s.waits.byEntry == nil {
 		s.waits.byEntry = map[*entry]*wait{}
 	}
@@ -130,7 +129,7 @@ func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
 	if e.task.Open() == 0 {
 		w.resolved = nil
 		s.waits.count(e, -1)
-		s.endWait(now, e)
+		s.endWait(now, e, task.WaitDependencies)
 	}
 }
 
@@ -191,15 +190,6 @@ func adviseWaiting(bytes, quota int) string {
 		return ""
 	}
 	return "retry it when others have finished, "
-}
-
-// endWait queues a task whose dependencies have ended, or schedules it for its RunAt.
-func (s *State) endWait(now time.Time, e *entry) {
-	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
-		s.schedule(e, at)
-	} else {
-		s.due(now, e)
-	}
 }
 
 func dependencyFailed(end *task.Ending) *task.Failure {
@@ -281,8 +271,8 @@ func (t *waitTable) of(e *entry) *wait {
 	return t.byEntry[e]
 }
 
-// checkWaits verifies that no task runs early, and that each open dependency is counted.
-func (s *State) checkWaits() error {
+// checkDependencies verifies that no task runs early, and that each open dependency is counted.
+func (s *State) checkDependencies() error {
 	open, known, dependents := 0, 0, map[*function]int{}
 	for _, e := range s.tasks.entries {
 		if e == nil {
@@ -296,8 +286,8 @@ func (s *State) checkWaits() error {
 		case e.task.Open() > 0 && (e.state == task.Running || e.attempt > 0 && !e.task.After().Always):
 			return fmt.Errorf("task %s was assigned with %d open dependencies", e.task.ID, e.task.Open())
 		case !e.waitsForTasks():
-		case w == nil || e.state != task.Scheduled || e.due.Before(e.task.Deadline):
-			return fmt.Errorf("task %s has %d open dependencies, but is %v and due at %v", e.task.ID, e.task.Open(), e.state, e.due)
+		case w == nil:
+			return fmt.Errorf("task %s has %d open dependencies, which are not known", e.task.ID, e.task.Open())
 		default:
 			open += e.task.Open()
 			dependents[e.fn]++

@@ -30,7 +30,7 @@ type OutdatedInput struct {
 }
 
 // AwaitAgain opens dependencies of a task again, after Unassign has made it wait for a pause.
-func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
+func (s *State) AwaitAgain(now time.Time, ref Ref, outdated []OutdatedInput) {
 	e := s.tasks.get(ref)
 	if e == nil || e.state != task.Scheduled || e.waitsForTasks() {
 		return
@@ -44,9 +44,8 @@ func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
 	}
 	a.Open = len(outdated)
 	s.setAfter(e, a)
-	s.addWait(e, w)
-	s.schedule(e, e.task.Deadline)
-	s.changes.touch(e)
+	s.countDependent(e, w)
+	s.waitFor(e, task.WaitDependencies, now)
 	s.effects = append(s.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID, Durable: true}) // the notes must be on disk
 }
 
@@ -71,7 +70,7 @@ func (s *State) Overtakes(ref Ref) bool {
 
 // FirstBefore returns the ID of the first task in the line of one that waits behind it, or "".
 func (s *State) FirstBefore(id string) string {
-	if e := s.tasks.byID[id]; e.isUnsettled() && e.state == task.Scheduled && e.behind() && e.member().index > 0 {
+	if e := s.tasks.byID[id]; e.isUnsettled() && e.waitsFor.Has(task.WaitTurn) && e.member().index > 0 {
 		return e.member().line.members[0].entry.task.ID
 	}
 	return ""

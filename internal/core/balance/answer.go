@@ -6,24 +6,9 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Where another task would be queued, a manual one is SCHEDULED until its deadline. It may be cold
+// A manual task has task.WaitAnswer until it ends, so it is never queued. It may be cold
 // like a delayed task, and has its place in a line and among rivals. An answer is an attempt that
 // begins and ends at once, and uses neither a slot nor a rate.
-
-// awaitAnswer makes e wait if it is manual, and reports whether it is. Call it between leaveState
-// and the queueing of e.
-func (s *State) awaitAnswer(e *entry) bool {
-	if !e.task.Manual() {
-		return false
-	}
-	s.becomeScheduled(e, e.task.Deadline)
-	return true
-}
-
-// awaitsAnswer is task.Record.AwaitsAnswer for a task in the tables.
-func (e *entry) awaitsAnswer() bool {
-	return e.task.Manual() && e.state == task.Scheduled && !e.waitsForTasks() && !e.due.Before(e.task.Deadline)
-}
 
 // Answer ends a manual task, or returns a *task.EarlyAnswerError. It does nothing if the task has
 // finished, or is not the one that the answer describes.
@@ -36,11 +21,11 @@ func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
 	switch {
 	case s.overdue(now, e):
 		return nil
-	case e.waitsForTasks():
+	case e.waitsFor.Has(task.WaitDependencies):
 		return &task.EarlyAnswerError{WaitsFor: "its dependencies"}
-	case e.behind():
+	case e.waitsFor.Has(task.WaitTurn):
 		return &task.EarlyAnswerError{WaitsFor: "an earlier task of its key"}
-	case e.due.After(now) && !e.awaitsAnswer():
+	case e.waitsFor.Has(task.WaitDelay) && e.due.After(now):
 		return &task.EarlyAnswerError{WaitsFor: "its time, " + e.due.Add(s.wall.ahead()).UTC().Format(time.RFC3339)}
 	}
 	s.joinRivals(now, e)

@@ -85,25 +85,6 @@ type Progress struct {
 	WorkerID string
 }
 
-// enqueue puts e at the end of its queue, unless it is behind another task in its line. Its rank
-// must be that of a task that may run from now on.
-func (s *State) enqueue(e *entry) {
-	if s.awaitAnswer(e) || s.holdInLine(e) {
-		return
-	}
-	s.becomeQueued(e)
-	if len(s.cold.overflows) == 0 || !s.parkIfBehind(e) {
-		e.fn.queue.pushBack(e)
-	}
-}
-
-// becomeQueued makes e QUEUED. The caller must then add it to the queue.
-func (s *State) becomeQueued(e *entry) {
-	s.become(e, task.Queued)
-	s.counts.addQueued(e, 1)
-	s.setTimer(e)
-}
-
 // become changes the state of e. A change that task.State.MayBecome forbids is a bug,
 // which Check reports.
 func (s *State) become(e *entry, next task.State) {
@@ -111,7 +92,7 @@ func (s *State) become(e *entry, next task.State) {
 		s.illegalChange = fmt.Sprintf("task %s went from %v to %v", e.task.ID, e.state, next)
 	}
 	e.state = next
-	if e.marked && next != task.Running && (next != task.Scheduled || e.awaitedAttempt == 0) {
+	if e.marked && next != task.Running && !e.waitsFor.Has(task.WaitWorker) {
 		s.unmarkRunning(e)
 	}
 	if e.task.HasSaves && next != task.Scheduled {
@@ -123,7 +104,7 @@ func (s *State) become(e *entry, next task.State) {
 	s.changes.touch(e)
 }
 
-// leaveState removes e from the queue and the counts of its present state.
+// leaveState removes e from the queue, the waits and the counts of its present state. The caller gives it the next.
 func (s *State) leaveState(e *entry) {
 	switch e.state {
 	case task.Queued:
@@ -133,16 +114,14 @@ func (s *State) leaveState(e *entry) {
 			s.leftQueue(e)
 		}
 	case task.Scheduled:
-		if e.d != nil {
-			e.d.holdsForCancel = false
-		}
 		s.counts.scheduled--
 		e.fn.waiting--
 		s.uncount(e.key)
 		e.key = nil
-		if r := e.rival(); r != nil {
-			r.unhold() // its worker may have reclaimed it
+		if e.waitsFor.Has(task.WaitOlderTask) {
+			e.rival().unhold()
 		}
+		e.waitsFor = 0
 	case task.Running:
 		s.counts.running--
 		e.fn.running--

@@ -41,34 +41,13 @@ func (s *State) putBack(now time.Time, e *entry, pause time.Duration) {
 	case s.draining && e.d == nil:
 		s.cancelForShutdown(now, e)
 	case pause > 0:
-		s.schedule(e, now.Add(pause))
+		s.waitFor(e, task.WaitBackoff, now.Add(pause))
 	default:
 		if e.due.After(now) { // it had waited for its worker, until then at most
 			e.due = now
 		}
-		if s.leaveState(e); !s.holdInLine(e) {
-			s.becomeQueued(e)
-			e.fn.queue.giveBack(e)
-		}
+		s.setWaits(e, 0, givenBack)
 	}
-}
-
-// schedule makes e wait until at.
-func (s *State) schedule(e *entry, at time.Time) {
-	s.leaveState(e)
-	s.becomeScheduled(e, at)
-}
-
-// becomeScheduled is schedule after leaveState.
-func (s *State) becomeScheduled(e *entry, at time.Time) {
-	s.become(e, task.Scheduled)
-	e.due = at
-	s.counts.scheduled++
-	e.fn.waiting++
-	if e.awaitedAttempt > 0 {
-		e.key = e.countEarlier()
-	}
-	s.setTimer(e)
 }
 
 // began and ended update the attempts of a durable task, in wall-clock times. They copy

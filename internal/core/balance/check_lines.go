@@ -7,8 +7,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// checkLines verifies that each durable task of a function with lines is in that of its key, that
-// only the first of a line is queued or has begun there, and that a timer will queue the first.
+// checkLines verifies that each durable task of a function with lines is in that of its key, and that
+// only the first of a line is queued or has begun there.
 func (s *State) checkLines(f *function) error {
 	members := 0
 	for k := range f.queue.keys {
@@ -33,9 +33,6 @@ func (s *State) checkLines(f *function) error {
 		}
 		if f.lined() && !f.lines.partial && e.member() == nil {
 			return fmt.Errorf("task %s is in no line", e.task.ID)
-		}
-		if e.state == task.Scheduled && !e.behind() && !e.held() && s.tasks.timers.heap[e.timer-1].wake.After(e.due) {
-			return fmt.Errorf("task %s is behind no other, and nothing queues it when it is due", e.task.ID)
 		}
 	}
 	return nil

@@ -14,15 +14,16 @@ import (
 type entry struct {
 	ref            Ref
 	state          task.State
-	indexed        bool  // it is in taskTable.byID
-	keepsPlace     bool  // after its wait it goes back to its old place in the queue, not to the end
-	replaced       bool  // a newer task of its key has started, so it gets no further attempt
-	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
-	ownerSaves     bool  // see ForwardSaves
-	marked         bool  // markRunning has handled its present attempt
-	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
-	timer          int32 // its place in taskTable.timers, from 1; 0: none
-	size           int32 // bytes of the payload, even if that is not in memory
+	waitsFor       task.Waits // not empty exactly while it is SCHEDULED; see waits.go
+	indexed        bool       // it is in taskTable.byID
+	keepsPlace     bool       // after its wait it goes back to its old place in the queue, not to the end
+	replaced       bool       // a newer task of its key has started, so it gets no further attempt
+	big            bool       // larger than the limit of its function when it was last QUEUED; see payloadLimits
+	ownerSaves     bool       // see ForwardSaves
+	marked         bool       // markRunning has handled its present attempt
+	awaitedAttempt int32      // the past attempt (from 1) that its worker may reclaim until due; 0: none
+	timer          int32      // its place in taskTable.timers, from 1; 0: none
+	size           int32      // bytes of the payload, even if that is not in memory
 	bytes          int
 	fn             *function
 	current        *assignment     // while RUNNING
@@ -33,7 +34,7 @@ type entry struct {
 	task           task.Task
 
 	accepted time.Time
-	due      time.Time // when it may run, while SCHEDULED; else since when it waits
+	due      time.Time // when its timed waits end; without any, since when it may run
 	rank     int64
 	seq      uint64 // the order of acceptance
 	attemptCounts

@@ -47,16 +47,16 @@ func (s *State) Where(ref Ref) (state task.State, due time.Time) {
 	switch {
 	case e == nil:
 		return task.None, time.Time{}
-	case e.awaitedAttempt > 0: // its worker may come back for it
+	case e.waitsFor.Has(task.WaitWorker):
 		return task.Running, time.Time{}
-	case e.waitsForTasks():
-		return e.state, e.task.Durable.RunAt
-	case e.awaitsAnswer():
-		return e.state, time.Time{}
-	case e.state == task.Scheduled && e.held():
+	case e.waitsFor.Has(task.WaitOlderTask):
 		return task.Queued, time.Time{}
+	case e.waitsFor.Has(task.WaitDependencies):
+		return e.state, e.task.Durable.RunAt
+	case e.waitsFor.Has(task.WaitAnswer) && !e.waitsFor.Has(task.TimedWaits):
+		return e.state, time.Time{}
 	case e.state == task.Scheduled:
-		return e.state, e.due
+		return e.state, e.storedDue()
 	}
 	return e.state, time.Time{}
 }
@@ -157,9 +157,8 @@ type Explanation struct {
 	// PeerWorker runs the task if Session is remote; empty if that is not known.
 	PeerWorker string
 	Unsent     bool
-	// Awaited says that the worker's stream broke, or that the balancer was restarted,
-	// and that the worker may reclaim the task.
-	Awaited bool
+	// WaitsFor is what keeps the task from its queue. If it is empty, the task runs, or waits in the queue.
+	WaitsFor task.Waits
 	// Suspect says that a worker was lost while it ran the task, which therefore waits
 	// for a session that has no other suspect on trial.
 	Suspect bool
@@ -175,7 +174,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	if e == nil || e.d == nil {
 		return x, false
 	}
-	x = Explanation{Record: s.Record(ref), Awaited: e.awaitedAttempt > 0, Suspect: e.suspect()}
+	x = Explanation{Record: s.Record(ref), WaitsFor: e.waitsFor, Suspect: e.suspect()}
 	if e.state.Terminal() {
 		return x, true
 	}

@@ -104,7 +104,7 @@ func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, broken bool)
 	if broken && !s.draining {
 		until := now.Add(s.opt.ReconnectWindow)
 		e.awaitedAttempt = e.pastIndex(past)
-		s.schedule(e, until)
+		s.waitFor(e, task.WaitWorker, until)
 		s.sessions.disconnected.add(p.worker, e.ref, until)
 		return
 	}
@@ -190,7 +190,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	e.awaitedAttempt = 0
 	if s.draining && e.d != nil { // after the next start it waits for its worker again
 		e.awaitedAttempt = e.pastIndex(p)
-		s.schedule(e, e.task.Deadline)
+		s.waitFor(e, task.WaitWorker, e.task.Deadline)
 		return
 	}
 	e.totalLost++
@@ -205,14 +205,15 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
 	}
 	e.ended(s.Wall(now), p.token, f)
+	e.keepsPlace = true
 	if restarted {
 		s.orphanUnclaimed(now, e, p)
-		s.requeueByRank(now, e)
+		s.changes.touch(e)
+		s.endWait(now, e, task.WaitWorker)
 		return
 	}
-	e.keepsPlace = true
 	if p.notBlamed {
-		s.schedule(e, now.Add(s.reassignAfter(1)))
+		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(1)))
 		return
 	}
 	if p.counted = s.countsAsLoss(e, p); p.counted {
@@ -234,7 +235,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		}, task.CancelSuperseded)
 		return
 	}
-	s.schedule(e, now.Add(s.reassignAfter(int(e.lossesSinceFailure))))
+	s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(int(e.lossesSinceFailure))))
 }
 
 // loseOnlyAttempt ends a task that runs at most once, after its attempt has ended without
@@ -292,19 +293,6 @@ func (s *State) endTrial(e *entry) {
 	if a.session.trial == a {
 		s.sessions.trialsEnded = append(s.sessions.trialsEnded, a.session)
 	}
-}
-
-// requeueByRank queues a task that waited for its worker or for its backoff, in order
-// of rank.
-func (s *State) requeueByRank(now time.Time, e *entry) {
-	s.leaveState(e)
-	e.awaitedAttempt, e.keepsPlace = 0, false
-	if e.due = now; s.holdInLine(e) {
-		return
-	}
-	s.becomeQueued(e)
-	e.fn.queue.insert(e, nil)
-	s.assignDue(now, e)
 }
 
 // disconnectedWorkers holds the workers with broken streams, and the tasks that wait

@@ -36,7 +36,7 @@ func pinned(e *entry) pin {
 		return inAttempt
 	case e.d.refused || e.d.hides:
 		return unsureStore
-	case e.d.holdsForCancel:
+	case e.waitsFor.Has(task.WaitCancel):
 		return aboutToEnd
 	case e.rival().precedesSubmitted():
 		return awaitedHere

@@ -15,7 +15,7 @@ import (
 func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	e := s.tasks.get(ref)
 	defer s.assignReopened(now)
-	if !e.state.Terminal() && e.state != task.Running && e.awaitedAttempt == 0 {
+	if e.waiting() {
 		s.overdue(now, e)
 	}
 	at := to.From(now.Add(s.wall.ahead())).Add(-s.wall.ahead())
@@ -32,11 +32,10 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	s.setOwnTime(e, at, to)
 	if at.After(now) {
 		e.keepsPlace = false
-		s.schedule(e, at)
+		s.waitFor(e, e.waitsFor, at)
 		return nil
 	}
-	e.due = now
-	s.due(now, e)
+	s.endWait(now, e, task.TimedWaits)
 	return nil
 }
 
@@ -48,7 +47,7 @@ func (s *State) checkReschedulable(e *entry, state task.State) error {
 	if err := s.Record(e.ref).CheckReschedulable(); err != nil {
 		return err
 	}
-	if e.behind() {
+	if e.waitsFor.Has(task.WaitTurn) {
 		return &task.NotReschedulableError{State: state, WaitsFor: "an earlier task of its key"}
 	}
 	return nil

@@ -211,7 +211,7 @@ func (s *State) retryReturned(now time.Time, e *entry) {
 		s.cancelForShutdown(now, e)
 		return
 	}
-	s.schedule(e, now.Add(s.reassignAfter(int(e.returned))))
+	s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(int(e.returned))))
 }
 
 // fail ends an attempt with a failure, and also the task unless that may be retried
@@ -233,7 +233,7 @@ func (s *State) fail(now time.Time, e *entry, o task.Outcome) {
 	case e.replaced:
 		s.cancelReplaced(now, e, "")
 	default:
-		s.schedule(e, at)
+		s.waitFor(e, task.WaitBackoff, at)
 	}
 }
 
@@ -307,23 +307,6 @@ func mix(x uint64) uint64 {
 	x ^= x >> 33
 	x *= 0xc4ceb9fe1a85ec53
 	return x ^ x>>33
-}
-
-// due handles a SCHEDULED task when its time has come.
-func (s *State) due(now time.Time, e *entry) {
-	switch {
-	case e.awaitedAttempt > 0:
-		s.loseAwaited(now, e)
-		return
-	case e.keepsPlace:
-		s.requeueByRank(now, e)
-		return
-	}
-	s.leaveState(e)
-	e.due = now
-	e.rank = s.rankOf(&e.task, e.due)
-	s.enqueue(e)
-	s.assignDue(now, e)
 }
 
 // timeOut ends an attempt that has run out of time. The attempt keeps its slot until

@@ -20,6 +20,6 @@ func (s *State) putOff(now time.Time, e *entry, token uint64, o task.Outcome, wa
 	case s.draining && e.d == nil:
 		s.cancelForShutdown(now, e)
 	default:
-		s.schedule(e, now.Add(wait))
+		s.waitFor(e, task.WaitBackoff, now.Add(wait))
 	}
 }

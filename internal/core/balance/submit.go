@@ -137,17 +137,21 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 	if e.fn.lined() {
 		s.joinLine(now, e)
 	}
-	if e.waitsForTasks() {
-		s.beginWait(e)
-		return
+	if e.task.Open() > 0 {
+		s.awaitDependencies(e)
 	}
-	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
-		s.schedule(e, at)
-		return
-	}
-	e.due = now
-	if s.enqueue(e); e.task.EndsWithParent() && s.crowded() {
+	s.waitForRunAt(now, e)
+	if e.task.EndsWithParent() && s.crowded() {
 		s.followParent(e)
+	}
+}
+
+// waitForRunAt gives a task its first state: it waits for its RunAt, unless that has passed.
+func (s *State) waitForRunAt(now time.Time, e *entry) {
+	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+		s.waitFor(e, task.WaitDelay, at)
+	} else {
+		s.waitFor(e, 0, now)
 	}
 }
 

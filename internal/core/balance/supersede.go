@@ -53,11 +53,6 @@ func (s standing) covers(old standing) bool {
 	return s == acknowledged || s == old && s != reporting
 }
 
-// waiting reports whether no worker has e, whatever it waits for.
-func (e *entry) waiting() bool {
-	return e.state == task.Queued || e.state == task.Scheduled && e.awaitedAttempt == 0
-}
-
 // mayReplace reports whether e is at least as sure to run as an older task of its key. It must be
 // on disk if it is durable, so that a crash can't lose both. Until it starts, it must also not be
 // likelier to expire.
@@ -67,7 +62,9 @@ func (e *entry) mayReplace(old *entry, starts bool) bool {
 		return false
 	case starts:
 		return true
-	case e.state == task.Scheduled && !e.due.Before(e.task.Deadline) && !e.awaitsAnswer(): // it can't run, or waits for other tasks
+	case e.waitsFor.Has(task.WaitDependencies): // they may fail
+		return false
+	case e.waitsFor.Has(task.TimedWaits) && !e.due.Before(e.task.Deadline): // it expires first
 		return false
 	}
 	// Concurrent calls may be accepted in another order than that of their deadlines.

@@ -95,7 +95,7 @@ func (s *State) Stepped(now time.Time, by time.Duration) {
 	before := s.wall.ahead()
 	s.wall.step(now, by)
 	for _, e := range s.tasks.entries {
-		if e == nil || !e.waitsForWall(before) || (e.behind() || e.held()) && !e.due.After(now) {
+		if e == nil || !e.waitsForWall(before) {
 			continue
 		}
 		at := later(e.task.Durable.RunAt.Add(-s.wall.ahead()), now)
@@ -108,7 +108,7 @@ func (s *State) Stepped(now time.Time, by time.Duration) {
 // waitsForWall reports whether e waits for a wall-clock time that the client named.
 // ahead is the offset of the wall clock when e.due was computed.
 func (e *entry) waitsForWall(ahead time.Duration) bool {
-	return e.state == task.Scheduled && e.d != nil && e.attempt == 0 && !e.task.Durable.Delayed &&
+	return e.waitsFor.Has(task.WaitDelay) && !e.task.Durable.Delayed &&
 		e.due.Equal(e.task.Durable.RunAt.Add(-ahead))
 }
 

@@ -69,7 +69,7 @@ func (t *Task) SetAfter(a After) {
 }
 
 // Waiting reports whether the task waits for dependencies.
-func (r *Record) Waiting() bool { return r.State == Scheduled && r.Open() > 0 }
+func (r *Record) Waiting() bool { return r.Waits().Has(WaitDependencies) }
 
 // Cause returns why a dependency has ended the task, or nil if none has.
 func (r *Record) Cause() *Cause {

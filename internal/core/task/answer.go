@@ -34,5 +34,5 @@ func (e *EarlyAnswerError) Error() string {
 // AwaitsAnswer reports whether a manual task has no outcome, and waits neither for its time nor for
 // dependencies.
 func (r *Record) AwaitsAnswer() bool {
-	return r.Manual() && r.State == Scheduled && r.Open() == 0 && !r.Due.Before(r.Deadline)
+	return r.Waits() == WaitAnswer
 }

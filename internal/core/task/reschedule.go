@@ -61,7 +61,7 @@ func (r *Record) CheckReschedulable() error {
 		err.WaitsFor = "an answer"
 	case r.AwaitsChildren():
 		err.WaitsFor = "its children"
-	case len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].Suspended():
+	case r.Waits().Has(WaitSleep):
 		err.WaitsFor = "the end of a sleep in its handler"
 	default:
 		return nil

@@ -94,4 +94,4 @@ func CheckStepName(name string) error {
 func (a *Attempt) Suspended() bool { return a.Failure != nil && a.Failure.Reason == ReasonSuspended }
 
 // AwaitsChildren reports whether the task is suspended until children end.
-func (r *Record) AwaitsChildren() bool { return r.State == Scheduled && r.Run().Awaited > 0 }
+func (r *Record) AwaitsChildren() bool { return r.Waits().Has(WaitChildren) }

@@ -86,6 +86,8 @@ type Explanation struct {
 	Stopping bool `json:",omitempty"`
 	// StoreDown is why durable tasks are not assigned; nil if the store works.
 	StoreDown error
+	// WaitsFor is what keeps the task from its queue; see Waits.
+	WaitsFor task.Waits `json:",omitempty"`
 	// Position is approximately how many tasks are before it in its queue.
 	Position int
 	// Line is set if the function has a key order or a debounce.
@@ -109,4 +111,20 @@ type Explanation struct {
 	// worker was last heard; negative if it is not connected.
 	Running, LastHeard time.Duration
 	Attempt            int
+}
+
+// Waits returns what keeps the task from its queue. If the holder of the task has not said so, because it has
+// not answered or is older, that follows from the other fields as far as these show it.
+func (x *Explanation) Waits() task.Waits {
+	switch {
+	case x.WaitsFor != 0:
+		return x.WaitsFor
+	case x.Awaited:
+		return task.WaitWorker
+	case x.Line.Held:
+		return task.WaitOlderTask
+	case x.Line.Ahead > 0:
+		return x.Record.Waits()&^task.TimedWaits | task.WaitTurn
+	}
+	return x.Record.Waits()
 }

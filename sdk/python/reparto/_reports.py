@@ -92,6 +92,7 @@ class Explanation:
         waiting, waiting_for: How many dependencies have no outcome, and the first 100 of them.
         cause_id: As in `TaskInfo`.
         stuck: An attempt ended at least a second ago, and its handler has not returned.
+        waits_for: What keeps the task from its queue, such as "backoff", "children" or "turn".
     """
 
     id: str
@@ -117,6 +118,7 @@ class Explanation:
     waiting_for: tuple[str, ...]
     cause_id: str | None
     stuck: bool = False
+    waits_for: tuple[str, ...] = ()
 
 
 def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
@@ -130,6 +132,7 @@ def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
         stuck_slots=r.stuck_slots,
         stuck=r.stuck,
         workers_without_inputs=r.workers_without_inputs,
+        waits_for=tuple(r.waits_for),
         paused=r.paused,
         limited=r.limited,
         position=r.position,

@@ -335,7 +335,7 @@ class ExplainTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ...) -> None: ...
 
 class ExplainTaskResponse(_message.Message):
-    __slots__ = ["attempt", "behind_task_id", "cause", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck", "stuck_slots", "task_id", "waiting", "worker_id", "workers", "workers_without_inputs"]
+    __slots__ = ["attempt", "behind_task_id", "cause", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck", "stuck_slots", "task_id", "waiting", "waits_for", "worker_id", "workers", "workers_without_inputs"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
@@ -355,6 +355,7 @@ class ExplainTaskResponse(_message.Message):
     STUCK_SLOTS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_WITHOUT_INPUTS_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -377,10 +378,11 @@ class ExplainTaskResponse(_message.Message):
     stuck_slots: int
     task_id: str
     waiting: Waiting
+    waits_for: _containers.RepeatedScalarFieldContainer[str]
     worker_id: str
     workers: int
     workers_without_inputs: int
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ..., stuck: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ..., stuck: bool = ..., waits_for: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Failure(_message.Message):
     __slots__ = ["error_type", "message", "reason", "retry", "retry_after_ms", "stack", "status"]

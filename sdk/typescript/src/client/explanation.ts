@@ -18,6 +18,8 @@ export interface Explanation {
   stuckSlots: number;
   /** A handler of this task is one of those. */
   stuck: boolean;
+  /** What keeps the task from its queue, such as "backoff", "children" or "turn". Absent if nothing does. */
+  waitsFor?: string[];
   /** An operator has paused the function. */
   paused: boolean;
   /** The task waits for a limit of its function or its key. */
@@ -49,6 +51,7 @@ export function explanationOf(x: ExplainTaskResponse): Explanation {
     text: x.explanation,
     ...{ workers, workersWithoutInputs, slots, freeSlots, stuckSlots, paused, limited },
     stuck: x.stuck,
+    waitsFor: x.waitsFor.length > 0 ? x.waitsFor : undefined,
     position: Number(x.position),
     behindId: x.behindTaskId || undefined,
     runAt: dateOf(x.runAt),

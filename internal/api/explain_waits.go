@@ -1,0 +1,44 @@
+package api
+
+import (
+	"fmt"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// explainWaits describes the first of the things that keep a task from its queue.
+func explainWaits(x *dispatch.Explanation) string {
+	r, waits := x.Record, x.Waits()
+	switch {
+	case waits.Has(task.WaitWorker):
+		return fmt.Sprintf("It ran at worker %s, whose connection broke, or the balancer was restarted; "+
+			"the worker has until %s to come back for it.", x.WorkerID, clock(r.Due))
+	case waits.Has(task.WaitOlderTask) && x.Line.ID != "":
+		return fmt.Sprintf("It waits for the older task %s of the same key, which it may not replace.", x.Line.ID)
+	case waits.Has(task.WaitOlderTask):
+		return "It may replace the older tasks of its key only once it is stored, and waits for that."
+	case waits.Has(task.WaitTurn) && x.Line.Ahead > 0:
+		return explainLine(x)
+	case waits.Has(task.WaitTurn):
+		return "It waits for earlier tasks of its key, which are being read from the store."
+	case waits.Has(task.WaitDependencies): // explainAfter names them
+		return fmt.Sprintf("It expires at %s.", clock(r.Deadline))
+	case waits.Has(task.WaitSleep | task.WaitChildren):
+		return explainSuspension(r)
+	case waits.Has(task.WaitCancel):
+		return fmt.Sprintf("A bulk action is about to cancel it. If that does not happen, it goes on at %s.", clock(r.Due))
+	case waits.Has(task.WaitDelay):
+		return fmt.Sprintf("It is delayed until %s.", clock(r.Due))
+	case waits.Has(task.WaitBackoff):
+		return explainBackoff(r)
+	}
+	return fmt.Sprintf("It waits for an answer until %s.", clock(r.Deadline))
+}
+
+func explainBackoff(r *task.Record) string {
+	if len(r.Attempts) == 0 { // its assignment could not be sent
+		return fmt.Sprintf("It waits until %s.", clock(r.Due))
+	}
+	return fmt.Sprintf("It waits until %s, after attempt %d failed.", clock(r.Due), r.Attempts[len(r.Attempts)-1].Number)
+}

@@ -1,0 +1,188 @@
+package balance
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Why is a task not running? Either entry.waitsFor names the reasons, or it is empty and the task is in the
+// queue of its function, where next and mayStart decide.
+//
+// Only setWaits changes the set. A feature begins its wait with waitFor or addWait, and ends it with endWait:
+//
+//	wait              begins in                          ends in
+//	delay             acceptDurable, Reschedule          Tick
+//	backoff           fail, putOff, loseAttempt          Tick
+//	sleep, children   suspend                            Tick, ResolveChild
+//	worker            awaitWorker, restore               resume, loseAttempt
+//	older task        mayStart                           releaseIfFree
+//	cancel            Hold                               Tick
+//	dependencies      impliedWaits                       Resolve
+//	turn              impliedWaits, stepBack             stepForward
+//	answer            impliedWaits                       Answer, which ends the task
+//
+// A new kind that follows from the task's own data belongs in impliedWaits. If the task must stay in memory
+// for it, say so in pinned.
+
+// queuePlacement is where a task goes in its queue when it waits for nothing any more.
+type queuePlacement uint8
+
+const (
+	// atEnd is for a task whose rank is that of the present.
+	atEnd queuePlacement = iota
+	// byRank returns a task to the place that it had.
+	byRank
+	// givenBack is byRank for a task whose assignment was never sent. Its owner gets the turn back too.
+	givenBack
+)
+
+// impliedWaits returns the waits that e has whatever else it waits for.
+func (e *entry) impliedWaits() (waits task.Waits) {
+	if e.d == nil {
+		return 0
+	}
+	if e.task.Open() > 0 {
+		waits |= task.WaitDependencies
+	}
+	if e.task.Manual() {
+		waits |= task.WaitAnswer
+	}
+	if e.behind() {
+		waits |= task.WaitTurn
+	}
+	return waits
+}
+
+// setWaits makes an unfinished task wait for exactly these things and its impliedWaits. If that is nothing,
+// it queues the task. e.due must be the end of the timed waits, if there are any.
+func (s *State) setWaits(e *entry, waits task.Waits, place queuePlacement) {
+	s.leaveState(e)
+	waits |= e.impliedWaits()
+	e.waitsFor = waits
+	if waits == 0 {
+		s.becomeQueued(e, place)
+		return
+	}
+	if e.state != task.Scheduled {
+		s.become(e, task.Scheduled)
+	}
+	s.counts.scheduled++
+	e.fn.waiting++
+	if waits.Has(task.WaitWorker) { // the attempt goes on counting against the limits
+		e.key = e.countEarlier()
+	}
+	if waits.Has(task.WaitOlderTask) {
+		e.rival().hold()
+	}
+	s.setTimer(e)
+}
+
+func (s *State) becomeQueued(e *entry, place queuePlacement) {
+	s.become(e, task.Queued)
+	s.counts.addQueued(e, 1)
+	s.setTimer(e)
+	switch {
+	case place == givenBack:
+		e.fn.queue.giveBack(e)
+	case place == byRank:
+		e.fn.queue.insert(e, nil)
+	case !s.parkIfBehind(e):
+		e.fn.queue.pushBack(e)
+	}
+}
+
+// enqueue puts a new or restored task at the end of its queue, unless it has impliedWaits.
+func (s *State) enqueue(e *entry) { s.setWaits(e, 0, atEnd) }
+
+// waitFor replaces the waits of e. The timed ones end at until.
+func (s *State) waitFor(e *entry, waits task.Waits, until time.Time) {
+	e.due = until
+	s.setWaits(e, waits, atEnd)
+	s.changes.touch(e)
+}
+
+// addWait adds to the waits of a task that no worker has.
+func (s *State) addWait(now time.Time, e *entry, more task.Waits) {
+	wasQueued := e.state == task.Queued
+	s.setWaits(e, e.waitsFor|more, atEnd)
+	if wasQueued {
+		s.assignBehind(now, e)
+	}
+}
+
+// endWait ends some waits of a SCHEDULED task, and the timed ones if they are over. A task that waits for
+// nothing else is queued, and assigned if a slot is free.
+func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
+	if !e.due.After(now) {
+		over |= task.TimedWaits
+	}
+	if over.Has(e.waitsFor & (task.WaitSleep | task.WaitChildren)) {
+		over |= task.WaitSleep | task.WaitChildren
+		e.endSuspension()
+		s.changes.touch(e)
+	}
+	rest, place := e.waitsFor&^over|e.impliedWaits(), atEnd
+	if rest == 0 || rest == task.WaitAnswer { // it is ready, for a worker or for its answer
+		e.due = now
+		s.changes.touch(e)
+	}
+	if e.keepsPlace {
+		place = byRank
+	} else if rest == 0 {
+		e.rank = s.rankOf(&e.task, now)
+	}
+	e.keepsPlace = e.keepsPlace && rest.Has(task.TimedWaits)
+	s.setWaits(e, rest, place)
+	if rest == 0 || rest == task.WaitAnswer {
+		s.assignDue(now, e)
+	} else {
+		s.joinRivals(now, e) // its delay may have ended
+	}
+}
+
+// waitIsUp handles a SCHEDULED task when its due time has come.
+func (s *State) waitIsUp(now time.Time, e *entry) {
+	if e.waitsFor.Has(task.WaitWorker) {
+		s.loseAwaited(now, e)
+	} else {
+		s.endWait(now, e, task.TimedWaits)
+	}
+}
+
+// waiting reports whether no worker has e, whatever it waits for.
+func (e *entry) waiting() bool {
+	return e.state == task.Queued || e.state == task.Scheduled && !e.waitsFor.Has(task.WaitWorker)
+}
+
+// storedDue returns task.Record.Due, from which task.Record.Waits infers the waits again.
+func (e *entry) storedDue() time.Time {
+	untimed := e.waitsFor.Has(task.WaitAnswer|task.WaitChildren) && !e.waitsFor.Has(task.TimedWaits)
+	if untimed || e.waitsFor.Has(task.WaitDependencies) {
+		return e.task.Deadline
+	}
+	return e.due
+}
+
+// checkWaits verifies that a task is queued exactly while it waits for nothing, that each of its waits has
+// its cause, and that the timed ones will end.
+func (s *State) checkWaits(e *entry) error {
+	const implied = task.WaitDependencies | task.WaitAnswer | task.WaitTurn
+	w := e.waitsFor
+	switch {
+	case (w != 0) != (e.state == task.Scheduled):
+		return fmt.Errorf("it waits for %q", w)
+	case !e.waiting() && !w.Has(task.WaitWorker):
+		return nil
+	case w&implied != e.impliedWaits():
+		return fmt.Errorf("it waits for %q, and should wait for %q", w, e.impliedWaits())
+	case w.Has(task.WaitWorker) != (e.awaitedAttempt > 0):
+		return fmt.Errorf("it waits for %q, and its awaited attempt is %d", w, e.awaitedAttempt)
+	case w.Has(task.WaitChildren) != (e.task.Run().Awaited > 0):
+		return fmt.Errorf("it waits for %q, and awaits %d children", w, e.task.Run().Awaited)
+	case w.Has(task.TimedWaits) && s.tasks.timers.heap[e.timer-1].wake.After(e.due):
+		return fmt.Errorf("it waits for %q, and no timer ends that", w)
+	}
+	return nil
+}

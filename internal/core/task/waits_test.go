@@ -1,0 +1,39 @@
+package task
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRecordWaits_EachStoredForm_IsNamed(t *testing.T) {
+	deadline := time.Unix(1000, 0)
+	early := deadline.Add(-time.Minute)
+	failed := []Attempt{{Failure: &Failure{Reason: "X"}}}
+	suspended := []Attempt{{Failure: &Failure{Reason: ReasonSuspended}}}
+	for _, c := range []struct {
+		durable  Durable
+		attempts []Attempt
+		due      time.Time
+		want     string
+	}{
+		{Durable{}, nil, early, "delay"},
+		{Durable{}, failed, early, "backoff"},
+		{Durable{}, suspended, early, "sleep"},
+		{Durable{}, suspended, deadline, "sleep"},
+		{Durable{Run: &Run{Awaited: 1}}, suspended, deadline, "children"},
+		{Durable{Run: &Run{Awaited: 1}}, suspended, early, "sleep+children"},
+		{Durable{After: &After{Open: 1}}, nil, deadline, "dependencies"},
+		{Durable{Manual: true}, nil, deadline, "answer"},
+		{Durable{Manual: true}, nil, early, "delay+answer"},
+		{Durable{Manual: true, After: &After{Open: 1}}, nil, deadline, "dependencies+answer"},
+	} {
+		r := Record{Task: Task{Durable: &c.durable, Deadline: deadline}, State: Scheduled, Attempts: c.attempts, Due: c.due}
+		if got := r.Waits().String(); got != c.want {
+			t.Errorf("%+v waits for %q, want %q", c, got, c.want)
+		}
+		r.State = Queued
+		if got := r.Waits(); got != 0 {
+			t.Errorf("%+v is queued, and waits for %q", c, got)
+		}
+	}
+}

@@ -43,6 +43,8 @@ class Executor:
         self._settings = settings
         self._limits = limits
         self._loop = asyncio.get_running_loop()
+        #: The attempts whose handlers have returned, and whose results are on their way.
+        self.storing: set[Context] = set()
         #: Whether the pool may call a handler itself, instead of `run`.
         self.direct = not (settings.tracing or settings.hooks.middleware or settings.limits)
         self._unary = Unary(settings.endpoint, ConnectTimeout(60))
@@ -104,6 +106,7 @@ class Executor:
         least = self._least_upload(ctx)
         if isinstance(result, bytes) and not 0 < least <= len(result):
             return result
+        self.storing.add(ctx)
         try:
             ctx._raise_if_void()
             async with self._blobs.source(result) as source:
@@ -120,6 +123,7 @@ class Executor:
                 raise Fail(error.message, reason="RESULT_TOO_LARGE") from None
             raise _transfer_failed("result", error) from None
         finally:
+            self.storing.discard(ctx)
             if not isinstance(result, bytes):
                 result.close()
 

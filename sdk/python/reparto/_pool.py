@@ -114,6 +114,8 @@ class Pool:
             ctx._cancel(reason)  # only once, so that the handler can clean up
             self._cancelled[ctx] = time.monotonic()
             self.outputs.cancel(token)
+            if reason == "ATTEMPT_TIMEOUT" and ctx in self._executor.storing:
+                return  # the work is done, and its late result counts
             if ctx._task:
                 ctx._interrupt()
             elif ctx._interruptible:

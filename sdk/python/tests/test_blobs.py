@@ -8,8 +8,9 @@ import subprocess
 from typing import BinaryIO
 
 import pytest
+from conftest import until
 
-from reparto import Client, NoVerdict, TaskFailed, _blobs
+from reparto import Backoff, Client, NoVerdict, TaskFailed, _blobs
 from reparto.v1.payload_pb2 import (
     Download,
     PrepareDownloadResponse,
@@ -172,3 +173,22 @@ async def test_result_of_a_child_travels_by_reference(client, worker):
 
     async with worker:
         assert await client.run("parent", returns=int) == 5 << 20
+
+
+async def test_timeout_during_the_upload_repeats_no_work(client, worker, monkeypatch):
+    attempts, upload = [], _blobs.Blobs.upload
+
+    async def slow(*args):
+        await until(lambda: attempts[0]._reason)
+        return await upload(*args)
+
+    @worker.task("export")
+    async def export(ctx):
+        attempts.append(ctx)
+        return bytes(4 << 20)
+
+    monkeypatch.setattr(_blobs.Blobs, "upload", slow)
+    async with worker:
+        options = {"attempt_timeout": 1, "backoff": Backoff(initial="1h")}
+        assert len(await client.run("export", **options)) == 4 << 20
+    assert len(attempts) == 1

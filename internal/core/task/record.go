@@ -48,7 +48,7 @@ type Record struct {
 //
 // The zero Journal means the balancer's own; a shared store fills it in.
 type Journal struct {
-	// ID never changes during the life of a task.
+	// ID changes only if the task is retried by hand, or its home is handed over while it waits.
 	ID uint32
 	// Epoch counts the balancers that have held the journal. A shared store rejects the
 	// Write of a balancer with an outdated epoch.

@@ -46,10 +46,21 @@ func (b *Backend) CancelTask(ctx context.Context, id string) (*task.Record, erro
 }
 
 func (c *Cluster) cancelForPeer(ctx context.Context, _ uint32, m *message) error {
-	if _, err := c.local.CancelTask(ctx, m.ID); !errors.Is(err, dispatch.ErrTaskNotFound) {
-		return err
+	r, err := c.local.CancelTask(ctx, m.ID)
+	switch {
+	case errors.Is(err, dispatch.ErrTaskNotFound):
+		return nil
+	case err == nil && c.isElsewhere(r):
+		return c.send(ctx, r.Journal.ID, mail.CancelTask, message{ID: m.ID})
 	}
-	return nil
+	return err
+}
+
+// isElsewhere reports whether a stored task is unfinished in a journal of another balancer, as after
+// its home was handed over.
+func (c *Cluster) isElsewhere(r *task.Record) bool {
+	held, _ := c.journalState(r.Journal.ID)
+	return !r.State.Terminal() && !held && !c.local.Holds(r.ID)
 }
 
 // holderName returns the name of the balancer that holds a journal, for messages.

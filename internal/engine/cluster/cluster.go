@@ -39,6 +39,8 @@ type Journals interface {
 	Adopt(ctx context.Context, seen task.JournalInfo) (bool, error)
 	// Release gives all journals back, so that other balancers adopt them at once.
 	Release(ctx context.Context) error
+	// MoveHomes is described in dispatch.MoveHomes. The new journal has the epoch 0.
+	MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error)
 }
 
 // Store is a store that several balancers share.
@@ -172,7 +174,10 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
 	c.room.local = d
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
-	c.homes = home.New(d, c.mail, home.Options{AnswerLimit: c.opt.AnswerLimit, BeatInterval: c.rule.interval(), Log: c.log})
+	c.homes = home.New(d, c.mail, home.Options{
+		AnswerLimit: c.opt.AnswerLimit, BeatInterval: c.rule.interval(), Log: c.log,
+		BeatSoon: func() { loop.Wake(c.newcomer) },
+	})
 	c.backend = &Backend{c.homes, c}
 	close(c.joined)
 	return c.backend

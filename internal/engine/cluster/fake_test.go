@@ -25,12 +25,13 @@ func TestMain(m *testing.M) {
 // sharedStore is the store of one balancer. It can be cut off from the others.
 type sharedStore struct {
 	*memory.Store
-	cut     atomic.Bool
-	mute    atomic.Bool  // only Beat fails
-	unsure  atomic.Bool  // only Write fails, after it has taken effect
-	queries atomic.Int64 // calls of GetMany
-	others  atomic.Int64 // calls of Write and Get
-	sent    atomic.Int64 // messages
+	cut        atomic.Bool
+	mute       atomic.Bool  // only Beat fails
+	unsure     atomic.Bool  // only Write fails, after it has taken effect
+	unsureMove atomic.Bool  // the same for MoveHomes
+	queries    atomic.Int64 // calls of GetMany
+	others     atomic.Int64 // calls of Write and Get
+	sent       atomic.Int64 // messages
 }
 
 var errCut = errors.New("no connection to the database")
@@ -72,6 +73,14 @@ func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 		return nil, cmp.Or(err, errCut)
 	}
 	return s.Store.Beat(ctx)
+}
+
+func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error) {
+	journals, err := s.Store.MoveHomes(ctx, functions)
+	if s.unsureMove.Load() {
+		return nil, errCut
+	}
+	return journals, err
 }
 
 func (s *sharedStore) Send(ctx context.Context, messages []task.Message) error {

@@ -66,7 +66,10 @@ func (r *adoptionRule) observe(now time.Time, journals []task.JournalInfo) (adop
 		if j.Mine {
 			continue
 		}
-		due := r.due(&j).Add(turn)
+		due := r.due(&j)
+		if j.Epoch > 0 { // else it has homes that were handed over, and the stopping balancer must not take a turn
+			due = due.Add(turn)
+		}
 		if !due.After(now) {
 			adopt = append(adopt, j)
 		} else if next.IsZero() || due.Before(next) {

@@ -91,6 +91,9 @@ func (b *Backend) waitHeld(ctx context.Context, id string) (*task.Record, error)
 	if ctx.Err() == nil && leased.Err() != nil {
 		return nil, errCutOff
 	}
+	if ctx.Err() == nil && b.c.isElsewhere(r) {
+		return b.WaitTask(ctx, id)
+	}
 	if err := b.doubt(context.WithoutCancel(ctx), id); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type committer struct {
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
 	retrying       map[string][]*retryCall // calls of RetryTask in progress, by task ID
 	replaced       replacedOutcomes
+	homeMove       *homeMove       // to carry out after the next write; nil: none
 	droppedTokens  map[uint64]bool // tokens of dropped assignments; set only during changeRefused
 }
 

@@ -60,7 +60,7 @@ func (d *Dispatcher) Drain(ctx context.Context) error {
 		d.log.Info("durable tasks continue at their workers, which claim them after the restart", "tasks", n, "claim_window", d.opt.ClaimWindow)
 	}
 	d.endLocked(ErrClosed, d.occupied()...)
-	d.dismissJoined()
+	d.dismissJoined(func(string) bool { return true })
 	return nil
 }
 
@@ -120,12 +120,12 @@ func (d *Dispatcher) occupied() (all []*session) {
 	return all
 }
 
-// dismissJoined answers the waiters of the tasks that remain after a drain. These tasks are
-// durable, so all their waiters have joined. The caller holds d.mu.
-func (d *Dispatcher) dismissJoined() {
+// dismissJoined answers the waiters of some functions' tasks that another balancer will run. These
+// tasks are durable, so all their waiters have joined. The caller holds d.mu.
+func (d *Dispatcher) dismissJoined(of func(function string) bool) {
 	o, now := shutdown(0), d.now()
 	for _, j := range slices.Clone(d.joined) { // Done changes d.joined
-		if state, _ := d.state.Where(j.ref); j.index >= 0 && !state.Terminal() { // else its outcome is being written
+		if t, unfinished := d.state.RunInfo(j.ref); j.index >= 0 && unfinished && of(t.Function) { // else its outcome is being written
 			j.Done([]Finished{{Number: j.number, TaskID: j.taskID, Outcome: o}})
 			d.abandon(now, j, ticket(j.ref, j.number), task.CancelShutdown)
 		}

@@ -88,6 +88,7 @@ func (r *Router) moves() (all []move) {
 			since, known := r.missing[h.Journal]
 			if !known {
 				since = time.Now()
+				r.opt.BeatSoon() // it may be new, and wait for its adoption
 			}
 			missing[h.Journal], gone = since, beat.Began.After(since)
 		}

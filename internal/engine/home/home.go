@@ -41,7 +41,9 @@ type Options struct {
 	AnswerLimit time.Duration
 	// BeatInterval is the time between two beats.
 	BeatInterval time.Duration
-	Log          *slog.Logger
+	// BeatSoon asks for a beat before its time. It must not block.
+	BeatSoon func()
+	Log      *slog.Logger
 }
 
 // Router is a Dispatcher that takes tasks to their homes. All methods may be called concurrently.

@@ -87,6 +87,18 @@ func bytesOf(entries []*entry) (n int) {
 // writeFenced stores the entries in one transaction, unless another balancer has adopted a
 // journal of this one.
 func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
+	return s.whileHeld(ctx, func(conn *pgxpool.Conn) error {
+		err := s.transact(ctx, conn, entries, false)
+		if isCode(err, duplicateKey) { // a new task has the ID of another; find out which
+			err = s.transact(ctx, conn, entries, true)
+		}
+		return err
+	})
+}
+
+// whileHeld calls transact, whose transactions begin with the fence. Before that, it settles what an earlier
+// failure has left open. The caller holds s.writing.
+func (s *Store) whileHeld(ctx context.Context, transact func(*pgxpool.Conn) error) error {
 	conn, err := s.writes.Acquire(ctx)
 	if err != nil {
 		return err
@@ -98,14 +110,11 @@ func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
 			return err
 		}
 	}
-	err = s.transact(ctx, conn, entries, false)
+	err = transact(conn)
 	if isCode(err, fenced) { // perhaps only by an earlier renewal that arrived late
 		if err = s.renew(ctx, conn); err == nil {
-			err = s.transact(ctx, conn, entries, false)
+			err = transact(conn)
 		}
-	}
-	if isCode(err, duplicateKey) { // a new task has the ID of another; find out which
-		err = s.transact(ctx, conn, entries, true)
 	}
 	if s.unsure = err != nil && !refuses(err) && !mayRefuse(err) && !errors.Is(err, task.ErrFenced); s.unsure {
 		_ = conn.Conn().Close(ctx) // it may have failed too

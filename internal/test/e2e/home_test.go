@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"reparto/client/admin"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
@@ -141,4 +142,30 @@ func TestRollingRestart_FunctionWithAHome_NoErrors(t *testing.T) {
 		}
 	}
 	t.Logf("%d tasks", len(asked))
+}
+
+func TestHome_LongTaskHoldsTheDrain_FunctionGoesOnElsewhere(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	url := servers.SharedPostgres(t).Database(t)
+	home, other := startNode(t, url, "home", "--drain-timeout", "10m"), startNode(t, url, "other")
+	backlog := home.client("enqueue", "--key", "k", "count", "")
+	other.client("functions", "limits", "count", "--key-order", "strict")
+	home.WaitLine("home of a function")
+	other.expectNodes("home")
+	home.expectNodes("other")
+	r := newRuns(t)
+	startWorker(t, home, "slow", "--exec", "long=sleep 600")
+	home.client("enqueue", "--id", "long", "long", "")
+	testkit.Eventually(t, "the long task runs", func() bool { return home.task("long").GetState() == pb.TaskState_TASK_STATE_RUNNING })
+	r.worker(other, "w")
+
+	home.Signal(syscall.SIGTERM)
+	later := other.client("enqueue", "--key", "k", "count", "")
+	if got := other.client("wait", backlog, later); strings.Count(got, "1") < 2 || r.of(backlog) != 1 {
+		t.Errorf("the tasks have the results %q", got)
+	}
+	if got := other.task("long").GetState(); got != pb.TaskState_TASK_STATE_RUNNING || home.Count("msg=stopped") > 0 {
+		t.Errorf("the long task is %v, and its balancer must still wait for it", got)
+	}
 }

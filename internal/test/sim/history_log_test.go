@@ -70,6 +70,8 @@ func (l logHandler) Handle(_ context.Context, r slog.Record) error {
 		h.exits = append(h.exits, exit{l.life.name, l.run(), h.now()})
 	case strings.HasPrefix(r.Message, "the store has gone back"):
 		h.beginReopening(l.life)
+	case strings.HasPrefix(r.Message, "homes of functions handed over"):
+		h.counts["homes handed over"]++
 	case strings.HasPrefix(r.Message, "a task is damaged"):
 		h.damage = append(h.damage, line)
 	case strings.HasPrefix(r.Message, "the balancer has read its tasks"):

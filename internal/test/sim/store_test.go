@@ -151,6 +151,14 @@ func (s *sharedStore) Adopt(ctx context.Context, seen task.JournalInfo) (bool, e
 	return call(ctx, s, func() (bool, error) { return s.Store.Adopt(ctx, seen) })
 }
 
+func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error) {
+	journals, err := call(ctx, s, func() (map[string]uint32, error) { return s.Store.MoveHomes(ctx, functions) })
+	if s.faults.strikes(&s.faults.loseAnswers) {
+		return nil, errStore
+	}
+	return journals, err
+}
+
 func (s *sharedStore) Get(ctx context.Context, id string) (*task.Record, error) {
 	return call(ctx, s, func() (*task.Record, error) { return s.Store.Get(ctx, id) })
 }

@@ -1,0 +1,22 @@
+package balance
+
+import (
+	"slices"
+	"time"
+)
+
+// Busy reports whether an attempt of a function counts against its limits.
+func (s *State) Busy(name string) bool {
+	f := s.functions[name]
+	return f != nil && (f.running > 0 || f.queue.gate.running > 0)
+}
+
+// Disown removes the waiting durable tasks of functions that the store has given to another balancer. Their
+// waiters get an outcome that is Revoked. Call SetShelves before, for the cold ones.
+func (s *State) Disown(now time.Time, functions []string) {
+	for _, e := range s.tasks.entries {
+		if e.isUnsettled() && !e.state.Terminal() && slices.Contains(functions, e.fn.name) {
+			s.revoke(now, e)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package dispatch
+
+import (
+	"context"
+	"maps"
+	"slices"
+)
+
+// A drain starts no task, and may last long. So a draining balancer gives away each home in which
+// nothing runs, with its tasks. One in which something runs must stay: only this balancer can count that.
+
+// maxHandedOver is how many tasks one hand-over moves, since all writes wait for it. A home with more stays.
+const maxHandedOver = 20_000
+
+// MoveHomes moves the homes of functions, with all their tasks that this balancer holds, to a journal
+// without a holder. It returns their journals afterwards. After an error they may have moved, and the
+// call can be repeated.
+type MoveHomes func(ctx context.Context, functions []string) (journals map[string]uint32, _ error)
+
+// homeMove is a call of HandOverHomes that waits for the committer.
+type homeMove struct {
+	functions []string
+	move      MoveHomes
+	done      chan error // has room for the result
+}
+
+// HandOverHomes gives away those homes of a draining balancer in which nothing runs, and returns their
+// functions. After an error, these homes accept no tasks until a later call succeeds. Only one goroutine
+// may call it.
+func (d *Dispatcher) HandOverHomes(ctx context.Context, move MoveHomes) (functions []string, _ error) {
+	d.mu.Lock()
+	if functions = d.idleHomes(); len(functions) == 0 {
+		d.mu.Unlock()
+		return nil, nil
+	}
+	d.homes.beginLeaving(functions)
+	d.settle()
+	accepted := d.committer.join() // the tasks that they have accepted so far
+	d.mu.Unlock()
+	if err := accepted.await(ctx); err != nil {
+		return nil, err
+	}
+	h := &homeMove{functions, move, make(chan error, 1)}
+	d.mu.Lock()
+	d.committer.homeMove = h
+	written := d.committer.join()
+	d.mu.Unlock()
+	if err := written.await(ctx); err != nil {
+		return nil, err
+	}
+	select {
+	case err := <-h.done:
+		return functions, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// idleHomes returns the functions for the next hand-over. The caller holds d.mu.
+func (d *Dispatcher) idleHomes() (functions []string) {
+	if !d.phase.draining || !d.shelves.enabled || d.storeProblem() != nil { // the move needs the tables of cold tasks
+		return nil
+	}
+	homes, room := d.Homes(), maxHandedOver
+	for _, name := range slices.Sorted(maps.Keys(homes)) {
+		tasks, _ := d.state.Presence(name)
+		if d.homes.mayLeave(name) && !d.state.Busy(name) && tasks <= room {
+			functions, room = append(functions, name), room-tasks
+		}
+	}
+	return functions
+}
+
+// moveHomesIfAsked is called by the committer after each successful write. So no write can address a
+// callback to a home that is moving.
+func (d *Dispatcher) moveHomesIfAsked() {
+	d.mu.Lock()
+	h := d.committer.homeMove
+	d.committer.homeMove = nil
+	d.mu.Unlock()
+	if h == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(d.reader.ctx, d.opt.StoreLimit)
+	defer cancel()
+	journals, err := h.move(ctx, h.functions)
+	if err != nil {
+		h.done <- &StoreError{err}
+		return
+	}
+	_ = d.countShelves(ctx) // counts that are too high only show in the metrics of a balancer that stops
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.dismissJoined(func(function string) bool { return slices.Contains(h.functions, function) })
+	d.state.Disown(d.now(), h.functions)
+	d.homes.left(h.functions, journals)
+	d.settle()
+	h.done <- nil
+}
+
+// departure is how far a home has come in a hand-over.
+type departure uint8
+
+const (
+	staying departure = iota
+	leaving           // it accepts and starts nothing, and the store may have moved it
+	gone
+)
+
+// mayLeave reports whether a function has a home here that has yet to be handed over.
+func (h *homeTable) mayLeave(function string) bool {
+	return h.all()[function].Here || h.departures[function] == leaving
+}
+
+func (h *homeTable) beginLeaving(functions []string) {
+	for _, name := range functions {
+		h.departures[name] = leaving
+	}
+	h.update()
+}
+
+// left records the journals to which homes have moved.
+func (h *homeTable) left(functions []string, journals map[string]uint32) {
+	stored := maps.Clone(h.stored)
+	maps.Copy(stored, journals)
+	for _, name := range functions {
+		h.departures[name] = gone
+	}
+	h.setStored(stored)
+}

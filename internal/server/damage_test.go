@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -236,4 +237,31 @@ func TestDamage_NotesAreMissing_TasksFailAlone(t *testing.T) {
 	for _, id := range append(runs, "dependent") {
 		s.wantDamaged(id)
 	}
+}
+
+func TestDamage_OutcomeOfAChildIsMissing_IsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	s := newDamageSite(t, 0)
+	var damaged atomic.Bool
+	handlers := worker.Handlers{"f": echoes, "run": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		got, err := worker.Call(ctx, "child", worker.ChildTask{Function: "f", Payload: []byte("p")})
+		if err == nil && !damaged.Load() {
+			return nil, worker.Retry(errors.New("later"), time.Second)
+		}
+		if _, broken := s.s.Inspect(); broken != nil {
+			return nil, broken
+		}
+		return got, err
+	}}
+	leave := s.work(handlers, 2)
+	s.add(client.DurableTask{ID: "t", Function: "run", MaxAttempts: 100})
+	testkit.Eventually(t, "the run has got the outcome", func() bool {
+		got, _ := s.Get(t.Context(), "t")
+		return got.FailedAttempts > 0
+	})
+	leave()
+	s.damage(`DELETE FROM reparto.note WHERE task = 't' AND name LIKE 'c%'`)
+	damaged.Store(true)
+	s.work(handlers, 2)
+	s.wantResult("t", "p")
 }

@@ -124,6 +124,10 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 			open = append(open, OpenChild{i, l.names[i].childID})
 		}
 	}
+	if run := e.task.Run(); run.Open != len(open) { // the store has lost an outcome, which is found again
+		run.Open = len(open)
+		s.setRun(e, run)
+	}
 	s.tasks.recharge(e)
 	s.runEffect(RunChanged, e)
 	return open, nil

@@ -220,3 +220,41 @@ func TestRun_StoreGoesBack_OpensTheSamePortsAndCountsIt(t *testing.T) {
 		conn.Close()
 	}
 }
+
+func TestRun_StoreGoesBack_WaitsOnlyForSubmittedTasksThatCanFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var store lagging
+		b := store.balancer(t, Options{})
+		b.setLimits(admin.FunctionLimits{KeyOrder: admin.StrictOrder}) // so the tasks of f become durable
+		var started atomic.Int32
+		takes := func(d time.Duration) worker.Handler {
+			return func(ctx context.Context, _ worker.Task) ([]byte, error) {
+				started.Add(1)
+				select {
+				case <-time.After(d):
+				case <-ctx.Done():
+				}
+				return nil, ctx.Err()
+			}
+		}
+		b.work(worker.Handlers{"f": takes(time.Hour), "plain": takes(3 * time.Second)}, 2)
+		promote := store.Standby()
+		stored, plain := make(chan error, 1), make(chan error, 1)
+		b.SubmitFunc(t.Context(), client.Task{Function: "f"}, func(_ client.Outcome, err error) { stored <- err })
+		b.SubmitFunc(t.Context(), client.Task{Function: "plain"}, func(_ client.Outcome, err error) { plain <- err })
+		testkit.Eventually(t, "both tasks run", func() bool { return started.Load() == 2 })
+		began := time.Now()
+		promote()
+
+		store.log.WaitFor(t, reopened)
+		if took := time.Since(began); took > defaultDrainTimeout/2 {
+			t.Errorf("the balancer has waited %v for an outcome that it can't store", took)
+		}
+		if err := <-plain; err != nil {
+			t.Errorf("the task in memory: %v", err)
+		}
+		if err := <-stored; err == nil {
+			t.Error("the lost task has succeeded")
+		}
+	})
+}

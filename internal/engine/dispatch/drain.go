@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -69,6 +70,9 @@ func (d *Dispatcher) beginDrain() {
 	defer d.mu.Unlock()
 	d.phase.draining = true
 	d.promoter.drain()
+	if errors.Is(d.health.err, task.ErrWentBack) { // no outcome can be stored any more
+		d.promoter.dismiss()
+	}
 	d.state.Shutdown(d.now())
 	for ses := range d.sessions.live {
 		d.state.Drain(ses.core)

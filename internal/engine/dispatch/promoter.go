@@ -162,6 +162,13 @@ func (p *promoter) abandon(client submitter, lingers bool) {
 	}
 }
 
+// dismiss answers all clients now, and leaves their tasks alone. The caller holds p.mu.
+func (p *promoter) dismiss() {
+	for _, c := range p.waiting {
+		c.leave(errLeftAlone)
+	}
+}
+
 // enqueueAll enqueues the tasks in the queue of a function until that is empty.
 func (p *promoter) enqueueAll(function string) {
 	for all := p.take(function); len(all) > 0; all = p.take(function) {

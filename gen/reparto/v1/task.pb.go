@@ -410,7 +410,8 @@ type SubmitRequest struct {
 	// workers reconnect, the task waits for one before it is refused.
 	FailFast bool `protobuf:"varint,9,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
 	// 1 (urgent) to 5 (idle). 0: 3. Each step counts as much as a minute of waiting by
-	// default, so tasks of low priority do not starve.
+	// default, so tasks of low priority do not starve. Priority 1 also gets at least every
+	// second assignment of its queue.
 	Priority int32 `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The input, uploaded before: `ref` from PayloadService.PrepareUpload. Set this instead
 	// of `payload` or `text`.

@@ -108,7 +108,8 @@ export type SubmitRequest = Message<"reparto.v1.SubmitRequest"> & {
 
   /**
    * 1 (urgent) to 5 (idle). 0: 3. Each step counts as much as a minute of waiting by
-   * default, so tasks of low priority do not starve.
+   * default, so tasks of low priority do not starve. Priority 1 also gets at least every
+   * second assignment of its queue.
    *
    * @generated from field: int32 priority = 10;
    */

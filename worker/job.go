@@ -217,6 +217,9 @@ func (j *job) run() (abandon error) {
 	var result []byte
 	steps.Handle(func() { result, err = j.handler(ctx, t) })
 	suspended, err = j.endSteps(err)
+	if err == nil && !suspended {
+		err = j.checkResultSize(result)
+	}
 	switch {
 	case suspended && !failure.Combine(err).Abandon:
 	case err == nil:

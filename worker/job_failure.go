@@ -71,6 +71,16 @@ func (j *job) recordError(err error) (abandon error) {
 	return nil
 }
 
+// checkResultSize returns an error for a result that the balancer would refuse, so that OnError and the
+// span learn of that failure.
+func (j *job) checkResultSize(result []byte) error {
+	most := j.pool.blobs.maxInline.Load()
+	if most == 0 || int64(len(result)) <= most {
+		return nil
+	}
+	return Fail(reasonResultTooLarge, errors.New(resultTooLarge(len(result), int(most)).GetMessage()))
+}
+
 // timeoutFailure returns the failure of a task that reached its deadline. If only the
 // attempt timed out, the task may be retried, just as when the balancer notices the
 // timeout first.

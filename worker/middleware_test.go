@@ -73,3 +73,14 @@ func TestOnError_GetsErrorsAndPanics(t *testing.T) {
 		t.Errorf("the hook got %v", got)
 	}
 }
+
+func TestOnError_ResultTooLarge_GetsThatFailure(t *testing.T) {
+	b, got := repartotest.Start(t), make(chan error, 1)
+	large := func(context.Context, worker.Task) ([]byte, error) { return make([]byte, 3<<20+1), nil }
+	b.Work(worker.Handlers{"f": large}, worker.Options{OnError: func(_ context.Context, _ worker.Task, err error) { got <- err }})
+	_, err := b.Client().Submit(t.Context(), client.Task{Function: "f"})
+	failed, _ := errors.AsType[*client.TaskError](err)
+	if failed == nil || failed.Reason != "RESULT_TOO_LARGE" || len(got) != 1 || (<-got).Error() != failed.Message {
+		t.Errorf("the task ends with %v, and the hook did not get that", err)
+	}
+}

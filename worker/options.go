@@ -79,8 +79,8 @@ type Options struct {
 	// OnRegistered is called after each registration, so again after each reconnect. It
 	// must not block: the session handles no tasks until it returns. nil: not called.
 	OnRegistered func(Registration)
-	// OnError is called when a handler has returned an error or panicked, before the
-	// balancer receives the failure; use it for an error tracker, for example. For a
+	// OnError is called when a handler has returned an error or too large a result, or has panicked,
+	// before the balancer receives the failure; use it for an error tracker, for example. For a
 	// panic, err is a *PanicError. ctx is the handler's context. OnError runs in the
 	// handler's slot, concurrently for several tasks, and does not change the task's
 	// failure. nil: not called.

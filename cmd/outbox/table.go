@@ -133,6 +133,7 @@ func newStatus() *cobra.Command {
 			if output.Value == "json" {
 				return json.NewEncoder(visible.JSONWriter(c.OutOrStdout())).Encode(map[string]any{
 					"rows": s.Rows, "oldest_seconds": s.Oldest.Seconds(), "refused_rows": s.Refused, "refused": refused,
+					"distant_rows": s.Distant,
 				})
 			}
 			return printStatus(c.OutOrStdout(), s, refused)
@@ -149,6 +150,9 @@ func printStatus(to io.Writer, s outbox.Status, refused []outbox.Refused) error 
 		text += ", the oldest for " + cli.FormatDuration(s.Oldest.Round(time.Second))
 	}
 	lines := []string{text, fmt.Sprint("refused: ", s.Refused)}
+	if s.Distant > 0 {
+		lines = append(lines, fmt.Sprint("waiting for a distant time: ", s.Distant))
+	}
 	if len(refused) > 0 {
 		lines = append(lines, "", "ID\tFUNCTION\tCREATED\tREFUSAL")
 	}

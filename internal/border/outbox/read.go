@@ -57,13 +57,16 @@ const (
 )
 
 // read returns the next rows, without those that are held; none if another relay has the lock.
-func read(ctx context.Context, tx pgx.Tx, limit int, held holds) ([]row, error) {
+func (r *Relay) read(ctx context.Context, tx pgx.Tx) ([]row, error) {
 	var locked, manyRefused bool
 	if err := tx.QueryRow(ctx, begin).Scan(&locked, &manyRefused, nil); err != nil || !locked {
 		return nil, err
 	}
-	query, args := firstRows, []any{limit, maxBytes}
-	if functions, keys := held.args(); len(functions)+len(keys) > 0 || manyRefused {
+	if err := r.distant.look(ctx, tx); err != nil {
+		return nil, err
+	}
+	query, args := firstRows, []any{r.limit, maxBytes}
+	if functions, keys := r.held.args(); len(functions)+len(keys) > 0 || manyRefused {
 		query, args = firstRowsExcept, append(args, functions, keys)
 	}
 	rows, _ := tx.Query(ctx, fmt.Sprintf(withinBytes, query), args...) // rows has the error

@@ -52,6 +52,7 @@ type Relay struct {
 	// Only Run uses these.
 	conn    *pgx.Conn // nil: not connected
 	held    holds
+	distant distantRows
 	apart   map[string]*call // by function
 	sending sync.WaitGroup
 	// limit is the most rows in a request. It is halved to find a row that makes a whole request fail.
@@ -63,6 +64,7 @@ var errStarting = errors.New("the relay is starting")
 // NewRelay returns a Relay that has not connected yet.
 func NewRelay(c *client.Client, o Options) *Relay {
 	r := &Relay{client: c, o: o, held: newHolds(), apart: map[string]*call{}, limit: maxRows}
+	r.distant.last = time.Now()
 	r.trouble.Store(&errStarting)
 	return r
 }

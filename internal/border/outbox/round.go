@@ -27,20 +27,22 @@ const maxRefusal = 1000
 
 // verdicts collects what a round does with its rows.
 type verdicts struct {
-	accepted []int64
-	refused  []int64
-	refusals []string
-	kept     map[string]bool // the IDs of the other rows
+	accepted    []int64
+	refused     []int64
+	refusals    []string
+	kept        map[string]bool // the IDs of the other rows, and of those that are set aside
+	aside       map[int64]bool  // by seq; they are among the refused ones, with an empty refusal
+	lookUpUntil time.Time       // see hasArrived; zero before its first call
 }
 
 // round sends the next rows and records the answers. It reports whether there were any.
 func (r *Relay) round(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
 	r.held.expire(time.Now())
-	rows, err := read(ctx, tx, r.limit, r.held)
+	rows, err := r.read(ctx, tx)
 	if err != nil || len(rows)+len(r.apart) == 0 {
 		return false, err
 	}
-	v := verdicts{kept: map[string]bool{}}
+	v := verdicts{kept: map[string]bool{}, aside: map[int64]bool{}}
 	shared := &call{request: pb.EnqueueRequest{Shared: true}}
 	for i := range rows {
 		if t, err := rows[i].task(); err != nil {
@@ -114,8 +116,9 @@ func causedByATask(err error) *pb.Error {
 }
 
 func (r *Relay) judgeAll(ctx context.Context, tx pgx.Tx, v *verdicts, c *call, results []*pb.Enqueued) (err error) {
+	err = r.setAside(ctx, tx, v, c, results)
 	for i := 0; i < len(results) && err == nil; i++ {
-		if !results[i].GetSendApart() {
+		if !results[i].GetSendApart() && !v.aside[c.rows[i].Seq] {
 			err = r.judge(ctx, tx, v, c.rows[i], results[i].GetError())
 		}
 	}
@@ -144,9 +147,12 @@ func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *
 			return err
 		}
 	}
-	if final {
+	switch {
+	case final && r.hasArrived(ctx, v, row, why):
+		v.accepted = append(v.accepted, row.Seq)
+	case final:
 		r.refuse(v, row, e.GetReason()+": "+e.GetMessage())
-	} else {
+	default:
 		v.kept[row.ID] = true
 		r.hold(row, e)
 	}

@@ -1,4 +1,4 @@
--- Installs version 3 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 4 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -9,7 +9,7 @@ DECLARE
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 3 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 4 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -27,7 +27,7 @@ IF is_new THEN
 		payload    bytea NOT NULL,
 		options    jsonb NOT NULL, -- the JSON form of reparto.v1.EnqueueTask
 		created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
-		refusal    text -- why the balancer has refused the task for good
+		refusal    text -- why the balancer has refused the task for good; empty while its time is too far ahead
 	) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, autovacuum_vacuum_cost_delay = 0);
 	-- With these, the relay reads past any number of rows that must wait or were refused.
 	CREATE INDEX task_function ON reparto_outbox.task (function, seq) WHERE refusal IS NULL;
@@ -36,13 +36,17 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 3';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 4';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
 LANGUAGE plpgsql STABLE AS $body$
 DECLARE
 	today timestamp;
+	-- The groups of a match.
+	first constant text := chr(92) || '1';
+	third constant text := chr(92) || '3';
+	thousands constant text := '((^|[^0-9.:-])[1-9][0-9]*)[, _]([0-9]{3}(([, _][0-9]{3})*([.][0-9]+|)) *[A-Za-z])';
 BEGIN
 	IF given ~ '^[0-9]{1,10}([.][0-9]{1,9}|)s$' THEN RETURN rtrim(given, 's')::numeric; END IF;
 	IF given = '0' THEN RETURN 0; END IF;
@@ -50,6 +54,22 @@ BEGIN
 		-- A number alone could be seconds or milliseconds, and 1M a minute or a month.
 		IF given ~ '^[ +-]*[0-9. ]*$|[0-9] *M($|[^A-Za-z])' THEN RETURN NULL; END IF;
 		given := regexp_replace(given, '[A-Za-z]+', chr(92) || '& ', 'g');
+		-- PostgreSQL would take the parts of 10,000s or 1,5h for two numbers, and the first for days or seconds.
+		WHILE given ~ thousands LOOP
+			given := regexp_replace(given, thousands, first || third);
+		END LOOP;
+		given := regexp_replace(given, '((^|[^0-9.:,])[0-9]+),([0-9]+ *[A-Za-z])', first || '.' || third, 'g');
+		IF given ~ '(^|[^0-9.:-])[0-9]+(-|[^0-9A-Za-z.:+-]+)[0-9.]+ *[A-Za-z]' THEN RETURN NULL; END IF; -- such as 1-2h
+		-- It would also take a last number without a unit for seconds, as in 1h30. That has the next smaller unit.
+		IF given ~* '[0-9] *(h|hrs|hr|hours|hour) +[0-9.]+ *$' THEN
+			given := given || ' minutes';
+		ELSIF given ~* '[0-9] *(d|days|day) +[0-9.]+ *$' THEN
+			given := given || ' hours';
+		ELSIF given ~* '[0-9] *(w|weeks|week) +[0-9.]+ *$' THEN
+			given := given || ' days';
+		ELSIF given ~* '[0-9] *(y|yr|year|mon|month)s{0,1} +[0-9.]+ *$' THEN
+			RETURN NULL;
+		END IF;
 	END IF;
 	BEGIN
 		today := now() AT TIME ZONE 'UTC';

@@ -1,0 +1,114 @@
+package outbox
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+)
+
+// A balancer refuses a task whose time is further ahead than its --max-ttl, and accepts it later. Such a
+// row is set aside, with the rows that come after it. Its refusal is then the empty text: every relay
+// reads past it by an index, no SDK takes it for a failure, and the table needs no other column.
+//
+// A row is sent again whenever the seconds until its time pass a power of two. So the relay need not know
+// the limit, and a row arrives at least half of that limit before its time.
+
+const (
+	isAside   = `refusal = ''`
+	isRefused = `refusal <> ''`
+)
+
+// The bounds of the time between two looks at the rows that are set aside.
+const (
+	shortestLook = 100 * time.Millisecond
+	longestLook  = time.Minute
+)
+
+// takeBack returns rows to the others. $1 is the seconds since its last use. A row without a time of its
+// own, which waits for another, returns each time. The result is the seconds until the nearest time.
+const takeBack = `WITH aside AS MATERIALIZED (
+		SELECT seq, extract(epoch FROM coalesce(
+			coalesce(options->>'run_at', options->>'runAt')::timestamptz,
+			created_at + rtrim(options->>'delay', 's')::float8 * interval '1 second',
+			created_at) - now())::float8 AS seconds
+		FROM reparto_outbox.task WHERE ` + isAside + `),
+	taken AS (
+		UPDATE reparto_outbox.task t SET refusal = NULL FROM aside a WHERE t.seq = a.seq
+			AND CASE WHEN seconds < 1 THEN true ELSE floor(ln(seconds) / ln(2)) < floor(ln(seconds + $1) / ln(2)) END)
+	SELECT min(seconds) FROM aside WHERE seconds > 0`
+
+// distantRows is when a relay looks at the rows that are set aside.
+type distantRows struct {
+	last time.Time // the relay's start, or its last look
+	next time.Time // zero: in the next round
+}
+
+// look takes back the rows whose turn it is, unless it has looked recently. The caller has the lock.
+func (d *distantRows) look(ctx context.Context, tx pgx.Tx) error {
+	now := time.Now()
+	if now.Before(d.next) {
+		return nil
+	}
+	var nearest *float64
+	if err := tx.QueryRow(ctx, takeBack, now.Sub(d.last).Seconds()).Scan(&nearest); err != nil {
+		return err
+	}
+	d.last, d.next = now, now.Add(longestLook)
+	if nearest != nil && *nearest < 4*longestLook.Seconds() {
+		d.expect(time.Duration(*nearest * float64(time.Second)))
+	}
+	return nil
+}
+
+// expect makes the next look early enough for a row whose time is so far ahead.
+func (d *distantRows) expect(ahead time.Duration) {
+	if at := time.Now().Add(max(ahead/4, shortestLook)); at.Before(d.next) {
+		d.next = at
+	}
+}
+
+// setAside sets those rows of a call aside that were refused for their time, or for that of a dependency.
+func (r *Relay) setAside(ctx context.Context, tx pgx.Tx, v *verdicts, c *call, results []*pb.Enqueued) error {
+	aside, err := dependenciesAside(ctx, tx, results)
+	if err != nil {
+		return err
+	}
+	for i, result := range results {
+		e, row := result.GetError(), c.rows[i]
+		distant := e.GetReason() == string(reason.RunAt)
+		if !distant && !aside[e.GetMetadata()["dependency"]] {
+			continue
+		}
+		if distant {
+			r.distant.expect(time.Until(c.request.GetTasks()[i].GetRunAt().AsTime()))
+		}
+		aside[row.ID], v.kept[row.ID], v.aside[row.Seq] = true, true, true
+		v.refused, v.refusals = append(v.refused, row.Seq), append(v.refusals, "")
+	}
+	return nil
+}
+
+// dependenciesAside returns the IDs of the dependencies that the balancer has missed, and that are set aside.
+func dependenciesAside(ctx context.Context, tx pgx.Tx, results []*pb.Enqueued) (map[string]bool, error) {
+	var missed []string
+	for _, result := range results {
+		if id := result.GetError().GetMetadata()["dependency"]; id != "" {
+			missed = append(missed, id)
+		}
+	}
+	aside := map[string]bool{}
+	if len(missed) == 0 {
+		return aside, nil
+	}
+	const query = `SELECT id FROM reparto_outbox.task WHERE ` + isAside + ` AND id IN (SELECT unnest($1::text[]))`
+	rows, _ := tx.Query(ctx, query, missed) // rows has the error
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	for _, id := range ids {
+		aside[id] = true
+	}
+	return aside, err
+}

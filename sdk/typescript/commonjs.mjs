@@ -1,7 +1,7 @@
 // Copies the built modules to dist/cjs as CommonJS, for loaders whose `require` can't load an ES module, such as Jest's.
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
 import { transform } from "esbuild";
 
 const OWN_URL = 'const importMetaUrl = require("node:url").pathToFileURL(__filename).href;';
@@ -19,3 +19,12 @@ for (const file of readdirSync("dist", { recursive: true }).filter((name) => nam
   writeFileSync(`dist/cjs/${file}`, code);
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs", "sideEffects": false }\n');
+
+// The types are those of the ES modules: copies of a class with private members would be two types.
+for (const { types } of Object.values(JSON.parse(readFileSync("package.json", "utf8")).exports)) {
+  const original = `../${basename(types.default, ".d.ts")}.js`;
+  writeFileSync(
+    types.require,
+    `// @ts-ignore -- only types cross from an ES module\nexport * from "${original}";\n`,
+  );
+}

@@ -10,7 +10,7 @@ import (
 )
 
 var cutShortRows = []Row{
-	{"drain/cut-short-is-no-result", "If a handler returns a value after it was cancelled at the drain timeout, its task is given back.", may | timed, func(x *scene) {
+	{"drain/cut-short-is-no-result", "If a handler notices that it was cancelled at the drain timeout, and returns a value, its task is given back.", may | timed, func(x *scene) {
 		s := x.worker(script.Worker{DrainTimeoutMs: x.millis(200)})
 		t := s.running(script.Action{Do: "until_cancelled", Value: "half of the work"})
 		x.stop()

@@ -76,7 +76,7 @@ async function setUp(t, variables = {}) {
         () => pattern.exec(output) ?? assert.equal(child.exitCode, null, output),
         () => output,
       );
-    return { succeeds, prints, stop: () => (child.kill(), succeeds()) };
+    return { succeeds, prints, stop: (signal) => (child.kill(signal), succeeds()) };
   };
   return { client, start };
 }
@@ -184,6 +184,88 @@ for (const options of ["slots: 8", "slots: 1, processes: { module: import.meta.u
       ["slow", 1, undefined, "slow"],
     ]);
   });
+
+// Its events leave late, as over a network, and it has Sentry's own limit on those that are under way.
+const SLOW_SENTRY = `{
+  dsn: "http://key@sentry.invalid/1",
+  transport: (options) => Sentry.createTransport(options, async ({ body }) => {
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    for (const line of String(body).split("\\n"))
+      if (line.includes('"exception"')) {
+        const { tags, fingerprint, exception } = JSON.parse(line);
+        console.log("event", tags?.["reparto.task_id"], exception.values.at(-1).value, String(fingerprint));
+      }
+    return {};
+  }),
+}`;
+
+/** Writes the recipe for Sentry with handlers that fail, and with an abrupt end. */
+function writeFailing(options) {
+  const recipe = fs.readFileSync(join(project, "tracked.mjs"), "utf8");
+  write(
+    "failing.mjs",
+    `${recipe.replace("init()", `init(${SLOW_SENTRY})`).replace("Worker({", `Worker({ ${options},`)}
+    const shared = new Error("down");
+    worker.task("equal", () => Promise.reject(new Error("down")));
+    worker.task("shared", () => Promise.reject(shared));
+    worker.task("grouped", () => (Sentry.getIsolationScope().setFingerprint(["mail"]), Promise.reject(shared)));
+    worker.task("stray", () => new Promise(() => setTimeout(() => { throw new Error("down"); })));
+    worker.task("exit", () => process.kill(process.pid, "SIGKILL"));
+    worker.task("block", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
+    worker.task("ping", () => "pong");
+    process.on("SIGUSR2", () => { throw new Error("fatal"); });
+    await worker.run({ signals: true });
+    process.exit(0);`,
+  );
+}
+
+const eventsIn = (output) => output.match(/^event .*/gm).sort();
+
+for (const [options, tasks] of [
+  ["slots: 64", 100],
+  ["slots: 1, processes: { module: import.meta.url, maxTasks: 4 }", 2],
+])
+  test(`Sentry gets each of equal failures with ${options}`, async (t) => {
+    const { client, start } = await setUp(t);
+    writeFailing(options);
+    const steps = ["equal", "shared", "grouped", "stray"].flatMap((name) =>
+      Array.from({ length: tasks }, (_, i) => ({ function: name, id: `${name}-${i}` })),
+    );
+    const ids = await client.enqueueAll(steps);
+    const worker = start("node", "failing.mjs");
+    await Promise.race([worker.succeeds(), Promise.allSettled(ids.map((id) => client.wait(id)))]);
+    const expected = ids.map((id) => `event ${id} down ${id.startsWith("grouped") ? "mail" : undefined}`);
+    assert.deepEqual(eventsIn(await worker.stop()), expected.sort());
+  });
+
+test("Sentry gets a failure although the next task kills the process", async (t) => {
+  const { client, start } = await setUp(t);
+  writeFailing("slots: 1, processes: { module: import.meta.url }");
+  await client.enqueueAll(["equal", "exit"].map((id) => ({ function: id, id })));
+  const worker = start("node", "failing.mjs");
+  await assert.rejects(client.wait("exit"), { reason: "PROCESS_DIED" });
+  const ids = eventsIn(await worker.stop()).map((event) => event.split(" ")[1]);
+  assert.deepEqual(ids, ["equal", "exit"]);
+});
+
+test("Sentry gets the timeout of a task whose process is killed", async (t) => {
+  const { client, start } = await setUp(t);
+  writeFailing("slots: 1, processes: { module: import.meta.url, cleanupTimeout: 100 }");
+  const worker = start("node", "failing.mjs");
+  await client.run("ping", "");
+  await assert.rejects(client.run("block", "", { id: "block", maxAttempts: 1, attemptTimeout: "2s" }));
+  assert.deepEqual(eventsIn(await worker.stop()), ["event block cancelled: ATTEMPT_TIMEOUT undefined"]);
+});
+
+test("Sentry lets the worker outlive a task's exception, and still gets a fatal one", async (t) => {
+  const { client, start } = await setUp(t);
+  writeFailing("slots: 2");
+  const worker = start("node", "failing.mjs");
+  await assert.rejects(client.run("stray", "", { id: "stray" }), { reason: "PANIC" });
+  await worker.prints(/^event stray/m);
+  await Promise.race([worker.succeeds(), client.run("ping", "")]);
+  await assert.rejects(worker.stop("SIGUSR2"), /^event undefined fatal/m);
+});
 
 test("BullMQ: before", async (t) => {
   const path = join(fs.mkdtempSync(join(tmpdir(), "redis-")), "socket");

@@ -3,7 +3,7 @@ import { warnOnce } from "./doubts.js";
 import { parseJson } from "./json.js";
 import type { Logger } from "./log.js";
 import { onlyNames } from "./names.js";
-import { parserFor, schemaOf, valueOf, type StandardSchema } from "./schema.js";
+import { parserFor, schemaOf, valueOf, type Accepted, type Check, type StandardSchema } from "./schema.js";
 import type { Duration } from "./time.js";
 
 /**
@@ -25,15 +25,23 @@ export interface FunctionDefaults {
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
 }
 
-/** A function whose payloads and results are JSON; see {@link defineFunction}. */
-export interface TypedFunction<In, Out> {
+/**
+ * A function whose payloads and results are JSON; see {@link defineFunction}. Its handler reads an `In`, and its
+ * caller an `Out`. If schemas convert them, the caller sends a `Sent`, and the handler returns a `Returned`.
+ */
+export interface TypedFunction<In, Out, Sent = In, Returned = Out> {
   readonly name: string;
   /** Checks the payload in `task.json()`. If it throws, the task fails with INVALID_PAYLOAD. */
   readonly input?: (value: unknown) => In;
   /** Checks the result in `result.json()`. */
   readonly output?: (value: unknown) => Out;
   readonly defaults?: FunctionDefaults;
+  /** It exists only for the compiler. As a method, it lets a function stand for one with wider or narrower types. */
+  "~sends"?(payload: Sent, result: Returned): void;
 }
+
+/** A function of which only the type of its results matters. */
+export type Returning<Out> = TypedFunction<unknown, Out, unknown, unknown>;
 
 /** `input` and `output` are functions that throw for an invalid value, or Standard Schemas, also async ones. */
 export interface FunctionOptions<In, Out> {
@@ -63,19 +71,32 @@ const checkDefaults = onlyNames<FunctionDefaults>(
  * const sum = defineFunction<number[], number>("sum"); // checked by the compiler
  * const resize = defineFunction("resize", { input: Order.parse, output: Image.parse }); // and at run time
  * ```
+ *
+ * With a Standard Schema, the sender has the type of its input, and the reader that of its output.
  */
-export function defineFunction<In, Out>(
+export function defineFunction<
+  In,
+  Out,
+  ValidIn extends In = In,
+  ValidOut extends Out = Out,
+  Sent = ValidIn,
+  Returned = ValidOut,
+>(
   name: string,
-  parsers?: FunctionOptions<In, Out>,
-): TypedFunction<In, Out> {
+  parsers?: {
+    readonly input?: Check<In, ValidIn, Sent>;
+    readonly output?: Check<Out, ValidOut, Returned>;
+    readonly defaults?: FunctionDefaults;
+  },
+): TypedFunction<ValidIn, ValidOut, Accepted<Sent, ValidIn>, Accepted<Returned, ValidOut>> {
   checkParsers(parsers);
   checkDefaults(parsers?.defaults);
   const { input, output, ...rest } = parsers ?? {};
   return {
     ...rest,
     name,
-    ...(input && { input: parserFor(input) }),
-    ...(output && { output: parserFor(output) }),
+    ...(input && { input: parserFor(input as StandardSchema<ValidIn>) }),
+    ...(output && { output: parserFor(output as StandardSchema<ValidOut>) }),
   };
 }
 

@@ -10,6 +10,7 @@ import { Client } from "./client/client.js";
 import { CLIENT_NAMES, WORKER_ONLY } from "./client/names.js";
 import { settingsOf, type CommonClientOptions } from "./client/options.js";
 import { rememberRoutes } from "./client/routes.js";
+import { flag } from "./flag.js";
 import { onlyNames } from "./names.js";
 import { authorize, requireEncryption, type Token } from "./token.js";
 
@@ -46,7 +47,7 @@ export function createClient(options: ClientOptions): Client {
   const { token, fetch } = options;
   const baseUrl = /^\//.test(options.baseUrl) ? options.baseUrl : addressOf(options.baseUrl);
   const url = new URL(baseUrl, globalThis.location?.href);
-  if (token && !options.insecure) requireEncryption(url);
+  if (token && !flag("insecure", options.insecure)) requireEncryption(url);
   const connect = createConnectTransport({
     baseUrl: url.href,
     useBinaryFormat: true,

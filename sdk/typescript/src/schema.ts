@@ -7,10 +7,35 @@ interface Issue {
 
 type Verdict<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-/** What the SDK uses of a Standard Schema. */
-export interface StandardSchema<T> {
-  readonly "~standard": { readonly validate: (value: unknown) => Verdict<T> | Promise<Verdict<T>> };
+/** What the SDK uses of a Standard Schema. It accepts an `Input`, and makes a `T` of it. */
+export interface StandardSchema<T, Input = unknown> {
+  readonly "~standard": {
+    readonly validate: (value: unknown) => Verdict<T> | Promise<Verdict<T>>;
+    readonly types?: { readonly input: Input } | undefined;
+  };
 }
+
+/**
+ * A function that returns a `T`, or a schema that makes a `Valid` of an `Input`. A schema of ArkType is a function
+ * too, which also returns errors, so the two need a type each. The second member is for a caller who declares the
+ * types, and whose schema accepts more.
+ */
+export type Check<T, Valid, Input = unknown> =
+  StandardSchema<Valid, Input> | StandardSchema<Valid> | Parser<T>;
+
+/** What becomes of a value on its way as JSON: a Date, for example, arrives as a string. */
+type Arriving<T> = T extends { toJSON(): infer Json }
+  ? Json
+  : T extends string | number | boolean | null | undefined
+    ? T
+    : { [K in keyof T]: Arriving<T[K]> };
+
+/** What may be sent to a schema: its input, and also its output if that arrives as a valid input. */
+export type Accepted<Input, Output> = [Output] extends [Input]
+  ? Input
+  : [Arriving<Output>] extends [Input]
+    ? Input | Output
+    : Input;
 
 type Parser<T> = (value: unknown) => T;
 

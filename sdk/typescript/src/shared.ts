@@ -44,6 +44,7 @@ export {
 } from "./client/outbox.js";
 export type { Outcome } from "./client/outcomes.js";
 export type { OutputItem, OutputKind } from "./client/output-item.js";
+export type { RescheduleOptions, RescheduleResult, RescheduleTasksOptions } from "./client/reschedule.js";
 export {
   defineFunction,
   text,
@@ -55,6 +56,8 @@ export {
 } from "./content.js";
 export { NotAllEnqueued, NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
 export { json } from "./json.js";
+export type { FunctionLimits, Rate } from "./limits/function-limits.js";
+export { Limits } from "./limits/limits.js";
 export type { Logger } from "./log.js";
 export type {
   CatchUp,
@@ -77,4 +80,3 @@ export type { StandardSchema } from "./schema.js";
 export type { Duration } from "./time.js";
 export type { Token } from "./token.js";
 export type { Tracing } from "./tracing.js";
-export type { RescheduleOptions, RescheduleResult, RescheduleTasksOptions } from "./client/reschedule.js";

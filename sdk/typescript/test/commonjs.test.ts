@@ -85,3 +85,32 @@ test("a CommonJS worker runs in processes, and shares its classes with import wh
   const { require_module = false } = process.features as { require_module?: boolean };
   expect((await client(grpc).submit("shared", "")).json()).toBe(require_module);
 });
+
+test("a CommonJS program has the types of each entry point, and they are those of import", async () => {
+  const root = project(
+    "program.cts",
+    `import { Limits } from "@reparto/sdk";
+    import { createClient } from "@reparto/sdk/node";
+    import { openTelemetry } from "@reparto/sdk/otel";
+    import { FakeClient } from "@reparto/sdk/testing";
+    export const client = createClient({ tracing: openTelemetry() });
+    new Limits(new FakeClient());
+    // @ts-expect-error
+    client.enqueue("f", 1);`,
+  );
+  writeFileSync(
+    `${root}/module.mts`,
+    'import type { Client } from "@reparto/sdk"; import { client } from "./program.cjs"; client satisfies Client;',
+  );
+  const compilerOptions = {
+    module: "node16",
+    target: "esnext",
+    strict: true,
+    noEmit: true,
+    types: ["node"],
+    typeRoots: [resolve("node_modules/@types")],
+  };
+  writeFileSync(`${root}/tsconfig.json`, JSON.stringify({ compilerOptions }));
+  const tsc = node("node_modules/typescript/bin/tsc", "-p", root);
+  expect(await tsc.ended, tsc.output()).toBe(0);
+});

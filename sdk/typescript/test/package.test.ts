@@ -31,8 +31,9 @@ test("npm pack holds the built code and nothing else, and that works with its de
       ["dist/%.js", "dist/%.d.ts", "dist/cjs/%.js"].map((form) => form.replace("%", file.slice(0, -3))),
     );
   const packed = stdout.replaceAll("package/", "").trim().split("\n");
+  const cjsTypes = ["index", "node", "testing", "otel"].map((entry) => `dist/cjs/${entry}.d.ts`);
   expect(packed.sort()).toEqual(
-    ["CHANGELOG.md", "README.md", "package.json", "dist/cjs/package.json", ...built].sort(),
+    ["CHANGELOG.md", "README.md", "package.json", "dist/cjs/package.json", ...cjsTypes, ...built].sort(),
   );
 
   function link(name: string) {

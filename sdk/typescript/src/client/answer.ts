@@ -7,9 +7,9 @@ import { payloadOf } from "./convert.js";
 import { infoOf, type TaskInfo } from "./info.js";
 import type { CallOptions } from "./options.js";
 
-export interface AnswerOptions<Out = unknown> extends CallOptions {
+export interface AnswerOptions<Out = unknown, Returned = Out> extends CallOptions {
   /** The answer has the type of this function's results, and is sent as JSON. */
-  function?: TypedFunction<unknown, Out>;
+  function?: TypedFunction<unknown, Out, unknown, Returned>;
   /** Fails the task with this reason, such as REJECTED. The answer is then the failure's message. */
   fail?: Reason;
 }

@@ -3,6 +3,7 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { quote } from "../check.js";
 import type { Reason } from "../errors.js";
+import { flag } from "../flag.js";
 import type { Caller } from "./caller.js";
 import { filterOf, requireFilterFeatures } from "./filter.js";
 import { checkNames } from "./names.js";
@@ -66,7 +67,7 @@ export async function changeAll(
 ): Promise<BulkResult> {
   const filter = filterToChange(given);
   checkNames.bulk(options);
-  const request = { filter, dryRun: !!options.dryRun, includeDependents, pageToken: "" };
+  const request = { filter, dryRun: flag("dryRun", options.dryRun), includeDependents, pageToken: "" };
   const total: BulkResult = { matched: 0, changed: 0, ordered: 0 };
   do {
     const page = await caller.call({ signal: options.signal, single: true }, async (call) => {

@@ -1,8 +1,9 @@
 import { pause } from "../abort.js";
 import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
-import { Content, type Data, type TypedFunction } from "../content.js";
+import { Content, type Data, type Returning, type TypedFunction } from "../content.js";
 import { NoVerdict } from "../errors.js";
+import { flag } from "../flag.js";
 import {
   TaskView,
   type EnqueueTask,
@@ -63,7 +64,7 @@ import { tracedEnqueue, tracedSubmit } from "./spans.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
 
-type TypedWait<Out> = WaitOptions & { function?: TypedFunction<unknown, Out> };
+type TypedWait<Out> = WaitOptions & { function?: Returning<Out> };
 
 /** What differs between the clients for the HTTP port and the gRPC port. */
 export interface Backend {
@@ -118,8 +119,8 @@ export class Client {
    *
    * Payload and result have at most 3 MiB by default. If the payload is a Blob, both may use the blob store.
    */
-  submit<In = Data, Out = unknown>(
-    fn: string | TypedFunction<In, Out>,
+  submit<Read = Data, Out = unknown, In = Read>(
+    fn: string | TypedFunction<Read, Out, In, unknown>,
     input: NoInfer<In>,
     options: SubmitOptions = {},
   ): Promise<Result<Out>> {
@@ -127,11 +128,7 @@ export class Client {
     return typeof fn === "object" && schemaOf(fn?.output) ? result.then(Content.validate) : result;
   }
 
-  #submit<In, Out>(
-    fn: string | TypedFunction<In, Out>,
-    input: In,
-    options: SubmitOptions,
-  ): Promise<Result<Out>> {
+  #submit<Out>(fn: string | Returning<Out>, input: unknown, options: SubmitOptions): Promise<Result<Out>> {
     try {
       checkNames.submit(options, this.#logger);
       const payload = payloadOf(fn, input);
@@ -157,8 +154,8 @@ export class Client {
    * broken connection the client repeats the request, which never makes a second task. If no repeat
    * succeeds within `connectTimeout`, it rejects with `TaskFateUnknown`: call again with its `taskId`.
    */
-  async enqueue<In = Data>(
-    fn: string | TypedFunction<In, unknown>,
+  async enqueue<Read = Data, In = Read>(
+    fn: string | TypedFunction<Read, unknown, In>,
     input: NoInfer<In>,
     options: EnqueueOptions = {},
   ): Promise<string> {
@@ -173,7 +170,10 @@ export class Client {
    * Stores any number of tasks, in their order and with up to 1,000 in a request. Returns their IDs. A task that
    * is refused does not affect the others: the call then rejects with `NotAllEnqueued`, which has each error.
    */
-  async enqueueAll<In = Data>(tasks: Iterable<Step<In>>, options: CallOptions = {}): Promise<string[]> {
+  async enqueueAll<Read = Data, In = Read>(
+    tasks: Iterable<Step<Read, In>>,
+    options: CallOptions = {},
+  ): Promise<string[]> {
     checkNames.all(options);
     const all = independent(tasks);
     return this.#sending(all, () => this.#enqueuer.all(all, options.signal));
@@ -186,8 +186,8 @@ export class Client {
    *
    * It rejects like `enqueue`, for the first task that is refused. Those before it run.
    */
-  async chain<In = Data>(
-    steps: readonly [Step<In>, ...Step<unknown>[]] | readonly Step[],
+  async chain<Read = Data, In = Read>(
+    steps: readonly [Step<Read, In>, ...Step<unknown>[]] | readonly Step[],
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
@@ -200,10 +200,10 @@ export class Client {
    * handler gets the outcomes in the order of the items, as `task.inputs`. Without items, it runs at once. Its
    * `after` may have options, and further IDs, whose outcomes come last. It rejects like `chain`.
    */
-  async mapJoin<In = Data, JoinIn = Data>(
-    each: Step<In>,
+  async mapJoin<Read = Data, JoinRead = Data, In = Read, JoinIn = JoinRead>(
+    each: Step<Read, In>,
     items: Iterable<NoInfer<In>>,
-    join: Step<JoinIn>,
+    join: Step<JoinRead, JoinIn>,
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
@@ -254,8 +254,8 @@ export class Client {
    * `enqueue` and `wait` in one call. It goes on over lost networks until the signal aborts, and never
    * makes a second task. Store the `id` first, and the same call continues after a reload of the page.
    */
-  async run<In = Data, Out = unknown>(
-    fn: string | TypedFunction<In, Out>,
+  async run<Read = Data, Out = unknown, In = Read>(
+    fn: string | TypedFunction<Read, Out, In, unknown>,
     input: NoInfer<In>,
     options: RunOptions = {},
   ): Promise<Result<Out>> {
@@ -289,9 +289,10 @@ export class Client {
   /** Returns an enqueued task with its attempts and its progress, or rejects with TASK_NOT_FOUND. */
   async get(id: string, options: GetOptions = {}): Promise<TaskDetails> {
     checkNames.get(options, this.#logger);
-    const { signal, payload, steps } = options;
+    const { signal } = options;
+    const [payload, steps] = [flag("payload", options.payload), flag("steps", options.steps)];
     const view = payload ? TaskView.FULL : undefined;
-    const request = { taskId: string("id", id), blobs: true, view, steps: !!steps };
+    const request = { taskId: string("id", id), blobs: true, view, steps };
     const { task } = await this.#caller.call({ taskId: id, signal }, (call) =>
       this.#caller.tasks.getTask(request, call),
     );
@@ -340,7 +341,11 @@ export class Client {
    * await client.answer(other, "too expensive", { fail: "REJECTED" });
    * ```
    */
-  answer<Out = Data>(id: string, value: NoInfer<Out>, options: AnswerOptions<Out> = {}): Promise<TaskInfo> {
+  answer<Out = Data, Returned = Out>(
+    id: string,
+    value: NoInfer<Returned>,
+    options: AnswerOptions<Out, Returned> = {},
+  ): Promise<TaskInfo> {
     return answer(this.#caller, id, value, options);
   }
 
@@ -353,7 +358,7 @@ export class Client {
   async retry(id: string, options: RetryTaskOptions = {}): Promise<TaskInfo> {
     if (options?.includeDependents === undefined) return this.#change("retryTask", id, options);
     const { includeDependents, ...rest } = options;
-    return this.#change("retryTask", id, rest, includeDependents);
+    return this.#change("retryTask", id, rest, flag("includeDependents", includeDependents));
   }
 
   /** Ends the delay or the backoff of a task; see `reschedule`. A queued task stays as it is. */
@@ -397,7 +402,7 @@ export class Client {
     if (options?.includeDependents === undefined)
       return changeAll(this.#caller, "retryTasks", filter, options);
     const { includeDependents, ...rest } = options;
-    return changeAll(this.#caller, "retryTasks", filter, rest, includeDependents);
+    return changeAll(this.#caller, "retryTasks", filter, rest, flag("includeDependents", includeDependents));
   }
 
   /**

@@ -2,7 +2,8 @@ import { create } from "@bufbuild/protobuf";
 import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { v7 as newId } from "uuid";
 import { integer, quote, string, strings } from "../check.js";
-import { encode, type TypedFunction } from "../content.js";
+import { encode, type Returning, type TypedFunction } from "../content.js";
+import { flag } from "../flag.js";
 import {
   EnqueueTaskSchema,
   SubmitRequestSchema,
@@ -24,7 +25,7 @@ export function payloadOf(fn: AnyFunction, input: unknown): Uint8Array | Blob {
   return encode("payload", typeof fn === "string" ? input : jsonOf("payload", input));
 }
 
-export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefined) {
+export function parserOf<Out>(fn: string | Returning<Out> | undefined) {
   return typeof fn === "string" ? undefined : fn?.output;
 }
 
@@ -37,7 +38,7 @@ export function streamTask(fn: AnyFunction, payload: Uint8Array, given: SubmitOp
     function: "",
     payload,
     optionalText: { case: undefined },
-    taskId: options.idempotent ? newId() : "",
+    taskId: flag("idempotent", options.idempotent) ? newId() : "",
     metadata: {},
     timeoutMs: options.timeout === undefined ? 0n : BigInt(milliseconds("timeout", options.timeout)),
     attemptTimeoutMs:
@@ -45,7 +46,7 @@ export function streamTask(fn: AnyFunction, payload: Uint8Array, given: SubmitOp
         ? 0n
         : BigInt(milliseconds("attemptTimeout", options.attemptTimeout)),
     maxAttempts: 0,
-    failFast: !!options.failFast,
+    failFast: flag("failFast", options.failFast),
     key: "",
     priority: 0,
     lingerMs: 0n,
@@ -60,7 +61,7 @@ export function submitRequest(fn: AnyFunction, given: SubmitOptions): SubmitRequ
     taskId: newId(),
     timeout: duration("timeout", options.timeout),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
-    failFast: !!options.failFast,
+    failFast: flag("failFast", options.failFast),
   });
   return withCommonFields(request, fn, options);
 }
@@ -75,7 +76,7 @@ export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask
   const task = create(EnqueueTaskSchema, {
     taskId: options.id || newId(),
     freshId: !options.id,
-    manual: !!options.manual,
+    manual: flag("manual", options.manual),
     runAt: timestamp("runAt", options.runAt),
     delay: duration("delay", options.delay),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
@@ -110,9 +111,9 @@ export function afterOf(given: EnqueueOptions["after"]): Required<After> {
     throw new RangeError(`invalid after of ${ids.length} IDs: pass at most ${MAX_DEPENDENCIES}`);
   return {
     ids: ids.map((id) => string("ID in after", id)),
-    always: !!always,
-    pipe: !!pipe,
-    omitResults: !!omitResults,
+    always: flag("always", always),
+    pipe: flag("pipe", pipe),
+    omitResults: flag("omitResults", omitResults),
   };
 }
 

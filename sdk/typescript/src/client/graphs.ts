@@ -8,16 +8,16 @@ import { afterOf, enqueueTask, MAX_DEPENDENCIES, payloadOf } from "./convert.js"
 import { checkNames } from "./names.js";
 import type { After, EnqueueOptions } from "./options.js";
 
-type Fn<In> = string | TypedFunction<In, unknown>;
+type Fn<Read, In> = string | TypedFunction<Read, unknown, In>;
 
 /** A task of `enqueueAll`, `chain` or `mapJoin`, with the options of `enqueue`. */
-export interface StepOptions<In = Data> extends Omit<EnqueueOptions, "signal"> {
-  function: Fn<In>;
+export interface StepOptions<Read = Data, In = Read> extends Omit<EnqueueOptions, "signal"> {
+  function: Fn<Read, In>;
   input?: NoInfer<In>;
 }
 
 /** A function alone, or with its input and options. */
-export type Step<In = Data> = Fn<In> | StepOptions<In>;
+export type Step<Read = Data, In = Read> = Fn<Read, In> | StepOptions<Read, In>;
 
 /** Tasks with their payloads, each after its dependencies. */
 export type Graph = { task: EnqueueTask; payload: Uint8Array | Blob }[];

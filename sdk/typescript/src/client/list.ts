@@ -1,6 +1,7 @@
 // Listings of enqueued tasks.
 
 import { integer, quote } from "../check.js";
+import { flag } from "../flag.js";
 import { TaskOrder } from "../gen/reparto/v1/task_pb.js";
 import type { Caller } from "./caller.js";
 import { filterOf, requireFilterFeatures } from "./filter.js";
@@ -27,7 +28,7 @@ export async function* listOf(caller: Caller, options: ListOptions): AsyncIterab
     filter,
     order,
     pageSize,
-    previews: !!options.previews,
+    previews: flag("previews", options.previews),
     pageToken: "",
   };
   do {

@@ -28,8 +28,8 @@ export interface OutboxRow {
  * await tx.query(outboxSql, outboxRow(receipt, order, { key: "acme" }).args);
  * ```
  */
-export function outboxRow<In = Data>(
-  fn: string | TypedFunction<In, unknown>,
+export function outboxRow<Read = Data, In = Read>(
+  fn: string | TypedFunction<Read, unknown, In>,
   input: NoInfer<In>,
   options: Omit<EnqueueOptions, "signal"> & { tracing?: Tracing } = {},
 ): OutboxRow {
@@ -49,8 +49,8 @@ export interface OutboxGraphOptions {
  * Encodes the tasks of `Client.chain`. Execute the statement for each row, in their order and in one
  * transaction. The last row has the ID to wait for.
  */
-export function outboxChain<In = Data>(
-  steps: readonly [Step<In>, ...Step<unknown>[]] | readonly Step[],
+export function outboxChain<Read = Data, In = Read>(
+  steps: readonly [Step<Read, In>, ...Step<unknown>[]] | readonly Step[],
   { tracing, ...options }: OutboxGraphOptions = {},
 ): OutboxRow[] {
   checkNames.graph(options);
@@ -58,10 +58,10 @@ export function outboxChain<In = Data>(
 }
 
 /** Like `outboxChain`, for the tasks of `Client.mapJoin`. */
-export function outboxMapJoin<In = Data, JoinIn = Data>(
-  each: Step<In>,
+export function outboxMapJoin<Read = Data, JoinRead = Data, In = Read, JoinIn = JoinRead>(
+  each: Step<Read, In>,
   items: Iterable<NoInfer<In>>,
-  join: Step<JoinIn>,
+  join: Step<JoinRead, JoinIn>,
   { tracing, ...options }: OutboxGraphOptions = {},
 ): OutboxRow[] {
   checkNames.graph(options);

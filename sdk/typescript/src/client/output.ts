@@ -3,6 +3,7 @@
 import { Code } from "@connectrpc/connect";
 import { quote, string } from "../check.js";
 import { fromCall, type NoVerdict } from "../errors.js";
+import { flag } from "../flag.js";
 import {
   OutputKind,
   TaskService,
@@ -76,7 +77,7 @@ function requestOf(id: string, { after = "", kinds, follow = true }: OutputOptio
       if (kind) return kind;
       throw new RangeError(`invalid kind ${quote(name)}: pass "data", "log" or "progress"`);
     }),
-    follow: !!follow,
+    follow: flag("follow", follow),
   };
 }
 

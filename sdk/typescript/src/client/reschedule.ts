@@ -1,6 +1,7 @@
 // A new time for tasks that wait only for their time.
 
 import { string } from "../check.js";
+import { flag } from "../flag.js";
 import { onlyNames } from "../names.js";
 import type { Duration } from "../time.js";
 import { filterToChange } from "./bulk.js";
@@ -64,7 +65,13 @@ export async function rescheduleTasks(
   checkAll(options);
   const newTime = newTimeOf(options);
   const { dryRun, retriesOnly, signal } = options;
-  const request = { filter, ...newTime, dryRun: !!dryRun, retriesOnly: !!retriesOnly, pageToken: "" };
+  const request = {
+    filter,
+    ...newTime,
+    dryRun: flag("dryRun", dryRun),
+    retriesOnly: flag("retriesOnly", retriesOnly),
+    pageToken: "",
+  };
   const total = { matched: 0, changed: 0, refused: 0 };
   do {
     const page = await caller.call({ signal, single: true }, async (call) => {

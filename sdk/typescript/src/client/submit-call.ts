@@ -2,6 +2,7 @@
 
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { TaskFailed } from "../errors.js";
+import { flag } from "../flag.js";
 import type { SubmitRequest } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
 import { ANSWER_MS, type Caller, type Policy } from "./caller.js";
@@ -31,7 +32,7 @@ export class SubmitCall {
     await contents.attach(request, payload, signal);
     const timeout = milliseconds("timeout", options.timeout);
     const deadline = performance.now() + timeout;
-    const creates = options.idempotent ? "repeatable" : "once";
+    const creates = flag("idempotent", options.idempotent) ? "repeatable" : "once";
     const policy: Policy = {
       taskId,
       task: request,

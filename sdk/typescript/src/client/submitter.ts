@@ -9,6 +9,7 @@ import {
   TaskFailed,
   type NoVerdict,
 } from "../errors.js";
+import { flag } from "../flag.js";
 import type { StreamOutcome, StreamTask } from "../gen/reparto/v1/task_pb.js";
 import type { Addresses } from "../grpc/addresses.js";
 import { Connection, type Endpoint } from "../grpc/connection.js";
@@ -64,7 +65,7 @@ export class Submitter implements StreamOwner {
       const deadline = task.timeoutMs ? performance.now() + Number(task.timeoutMs) : Infinity;
       const call: Call = {
         task,
-        idempotent,
+        idempotent: flag("idempotent", idempotent),
         deadline,
         stream: undefined,
         mayHaveRun: false,

@@ -9,6 +9,7 @@ import { Contents } from "../client/contents.js";
 import { Enqueuer } from "../client/enqueuer.js";
 import { settingsOf, type CommonClientOptions } from "../client/options.js";
 import type { Data, TypedFunction } from "../content.js";
+import { flag } from "../flag.js";
 import { PayloadService } from "../gen/reparto/v1/payload_pb.js";
 import { ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
 import { TaskService } from "../gen/reparto/v1/task_pb.js";
@@ -23,6 +24,7 @@ import type { DurableHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
+import { serveLimits } from "./limit-service.js";
 import { taskOf, type RelayedRow } from "./outbox.js";
 import { RecordedTask } from "./recorded.js";
 import { refusal } from "./refusals.js";
@@ -30,7 +32,8 @@ import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
-  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order";
+  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order " +
+  "cluster-limits debounce-max function-defaults keep-first key-patterns";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
@@ -99,10 +102,10 @@ export class FakeClient extends Client {
     const handlers = new Handlers(
       ledger,
       { blobs, client: () => lent, beforeSend: settings.beforeSend },
-      { maxPayload, checkReplay: !!options.checkReplay },
+      { maxPayload, checkReplay: flag("checkReplay", options.checkReplay) },
     );
     const transport = createRouterTransport((router) =>
-      router
+      serveLimits(router)
         .service(AdminService, { getServerInfo: () => ({ features: FEATURES.split(" ") }) })
         .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
@@ -124,9 +127,9 @@ export class FakeClient extends Client {
   }
 
   /** Adds a handler, like `Worker.task`. The tasks that wait for it start now. */
-  task<In = unknown, Out = Data | void>(
-    fn: string | TypedFunction<In, Out>,
-    handler: NoInfer<DurableHandler<In, Out>>,
+  task<In = unknown, Out = Data | void, Returned = Out>(
+    fn: string | TypedFunction<In, Out, unknown, Returned>,
+    handler: NoInfer<DurableHandler<In, Returned>>,
     options?: HandlerOptions,
   ): this {
     return this.serve(this.#worker.task(fn, handler, options));

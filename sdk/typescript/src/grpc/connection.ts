@@ -6,6 +6,7 @@ import { urlOf } from "../address.js";
 import { messageOf } from "../causes.js";
 import { quote } from "../check.js";
 import { noConnection } from "../errors.js";
+import { flag } from "../flag.js";
 import { defaultLogger, type Logger } from "../log.js";
 import type { Names } from "../names.js";
 import { after } from "../time.js";
@@ -73,7 +74,7 @@ export function endpointOf(given: GrpcOptions & { logger?: Logger }): Endpoint {
   if (tls && !url.startsWith("https:")) throw new TypeError(`tls has no effect for ${quote(url)}: use https`);
   if (tokenFile && options.token) throw new TypeError("both token and tokenFile are set: pass one of them");
   const token = tokenFile ? tokenIn(tokenFile, options.logger ?? defaultLogger) : options.token;
-  if (token && !options.insecure) requireEncryption(new URL(url));
+  if (token && !flag("insecure", options.insecure)) requireEncryption(new URL(url));
   return { url, token, tls: tls && tlsOf(tls) };
 }
 

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { messageOf } from "../causes.js";
 import { quote } from "../check.js";
+import { meaningOf } from "../flag.js";
 import type { Token } from "../token.js";
 import type { TlsOptions } from "./credentials.js";
 
@@ -62,8 +63,8 @@ function variable(name: string): string | undefined {
 
 function boolean(name: string): boolean {
   const value = variable(name) ?? "false";
-  if (/^(true|t|yes|y|on|1)$/i.test(value)) return true;
-  if (/^(false|f|no|n|off|0)$/i.test(value)) return false;
+  const meaning = meaningOf(value);
+  if (meaning !== undefined) return meaning;
   throw new TypeError(`invalid REPARTO_${name} ${quote(value)}: set it to true or false`);
 }
 

@@ -3,6 +3,7 @@ import { durationFromMs, durationMs, timestampDate, type Duration } from "@bufbu
 import { integer, quote, string } from "../check.js";
 import { duration, enqueueTask, payloadOf, timestamp } from "../client/convert.js";
 import { dateOf, nameOf, nameOfState } from "../client/info.js";
+import { flag } from "../flag.js";
 import * as wire from "../gen/reparto/v1/schedule_pb.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
@@ -16,7 +17,9 @@ export function timingOf(timing: Timing): wire.Schedule {
   return create(wire.ScheduleSchema, {
     cron: [cron].flat().map((expression) => string("cron", expression, 1024)),
     every: duration("every", timing.every),
-    offset: timing.fromStart ? durationFromMs(offsetFromStart(timing)) : duration("offset", timing.offset),
+    offset: flag("fromStart", timing.fromStart)
+      ? durationFromMs(offsetFromStart(timing))
+      : duration("offset", timing.offset),
     timeZone: string("timeZone", timeZone),
     startTime,
     endTime: timestamp("endAt", timing.endAt),
@@ -39,7 +42,7 @@ export async function scheduleOf(given: Schedule<unknown>): Promise<wire.Schedul
   schedule.overlap = enumOf("overlap", wire.Overlap, given.overlap);
   schedule.catchUp = enumOf("catchUp", wire.CatchUp, given.catchUp);
   schedule.catchUpWindow = duration("catchUpWindow", given.catchUpWindow);
-  schedule.paused = !!given.paused;
+  schedule.paused = flag("paused", given.paused);
   schedule.note = string("note", note, 1024);
   schedule.pauseAfterFailures = integer("pauseAfterFailures", pauseAfterFailures, 0, 2 ** 31 - 1);
   if (runsLeft !== undefined) {

@@ -35,16 +35,16 @@ export interface Timing {
 }
 
 /** The task of each run. Its payload has at most 64 KiB by default. */
-export type ScheduledTask<In = Data> = Omit<
-  StepOptions<In>,
+export type ScheduledTask<Read = Data, In = Read> = Omit<
+  StepOptions<Read, In>,
   "id" | "runAt" | "delay" | "expiresAt" | "after"
 >;
 
 /** Enqueues a task at each of its ticks. */
-export interface Schedule<In = Data> extends Timing {
+export interface Schedule<Read = Data, In = Read> extends Timing {
   /** `[A-Za-z0-9._:-]{1,96}`. The task of a tick has the ID `ID@2027-01-31T02:30:00Z`. */
   id: string;
-  task: ScheduledTask<In>;
+  task: ScheduledTask<Read, In>;
   /** Default: "skip". */
   overlap?: Overlap;
   /** Default: "last". */

@@ -8,6 +8,7 @@ import { timestamp } from "../client/convert.js";
 import { checkNames } from "../client/names.js";
 import type { CallOptions } from "../client/options.js";
 import type { Data } from "../content.js";
+import { flag } from "../flag.js";
 import { Overlap as WireOverlap, ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
 import { onlyNames, type Names } from "../names.js";
 import { enumOf, infoOf, runOf, scheduleOf, timingOf } from "./convert.js";
@@ -66,13 +67,16 @@ export class Schedules {
   }
 
   /** Creates a schedule, or replaces its whole definition. The caller becomes the owner of its tasks. */
-  async put<In = Data>(definition: Schedule<In>, options: PutScheduleOptions = {}): Promise<ScheduleInfo> {
+  async put<Read = Data, In = Read>(
+    definition: Schedule<Read, In>,
+    options: PutScheduleOptions = {},
+  ): Promise<ScheduleInfo> {
     check("put", options, { signal: true, keepPaused: true, ifVersion: true });
     const { signal, keepPaused, ifVersion } = options;
     const schedule = await scheduleOf(definition);
-    const request = { schedule, keepPaused: !!keepPaused, ifVersion: versionOf(ifVersion) };
+    const request = { schedule, keepPaused: flag("keepPaused", keepPaused), ifVersion: versionOf(ifVersion) };
     const response = await this.#caller.call({ signal, task: schedule.task, single: true }, async (call) => {
-      if (keepPaused) await this.#caller.require("keep-paused", "the option keepPaused");
+      if (request.keepPaused) await this.#caller.require("keep-paused", "the option keepPaused");
       return this.#service.putSchedule(request, call);
     });
     return infoOf(response.schedule!);

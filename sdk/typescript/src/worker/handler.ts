@@ -1,5 +1,5 @@
 import type { Client } from "../client/client.js";
-import { Content, type Data, type Source, type TypedFunction } from "../content.js";
+import { Content, type Data, type Source, type Returning } from "../content.js";
 import { messageOf } from "../causes.js";
 import { type Reason } from "../errors.js";
 import { Fail } from "./fail.js";
@@ -56,12 +56,12 @@ export class Task<T = unknown> extends Content<T> {
   }
 
   /** Returns the JSON of each input, as results of that function. */
-  results<Out>(fn: TypedFunction<unknown, Out>): Out[] {
+  results<Out>(fn: Returning<Out>): Out[] {
     return this.inputs.map((input) => input.json(fn));
   }
 
   /** Like `results`, for a function whose `output` may be an async schema. */
-  resultsAsync<Out>(fn: TypedFunction<unknown, Out>): Promise<Out[]> {
+  resultsAsync<Out>(fn: Returning<Out>): Promise<Out[]> {
     return Promise.all(this.inputs.map((input) => input.jsonAsync(fn)));
   }
 
@@ -95,7 +95,8 @@ export class Task<T = unknown> extends Content<T> {
 export interface Context {
   /**
    * Aborts with a {@link Cancelled} when the result is no longer wanted. Pass it to `fetch` and the
-   * like. What the handler returns after that is no outcome. One that ignores it occupies its slot until it returns.
+   * like. Once a handler or its middleware has taken the signal, what it returns after the abort is no outcome: it may
+   * be only a part of the work. A handler that never takes it occupies its slot until it returns, and its result counts.
    */
   readonly signal: AbortSignal;
   /** When the task or this attempt times out. */

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { messageOf } from "../causes.js";
-import { Content, type Source, type TypedFunction } from "../content.js";
+import { Content, type Source, type Returning } from "../content.js";
 import type { Reason } from "../errors.js";
 import { TaskState as State } from "../gen/reparto/v1/task_pb.js";
 import { schemaOf, valueOf } from "../schema.js";
@@ -44,12 +44,12 @@ export class Input<T = unknown> extends Content<T> {
   }
 
   /** With a typed function, the value has the type of its results, and its `output` checks it. */
-  override json<Out = T>(fn?: TypedFunction<unknown, Out>): Out {
+  override json<Out = T>(fn?: Returning<Out>): Out {
     return this.#decode(() => (fn?.output ? fn.output(super.json()) : (super.json() as unknown as Out)));
   }
 
   /** Like `json`, for a function whose `output` may be an async schema. */
-  async jsonAsync<Out>(fn: TypedFunction<unknown, Out>): Promise<Out> {
+  async jsonAsync<Out>(fn: Returning<Out>): Promise<Out> {
     const schema = schemaOf(fn.output);
     if (!schema) return this.json(fn);
     try {

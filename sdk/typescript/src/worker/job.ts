@@ -27,6 +27,8 @@ export class Job {
   proof?: Promise<void>;
   answer?: TaskResult;
   cancelled?: Cancelled;
+  /** The user's code has taken the signal, or `emit` or a stream has rejected because of it. */
+  mayNoticeStop = false;
   /** Made when the handler first sends something. */
   output?: JobOutput;
   /** Made when the handler first uses steps or children. */
@@ -61,6 +63,11 @@ export class Job {
         this.#cancelTimeout = after(this.deadline - performance.now(), () => this.expire());
     }
     return this.#controller.signal;
+  }
+
+  /** Reports whether what its handler returns may be only a part of the work. */
+  get cutShort(): boolean {
+    return !!this.cancelled && (this.mayNoticeStop || !!this.run?.interrupted || !!this.run?.suspended);
   }
 
   expire(): void {
@@ -144,11 +151,17 @@ export class JobContext implements DurableContext {
     return #job in context ? context.#job.run : undefined;
   }
 
+  /** Returns the signal for the SDK's own use, which does not count as the handler's. */
+  static signalOf(context: WorkerContext): AbortSignal {
+    return #job in context ? context.#job.signal : context.signal;
+  }
+
   get client(): Client {
     return this.#client();
   }
 
   get signal(): AbortSignal {
+    this.#job.mayNoticeStop = true;
     return this.#job.signal;
   }
 
@@ -170,10 +183,15 @@ export class JobContext implements DurableContext {
   get emit(): WorkerContext["emit"] {
     return async (value) => {
       const data = dataOf(value);
-      if (this.#job.cancelled) throw this.#job.cancelled;
-      const { run } = this.#job;
-      const sent = this.#sink?.emit(data);
-      await (run && sent ? run.during(() => sent) : sent);
+      try {
+        if (this.#job.cancelled) throw this.#job.cancelled;
+        const { run } = this.#job;
+        const sent = this.#sink?.emit(data);
+        await (run && sent ? run.during(() => sent) : sent);
+      } catch (error) {
+        this.#job.mayNoticeStop = true;
+        throw error;
+      }
     };
   }
 

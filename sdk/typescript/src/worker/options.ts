@@ -4,6 +4,7 @@ import type { BlobOptions } from "../blobs.js";
 import { integer, quote, string, strings } from "../check.js";
 import { beforeSendOf, type BeforeSend } from "../client/before-send.js";
 import { CLIENT_NAMES, WORKER_ONLY } from "../client/names.js";
+import { flag } from "../flag.js";
 import { endpointOf, GRPC_NAMES, type GrpcOptions } from "../grpc/connection.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames, type Names } from "../names.js";
@@ -81,8 +82,11 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
   logger?: Logger;
   /**
    * Gets the errors of handlers that were not cancelled, e.g. for a tracker: also a `Fail` or a `Retry`, which are
-   * not logged, but no `Snooze`. It can't affect the task. `willRetry`
-   * means that the error asks for another attempt, and that this was not `task.lastAttempt`.
+   * not logged, but no `Snooze`. It also gets the worker's own failures, such as RESULT_TOO_LARGE, and the timeout of
+   * a last attempt whose process was killed while it blocked. It can't affect the task.
+   *
+   * `willRetry` means that the error asks for another attempt, and that this was not `task.lastAttempt`. If it returns
+   * a promise, a worker that stops waits up to 5 s for that, and a child process up to 2 s before its next task.
    */
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
   /**
@@ -124,7 +128,7 @@ export function settingsOf(options: WorkerOptions) {
   const slots = processes
     ? integer("slots", options.slots ?? availableParallelism(), 1, MAX_PROCESSES)
     : integer("slots", options.slots ?? 64, 1, MAX_SLOTS);
-  if (processes && options.allAddresses)
+  if (processes && flag("allAddresses", options.allAddresses))
     throw new TypeError(
       "allAddresses needs slots for each balancer, and processes has one set: use only one of them",
     );
@@ -136,14 +140,14 @@ export function settingsOf(options: WorkerOptions) {
     processes,
     capacity: slots + integer("prefetch", options.prefetch ?? 0, 0, MAX_SLOTS - slots),
     endpoint,
-    allAddresses: !!options.allAddresses,
+    allAddresses: flag("allAddresses", options.allAddresses),
     labels: strings("labels", options.labels),
     build: string("build", options.build ?? "", 1024),
     maxPayload: BigInt(integer("maxPayload", options.maxPayload ?? 0, 0, Number.MAX_SAFE_INTEGER)),
     drainTimeout: milliseconds("drainTimeout", options.drainTimeout),
     stallTimeout: milliseconds("stallTimeout", options.stallTimeout),
-    catchRejections: options.catchRejections ?? true,
-    captureConsole: !!options.captureConsole,
+    catchRejections: flag("catchRejections", options.catchRejections ?? true),
+    captureConsole: flag("captureConsole", options.captureConsole),
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
     errors: new ErrorClasses(options.errors),

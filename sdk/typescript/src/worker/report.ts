@@ -9,6 +9,7 @@ import type { Job } from "./job.js";
 import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
 import { stackOf } from "./stack.js";
+import { track } from "./under-way.js";
 
 /** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
@@ -33,19 +34,22 @@ export function reportFailure(settings: Settings, error: unknown, task: Task, fa
     );
   }
   if (settings.onError && !isSnooze(failureOf(error)))
-    void callOnError(settings, error, task, failure.retry && !task.lastAttempt);
+    callOnError(settings, error, task, failure.retry && !task.lastAttempt);
 }
 
-export async function callOnError(
+/** Calls `onError`. If that returns a promise, the process waits for it before it ends. */
+export function callOnError(
   { onError, logger }: Settings,
   error: unknown,
   task: Task,
   willRetry = false,
-): Promise<void> {
+): void {
+  const warn = (thrown: unknown) => logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
   try {
-    await onError?.(error, task, { willRetry });
+    const report = onError?.(error, task, { willRetry });
+    if (typeof report === "object" && report) track(Promise.resolve(report).catch(warn));
   } catch (thrown) {
-    logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
+    warn(thrown);
   }
 }
 

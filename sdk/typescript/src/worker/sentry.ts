@@ -2,8 +2,10 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { Cancelled, type Task } from "./handler.js";
+import { JobContext } from "./job.js";
 import type { Middleware } from "./offer.js";
 import type { WorkerOptions } from "./options.js";
+import { Events, keepStraysFromSentry, type Sender } from "./sentry-events.js";
 
 interface Scope {
   clearBreadcrumbs(): unknown;
@@ -12,9 +14,8 @@ interface Scope {
 }
 
 /** What is used of `@sentry/node` or `@sentry/nestjs`. */
-interface Sentry {
+interface Sentry extends Sender {
   withIsolationScope<T>(callback: (scope: Scope) => T): T;
-  captureException(error: unknown, hint: { mechanism: { type: string; handled: boolean } }): unknown;
 }
 
 /**
@@ -26,8 +27,7 @@ export function sentryHooks(
 ): Required<Pick<WorkerOptions, "onError">> & { middleware: Middleware } {
   if (typeof sentry?.withIsolationScope !== "function")
     throw new TypeError('invalid SDK of Sentry: pass that of `import * as Sentry from "@sentry/node"`');
-  const capture = (error: unknown) =>
-    void sentry.captureException(error, { mechanism: { type: "reparto", handled: false } });
+  const events = new Events(sentry);
   const inNewScope = <T>(task: Task, action: () => T) =>
     sentry.withIsolationScope((scope) => {
       scope.clearBreadcrumbs();
@@ -41,21 +41,23 @@ export function sentryHooks(
       return action();
     });
   // onError runs outside of the middleware, and so of the scope in which the handler has set its user.
-  const captures = new WeakMap<Task, typeof capture>();
+  const scopes = new WeakMap<Task, (action: () => void) => void>();
+  let isFirstTask = true;
 
   return {
     middleware: (task, context, next) =>
       inNewScope(task, () => {
-        const captureHere = AsyncResource.bind(capture);
-        captures.set(task, captureHere);
-        if (task.lastAttempt) onTimeout(context.signal, captureHere);
+        if (isFirstTask) keepStraysFromSentry(); // the program may call `init` after sentryHooks
+        isFirstTask = false;
+        const inScope = AsyncResource.bind((action: () => void) => action());
+        scopes.set(task, inScope);
+        if (task.lastAttempt) onTimeout(JobContext.signalOf(context), (error) => events.send(error, inScope));
         return next();
       }),
     onError(error, task, outlook) {
       if (outlook?.willRetry) return;
-      const captureThere = captures.get(task);
-      if (captureThere) captureThere(error);
-      else inNewScope(task, () => capture(error)); // its process has died, or its payload is invalid
+      // A task has no scope if its process has died, or if its payload is invalid.
+      events.send(error, scopes.get(task) ?? ((action) => inNewScope(task, action)));
     },
   };
 }

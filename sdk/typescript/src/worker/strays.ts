@@ -36,12 +36,13 @@ function onRejection(reason: unknown): void {
   report(owner, "unhandled rejection", reason);
 }
 
-/** Runs just before the listeners for "uncaughtException". Node exits unless there is one. */
+/** Runs just before the listeners for "uncaughtException". Node exits unless there is one, and Sentry's
+ * listener unless there is another. */
 function onException(error: unknown): void {
   const owner = owners.getStore();
   if (!owner) return;
   if (process.listenerCount("uncaughtException") > 0) escalated.add(owner);
-  else process.once("uncaughtException", () => {});
+  process.once("uncaughtException", () => {});
   report(owner, "uncaught exception", error);
 }
 

@@ -5,6 +5,7 @@ import { string } from "../check.js";
 import type { Client } from "../client/client.js";
 import { grpcClient } from "../client/grpc-client.js";
 import type { Data, TypedFunction } from "../content.js";
+import { flag } from "../flag.js";
 import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
 import { captureConsole } from "./console.js";
@@ -21,6 +22,7 @@ import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
 import type { DurableHandler } from "./steps/api.js";
 import { Stragglers } from "./stragglers.js";
+import { awaitReports, STOP_WAIT_MS } from "./under-way.js";
 import { Watchdog } from "./watchdog.js";
 
 export interface WorkerRunOptions {
@@ -118,9 +120,9 @@ export class Worker {
    * Offers a function, one of at most 256. Its name is `[A-Za-z0-9._/-]{1,128}` and does not begin
    * with `_`. Throws if the name is invalid or taken, if an option is invalid, or if `run` has been called.
    */
-  task<In = unknown, Out = Data | void>(
-    fn: string | TypedFunction<In, Out>,
-    handler: NoInfer<DurableHandler<In, Out>>,
+  task<In = unknown, Out = Data | void, Returned = Out>(
+    fn: string | TypedFunction<In, Out, unknown, Returned>,
+    handler: NoInfer<DurableHandler<In, Returned>>,
     options: HandlerOptions = {},
   ): this {
     const typed = typeof fn === "string" ? undefined : fn;
@@ -248,7 +250,7 @@ export class Worker {
       drain();
     };
     const cleanups = [onAbort(signal, drain), onAbort(this.#stop.signal, drain), () => this.#uploads.close()];
-    if (signals) cleanups.push(onSignals(drainAloud));
+    if (flag("signals", signals)) cleanups.push(onSignals(drainAloud));
     if (this.#settings.captureConsole) cleanups.push(captureConsole());
     try {
       if (!this.#workerHooks.empty) await this.#workerHooks.start();
@@ -257,6 +259,7 @@ export class Worker {
       await runner.run();
     } finally {
       if (processes) await processes.close();
+      await awaitReports(STOP_WAIT_MS);
       await this.#processHooks.stop();
       await this.#workerHooks.stop();
       for (const cleanup of cleanups) cleanup();

@@ -12,6 +12,9 @@ export const EVENTS_FD = 4;
 export const GUARD_FD = 5;
 export const ORDERS_FD = 6;
 
+/** How long a child waits for the reports of its errors, which its next task or its end could lose. */
+export const REPORT_MS = 2000;
+
 /** The key on `globalThis` of a child's {@link Role}. The program may use another copy of the SDK. */
 export const ROLE = Symbol.for("reparto.child");
 
@@ -43,14 +46,17 @@ export type Order =
 
 export type Event =
   | { kind: "ready" | "started" }
+  /** The job was cancelled, and the listeners of its signal run: the handler does not block. */
+  | { kind: "aborted" }
   | { kind: "emit"; data: Uint8Array }
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }
   | { kind: "save"; id: number; request: SaveRequest }
   /** A step is about to begin. */
   | { kind: "ask" }
-  /** With `spent`, the process must not run another task. */
-  | { kind: "outcome"; outcome: Outcome; spent: boolean };
+  /** With `spent`, the process must not run another task. With `reporting`, not before "reported". */
+  | { kind: "outcome"; outcome: Outcome; spent: boolean; reporting: boolean }
+  | { kind: "reported" };
 
 export function frameOf(message: Order | Event): Buffer {
   const body = serialize(message);

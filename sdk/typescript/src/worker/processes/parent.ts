@@ -12,8 +12,9 @@ import type { Sink } from "../output.js";
 import type { SaveRequest } from "../steps/host.js";
 import { Stragglers } from "../stragglers.js";
 import { catchStrays } from "../strays.js";
+import { areReportsUnderWay, awaitReports } from "../under-way.js";
 import { Watchdog } from "../watchdog.js";
-import { frameReader, ORDERS_FD, ROLE, writeEvent, type Order, type Role } from "./messages.js";
+import { frameReader, ORDERS_FD, REPORT_MS, ROLE, writeEvent, type Order, type Role } from "./messages.js";
 
 /** Returns the role of this process, if it is the child of a worker. */
 export function childRole(): Role | undefined {
@@ -86,7 +87,9 @@ class Parent implements Host, Sink {
     const { maxMemory } = this.settings.processes!;
     const tooLarge = maxMemory > 0 && process.memoryUsage.rss() > maxMemory;
     const spent = tooLarge || outcome.failure?.reason === "PANIC";
-    writeEvent({ kind: "outcome", outcome, spent });
+    const reporting = areReportsUnderWay();
+    writeEvent({ kind: "outcome", outcome, spent, reporting });
+    if (reporting) void awaitReports(REPORT_MS).then(() => writeEvent({ kind: "reported" }));
   }
 
   save(_: Job, request: SaveRequest): Promise<Saved> {
@@ -146,6 +149,7 @@ class Parent implements Host, Sink {
     job.deadline = performance.now() + remainingMs;
     job.span = trace && this.settings.tracing?.remote(trace);
     onAbort(job.signal, (reason) => this.#emits.clear().forEach(({ reject }) => reject(reason)));
+    onAbort(job.signal, () => job.answer || writeEvent({ kind: "aborted" }));
     this.limits = limits;
     this.#lastProgress = "";
     writeEvent({ kind: "started" });
@@ -156,6 +160,7 @@ class Parent implements Host, Sink {
     const written = (stream: NodeJS.WriteStream) => new Promise((resolve) => stream.write("", resolve));
     await this.hooks.stop();
     await Promise.allSettled([
+      awaitReports(REPORT_MS),
       this.settings.tracing?.flush(),
       written(process.stdout),
       written(process.stderr),

@@ -6,9 +6,9 @@ import { Task, type Cancelled } from "../handler.js";
 import type { Host, Job } from "../job.js";
 import type { Offer } from "../offer.js";
 import type { Settings } from "../options.js";
-import { failureFor, reportFailure } from "../report.js";
+import { callOnError, failureFor, reportFailure } from "../report.js";
 import { Child, type ProcessDied } from "./child.js";
-import type { Event, Role } from "./messages.js";
+import { REPORT_MS, type Event, type Role } from "./messages.js";
 
 /** The share of an attempt's time that a job may lose by waiting for a process. */
 const WAITING_SHARE = 0.1;
@@ -21,6 +21,8 @@ interface Turn {
   child?: Child;
   /** The child has begun the job. */
   started?: boolean;
+  /** The child has aborted the signal of the job. */
+  aborted?: boolean;
   /** Ends the timer that gives a waiting job back. */
   cancelWait?: () => void;
 }
@@ -30,6 +32,8 @@ interface Use {
   tasks: number;
   turn?: Turn;
   retired?: boolean;
+  /** Set while the process reports the error of its last task. */
+  reporting?: { spent: boolean };
 }
 
 /** Keeps one child process for each slot of a worker, and runs jobs in them. */
@@ -64,9 +68,9 @@ export class Processes {
   /** Ends all processes, and resolves when they are gone. */
   async close(): Promise<void> {
     this.#closed.abort();
-    for (const [child, { retired }] of this.#children) {
+    for (const [child, { retired, reporting }] of this.#children) {
       if (this.#idle.has(child)) this.#retire(child);
-      else if (!retired) child.killAfter(0);
+      else if (!retired && !reporting) child.killAfter(0);
     }
     await Promise.all(this.#keepers);
   }
@@ -114,7 +118,10 @@ export class Processes {
     this.#children.set(child, state);
     const ready = await child.ready;
     if (ready && !this.#closed.signal.aborted) {
-      child.onEvent = (event) => state.turn && this.#handle(state.turn, event);
+      child.onEvent = (event) => {
+        if (event.kind === "reported") this.#release(child, state.reporting!.spent);
+        else if (state.turn) this.#handle(state.turn, event);
+      };
       this.#idle.add(child);
       this.#assign();
       onReady();
@@ -147,13 +154,16 @@ export class Processes {
     }
   }
 
-  #handle(turn: Turn, event: Event): void {
+  #handle(turn: Turn, event: Exclude<Event, { kind: "reported" }>): void {
     const { job, host } = turn;
     const child = turn.child!;
     switch (event.kind) {
       case "ready":
       case "started":
         turn.started = true;
+        return;
+      case "aborted":
+        turn.aborted = true;
         return;
       case "emit": {
         const confirm = () => job.answer || child.send({ kind: "emitted" });
@@ -178,19 +188,27 @@ export class Processes {
         return void Promise.resolve(host.contact?.(job)).then(() => {
           if (!job.answer && !job.cancelled) child.send({ kind: "begin" });
         });
-      case "outcome":
-        child.spare();
-        this.#release(child, event.spent);
+      case "outcome": {
+        const state = this.#children.get(child)!;
+        state.turn = undefined;
+        state.tasks++;
+        state.reporting = event.reporting ? { spent: event.spent } : undefined;
+        if (event.reporting)
+          child.killAfter(REPORT_MS + this.settings.processes!.cleanupTimeout); // it may block
+        else this.#release(child, event.spent);
         host.finish(job, event.outcome);
-        this.#assign();
+      }
     }
   }
 
   #release(child: Child, spent: boolean): void {
     const state = this.#children.get(child)!;
-    state.turn = undefined;
-    if (++state.tasks >= this.settings.processes!.maxTasks || spent) this.#retire(child);
+    state.reporting = undefined;
+    child.spare();
+    const isOver = spent || state.tasks >= this.settings.processes!.maxTasks || this.#closed.signal.aborted;
+    if (isOver) this.#retire(child);
     else this.#idle.add(child);
+    this.#assign();
   }
 
   #retire(child: Child): void {
@@ -199,16 +217,19 @@ export class Processes {
     child.retire(this.settings.processes!.cleanupTimeout);
   }
 
-  #died({ job, host, started }: Turn, death: ProcessDied, wasFirst: boolean): void {
+  #died({ job, host, started, aborted }: Turn, death: ProcessDied, wasFirst: boolean): void {
     // A process that died before it began the job did not die of it, unless the payload filled a fresh one.
     const innocent = !started && !(wasFirst && death.reason === "MEMORY_EXCEEDED");
     if (innocent) return host.finish(job, { failure: failureFor(job, giveBack(death.message)) });
     const { assigned } = job;
     const offer = this.offers.get(assigned.function);
     const failure = failureFor(job, death, offer);
+    const task = new Task(assigned, assigned.payload, offer?.typed?.input);
     if (!job.cancelled) {
       Object.assign(failure, { reason: death.reason, stack: death.stderr });
-      reportFailure(this.settings, death, new Task(assigned, assigned.payload, offer?.typed?.input), failure);
+      reportFailure(this.settings, death, task, failure);
+    } else if (job.cancelled.reason === "ATTEMPT_TIMEOUT" && task.lastAttempt && !aborted) {
+      callOnError(this.settings, job.cancelled, task); // nothing in the child could report that the task has failed
     }
     host.finish(job, { failure });
   }

@@ -2,7 +2,7 @@
 
 import type { EnqueueOptions } from "../../client/options.js";
 import type { Content, Data, TypedFunction } from "../../content.js";
-import type { StandardSchema } from "../../schema.js";
+import type { Check, StandardSchema } from "../../schema.js";
 import type { Duration } from "../../time.js";
 import type { Task, WorkerContext } from "../handler.js";
 
@@ -58,12 +58,15 @@ export interface Steps {
    */
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
-    <T>(name: string, action: () => unknown, schema: ValueSchema<T>): Promise<T>;
+    <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
   };
   /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. */
   readonly checkpoint: (name: string, value: unknown) => Promise<void>;
   /** Returns the value of a checkpoint or a step, or `undefined` if there is none. */
-  readonly saved: <T = unknown>(name: string, schema?: ValueSchema<T>) => Promise<T | undefined>;
+  readonly saved: <T = unknown, Valid extends T = T>(
+    name: string,
+    schema?: Check<T, Valid>,
+  ) => Promise<Valid | undefined>;
   /** Waits for a time, which counts from the first call with that name. */
   readonly sleep: (name: string, duration: Duration) => Promise<void>;
   /**
@@ -71,9 +74,9 @@ export interface Steps {
    * input has moved to another name: that fails with CHILDREN_REORDERED. The worker's principal needs the right to
    * submit it. Its payload does not use the blob store.
    */
-  readonly start: <In = Data, Out = unknown>(
+  readonly start: <Read = Data, Out = unknown, In = Read>(
     name: string,
-    fn: string | TypedFunction<In, Out>,
+    fn: string | TypedFunction<Read, Out, In, unknown>,
     input: NoInfer<In>,
     options?: ChildOptions,
   ) => Promise<Child<Out>>;
@@ -81,16 +84,16 @@ export interface Steps {
    * Starts a child for each input, named `name/0`, `name/1` and so on. If a replay has the inputs in another order,
    * each still gets its own child.
    */
-  readonly startAll: <In = Data, Out = unknown>(
+  readonly startAll: <Read = Data, Out = unknown, In = Read>(
     name: string,
-    fn: string | TypedFunction<In, Out>,
+    fn: string | TypedFunction<Read, Out, In, unknown>,
     inputs: Iterable<NoInfer<In>>,
     options?: ChildOptions,
   ) => Promise<Child<Out>[]>;
   /** Starts a child, and waits for its result. */
-  readonly call: <In = Data, Out = unknown>(
+  readonly call: <Read = Data, Out = unknown, In = Read>(
     name: string,
-    fn: string | TypedFunction<In, Out>,
+    fn: string | TypedFunction<Read, Out, In, unknown>,
     input: NoInfer<In>,
     options?: ChildOptions,
   ) => Promise<Content<Out>>;

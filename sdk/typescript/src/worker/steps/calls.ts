@@ -1,4 +1,5 @@
 import { quote } from "../../check.js";
+import type { Check } from "../../schema.js";
 import type { Child, Steps, ValueSchema } from "./api.js";
 import type { Call } from "./call.js";
 import { Children } from "./children.js";
@@ -36,7 +37,8 @@ export function callsOf(run: Run): Steps {
     step: <T>(name: string, action: () => unknown, schema?: ValueSchema<T>) =>
       run.enter("step", name, (call) => step(call, action, schema)),
     checkpoint: (name, value) => run.enter("checkpoint", name, (call) => values.checkpoint(call, value)),
-    saved: (name, schema) => run.enter("saved", name, () => values.saved(name, schema)),
+    saved: <T, Valid extends T>(name: string, schema?: Check<T, Valid>) =>
+      run.enter("saved", name, () => values.saved(name, schema as ValueSchema<Valid> | undefined)),
     sleep: (name, duration) => run.enter("sleep", name, (call) => values.sleep(call, duration)),
     start: (name, ...args) => run.enter("start", name, (call) => children.start(call, ...args)),
     startAll: (name, ...args) => run.enter("startAll", name, (call) => children.startAll(call, ...args)),

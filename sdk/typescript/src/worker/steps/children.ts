@@ -3,6 +3,7 @@ import { quote } from "../../check.js";
 import { parserOf } from "../../client/convert.js";
 import { STEP } from "../../client/names.js";
 import { Content, type Source } from "../../content.js";
+import { flag } from "../../flag.js";
 import { TaskState, type Input } from "../../gen/reparto/v1/task_pb.js";
 import { SuspendSchema } from "../../gen/reparto/v1/worker_pb.js";
 import { onlyNames } from "../../names.js";
@@ -77,8 +78,9 @@ export class Children {
     checkOptions(options);
     const wait = create(SuspendSchema, { children: [call.name] });
     const answer = await this.#starts.one({ call, fn, options }, input, wait);
-    if (options.manual) this.#manual.add(call.name);
-    if (answer) this.#learn((await this.run.wait(call, wait, !!options.manual, answer)).inputs);
+    const manual = flag("manual", options.manual);
+    if (manual) this.#manual.add(call.name);
+    if (answer) this.#learn((await this.run.wait(call, wait, manual, answer)).inputs);
     return await this.#result(call, call.name, fn);
   }
 

@@ -2,7 +2,8 @@ import { create } from "@bufbuild/protobuf";
 import { quote } from "../../check.js";
 import { split } from "../../client/batcher.js";
 import { enqueueTask, payloadOf } from "../../client/convert.js";
-import type { TypedFunction } from "../../content.js";
+import type { Returning } from "../../content.js";
+import { flag } from "../../flag.js";
 import type { EnqueueTask } from "../../gen/reparto/v1/task_pb.js";
 import { ChildSchema, type Saved, type Suspend } from "../../gen/reparto/v1/worker_pb.js";
 import { Fail } from "../fail.js";
@@ -12,7 +13,7 @@ import { converting, refused } from "./errors.js";
 import { digestOf, match, Swaps, type Swap } from "./matching.js";
 import type { Run } from "./run.js";
 
-export type Fn<Out = unknown> = string | TypedFunction<unknown, Out>;
+export type Fn<Out = unknown> = string | Returning<Out>;
 
 /** What a call wants to start. */
 export interface Request {
@@ -99,7 +100,7 @@ export class Starts {
     let answer: Saved | undefined;
     for (const part of split([...names.keys()])) {
       const children = part.map((task) =>
-        create(ChildSchema, { name: names.get(task), task, detach: !!options.detach }),
+        create(ChildSchema, { name: names.get(task), task, detach: flag("detach", options.detach) }),
       );
       answer = await this.run.save(children[0]!.name, { children, wait });
       for (const [i, { name }] of children.entries()) {

@@ -1,0 +1,61 @@
+import { Limits, type FunctionLimits } from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { FunctionLimitsSchema } from "../src/gen/reparto/v1/admin_pb.js";
+import { AdminService } from "../src/gen/server_info_pb.js";
+import { fake } from "./fake.js";
+import { balancer, client, logger } from "./setup.js";
+
+const rate = { count: 10, per: 60_000, burst: 2 };
+// Some limits exclude others.
+const SETS: FunctionLimits[] = [
+  { maxRunning: 4, rate, keyMaxRunning: 2, keyRate: rate, onLimit: "refuse", admit: "would-meet-deadline" },
+  { keyMaxRunning: 1, keyMaxRunningFor: { "vip-*": 5 }, keyRateFor: { a: rate }, keyWeights: { a: 3 } },
+  { scope: "cluster", keyOrder: "strict", defaultMaxAttempts: 7, defaultAttemptTimeout: 5000 },
+  { scope: "cluster", keyDebounce: 1000, keyDebounceMax: 5000, defaultRetention: 3_600_000 },
+  {},
+];
+
+test("the sets have every field of the contract", () => {
+  const names = FunctionLimitsSchema.fields.map(({ localName }) => localName);
+  expect(new Set(SETS.flatMap(Object.keys))).toEqual(new Set(names));
+});
+
+describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
+  test("get returns what set has stored, and a mistake changes nothing", async () => {
+    const c = kind === "fake" ? new FakeClient({ logger }) : client((await balancer())[kind], kind);
+    onTestFinished(() => c.close());
+    const limits = new Limits(c);
+    for (const set of SETS) {
+      await limits.set("f", set);
+      for (const wrong of [undefined, { concurrency: 1 }, { onLimit: "drop" }, { keyWeights: new Map() }])
+        await expect(limits.set("f", wrong as FunctionLimits)).rejects.toThrow(TypeError);
+      expect(await limits.get("f")).toEqual(set);
+    }
+  });
+});
+
+test("a limit applies", async () => {
+  const c = client((await balancer()).grpc);
+  await new Limits(c).set("f", { onLimit: "keep-first" });
+  expect(await c.enqueue("f", "1", { key: "k" })).toBe(await c.enqueue("f", "2", { key: "k" }));
+});
+
+test("a balancer that would ignore a limit does not get it", async () => {
+  const { url } = await fake((router) =>
+    router.service(AdminService, { getServerInfo: () => ({ features: ["keys"] }) }),
+  );
+  const limits = new Limits(client(url));
+  const needs: Record<string, FunctionLimits> = {
+    "cluster-limits": { keyOrder: "strict" },
+    "debounce-max": { keyDebounceMax: "1s" },
+    "keep-first": { onLimit: "keep-first" },
+    "key-patterns": { keyRateFor: { a: null } },
+    "function-defaults": { defaultRetention: "1h" },
+  };
+  for (const [feature, set] of Object.entries(needs))
+    await expect(limits.set("f", set)).rejects.toMatchObject({
+      reason: "FEATURE_MISSING",
+      metadata: { feature },
+    });
+});

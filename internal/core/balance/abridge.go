@@ -12,8 +12,8 @@ import (
 // task.CompleteAttempts. That costs a read, so it happens only if the memory is needed.
 
 // abridge frees memory of those attempts of a task that are as in the store. No write of it may be under way.
-func (s *State) abridge(e *entry) {
-	most, all := s.opt.MaxMemory, s.tasks.charged.Attempts
+func (ws *Writes) abridge(e *entry) {
+	most, all := ws.core.opt.MaxMemory, ws.core.tasks.charged.Attempts
 	if most == 0 || all <= most/16 {
 		return
 	}
@@ -25,7 +25,7 @@ func (s *State) abridge(e *entry) {
 		return
 	}
 	attempts, before := e.d.attempts[:stored], e.cost().attempts
-	short := all > most/4 || s.memoryShort()
+	short := all > most/4 || ws.core.memoryShort()
 	open := slices.ContainsFunc(attempts, func(a task.Attempt) bool { return a.Ended.IsZero() })
 	if short && !open && e.awaitedAttempt == 0 && len(e.late()) == 0 {
 		attempts = attempts[len(attempts)-1:]
@@ -34,7 +34,7 @@ func (s *State) abridge(e *entry) {
 		}
 	}
 	e.d.attempts = append(task.AbridgeAttempts(attempts, short), e.d.attempts[stored:]...)
-	s.tasks.recharge(e)
+	ws.core.tasks.recharge(e)
 	e.d.abridged = min(e.d.abridged+before-e.d.charge.attempts, maxAbridged)
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/balance/gate"
 	"reparto/internal/core/task"
 )
 
@@ -45,7 +46,7 @@ func measuredRig(t *testing.T, slots int, l task.FunctionLimits) *rig {
 	r := newRig(t, Options{}, l)
 	r.takes = always(time.Second)
 	r.join("w", slots)
-	r.submit("", minServiceSamples)
+	r.submit("", gate.MinServiceSamples)
 	r.pass(time.Minute)
 	return r
 }
@@ -110,7 +111,7 @@ func overload(t *testing.T, admit task.Admit) (succeeded, expired int) {
 		r.pass(time.Duration(rng.ExpFloat64() * float64(6250*time.Microsecond)))
 	}
 	r.pass(time.Minute)
-	all := r.s.measures.all
+	all := r.s.measures.All
 	t.Logf("admit %d: %d succeeded, %d expired, %d were refused", admit, all.Succeeded, all.Expired, refused)
 	return int(all.Succeeded), int(all.Expired)
 }

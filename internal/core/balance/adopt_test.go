@@ -42,7 +42,7 @@ func TestAdoption_PagesInAnyOrder_TasksAreInOrderOfAge(t *testing.T) {
 		}
 		records = records[n:]
 	}
-	if s.Changed() {
+	if s.Writes.Pending() {
 		t.Error("adopted tasks are to be written, though the store has them as they are")
 	}
 	if err := s.Check(); err != nil {
@@ -106,7 +106,7 @@ func TestAdoption_PeerJoinsWithoutClaim_TaskKeepsWaiting(t *testing.T) {
 	until := start.Add(5 * time.Second)
 	s.Adopt(until).Add(start, []task.Record{r})
 	s.Join(start, Registration{WorkerID: "b:1", Node: "b", Functions: []string{"f"}, Slots: 1})
-	if err := s.Check(); err != nil || s.Changed() {
+	if err := s.Check(); err != nil || s.Writes.Pending() {
 		t.Fatalf("the attempt has ended before the claim window; check: %v", err)
 	}
 	s.Tick(until)

@@ -1,6 +1,9 @@
 package balance
 
-import "reparto/internal/core/task"
+import (
+	"reparto/internal/core/balance/ledger"
+	"reparto/internal/core/task"
+)
 
 // AdoptionRoom decides whether a balancer has the memory to adopt a journal. Only pinned tasks count, since
 // all others can become cold. It travels as JSON between balancers.
@@ -36,7 +39,7 @@ func (s *State) PinnedBytes(page []task.Record) (bytes int) {
 		c := costOf(t, s.functions[t.Function])
 		bytes += c.pinnedBytes()
 		if run := t.Run(); run.Open > 0 {
-			bytes += ledgerBytes + run.Names*nameBytes
+			bytes += ledger.BaseBytes + run.Names*ledger.NameBytes
 		}
 	}
 	return bytes

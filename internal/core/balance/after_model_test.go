@@ -81,13 +81,13 @@ func (k *durableSimulation) resolve(oneIn int) {
 			switch {
 			case in.State == task.None && k.s.FirstBefore(in.TaskID) == id:
 				k.note("%s learns that %s stands behind it", id, in.TaskID)
-				k.s.Resolve(k.now, ref, i, task.CycleEnding(in.TaskID))
+				k.s.Dependencies.Resolve(k.now, ref, i, task.CycleEnding(in.TaskID))
 			case in.State != task.None || k.s.tasks.byID[in.TaskID].isUnsettled() || k.rng.IntN(oneIn) > 0:
 			case !stored:
-				k.s.Resolve(k.now, ref, i, task.MissingEnding(in.TaskID))
+				k.s.Dependencies.Resolve(k.now, ref, i, task.MissingEnding(in.TaskID))
 			case r.State.Terminal():
 				k.note("%s learns that %s is %v", id, in.TaskID, r.State)
-				k.s.Resolve(k.now, ref, i, r.Ending(omit))
+				k.s.Dependencies.Resolve(k.now, ref, i, r.Ending(omit))
 			}
 		}
 	}

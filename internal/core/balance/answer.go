@@ -26,12 +26,12 @@ func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
 	case e.waitsFor.Has(task.WaitTurn):
 		return &task.EarlyAnswerError{WaitsFor: "an earlier task of its key"}
 	case e.waitsFor.Has(task.WaitDelay) && e.due.After(now):
-		return &task.EarlyAnswerError{WaitsFor: "its time, " + e.due.Add(s.wall.ahead()).UTC().Format(time.RFC3339)}
+		return &task.EarlyAnswerError{WaitsFor: "its time, " + e.due.Add(s.Clock.Ahead()).UTC().Format(time.RFC3339)}
 	}
-	s.joinRivals(now, e)
-	s.outdateRivals(now, e)
+	s.KeepLatest.join(now, e)
+	s.KeepLatest.started(now, e)
 	e.attempt++
-	e.d.addAttempt(task.Attempt{Number: a.Attempt, Principal: a.Principal, Started: s.Wall(now), Ended: s.Wall(now), Failure: a.Failure})
+	e.d.addAttempt(task.Attempt{Number: a.Attempt, Principal: a.Principal, Started: s.Clock.At(now), Ended: s.Clock.At(now), Failure: a.Failure})
 	o := task.Outcome{State: task.Succeeded, Attempt: a.Attempt, Result: a.Result, Failure: a.Failure}
 	if a.Failure != nil {
 		o.State = task.Failed

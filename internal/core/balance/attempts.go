@@ -11,7 +11,7 @@ import (
 // the given pause, as if it had not been assigned. A token that the session does not
 // hold is ignored.
 func (s *State) Unassign(now time.Time, ses *Session, token uint64, pause time.Duration) {
-	a := s.assignments.held(ses, token)
+	a := s.assignments.find(ses, token)
 	if a == nil {
 		return
 	}

@@ -21,20 +21,20 @@ func (s *State) nameCallback(now time.Time, e *entry, o *task.Outcome) {
 	if o.Blob != nil {
 		c.TaskID = task.CallbackID(e.task.ID, o.Blob.Key)
 	} else {
-		c.TaskID = task.CallbackID(e.task.ID, fmt.Sprint(e.seq, s.Wall(now).UnixNano(), c.TaskID))
+		c.TaskID = task.CallbackID(e.task.ID, fmt.Sprint(e.seq, s.Clock.At(now).UnixNano(), c.TaskID))
 	}
 	d.OnFinish, e.task.Durable = &c, &d
 }
 
 // callbackOf returns the callback that must be stored with r, or nil.
-func (s *State) callbackOf(r *task.Record) *task.Record {
+func (ws *Writes) callbackOf(r *task.Record) *task.Record {
 	// An Adoption may have found the callback after a write that seemed to fail.
-	if c := r.OnFinish(); c == nil || !r.State.Terminal() || s.Knows(c.TaskID) {
+	if c := r.OnFinish(); c == nil || !r.State.Terminal() || ws.core.Knows(c.TaskID) {
 		return nil
 	}
 	callback := r.CallbackTask()
-	s.FunctionLimits(callback.Function).Defaults.ApplyToCallback(&callback.Task)
-	callback.Seq = s.tasks.nextSeq()
+	ws.core.FunctionLimits(callback.Function).Defaults.ApplyToCallback(&callback.Task)
+	callback.Seq = ws.core.tasks.nextSeq()
 	return callback
 }
 
@@ -45,13 +45,13 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 		return false
 	}
 	r := *stored
-	if r.Due = s.Wall(now); r.Payload == nil {
+	if r.Due = s.Clock.At(now); r.Payload == nil {
 		r.Payload = []byte{} // nil would mean that it must be read from the store
 	}
 	e := s.restore(now, &r, now)
 	s.countSubmitted(now, e.fn)
 	s.makeAbsent(e)
-	s.offer(e)
+	s.Pager.offer(e)
 	s.assignWaiting(now, e.fn)
 	return true
 }
@@ -60,16 +60,16 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 // and there is no space for another task. Otherwise, retrying and cancelling it in turn would add
 // callbacks without limit.
 func (s *State) MayRevive(r *task.Record) error {
-	if err := s.admitMemory(&r.Task, s.functions[r.Function]); err != nil {
+	if err := s.admission.admitMemory(&r.Task, s.functions[r.Function]); err != nil {
 		return err
 	}
 	switch {
 	case r.OnFinish() == nil:
 		return nil
-	case s.counts.durables >= s.maxDurable():
-		return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
+	case s.counts.durables >= s.admission.maxDurable():
+		return s.admission.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 	case r.Owner != "":
-		return s.checkOwnerLimits(r.Owner, r.Bytes())
+		return s.admission.checkOwnerLimits(r.Owner, r.Bytes())
 	}
 	return nil
 }

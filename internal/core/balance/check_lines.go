@@ -9,7 +9,7 @@ import (
 
 // checkLines verifies that each durable task of a function with lines is in that of its key, and that
 // only the first of a line is queued or has begun there.
-func (s *State) checkLines(f *function) error {
+func (ck *checker) checkLines(f *function) error {
 	members := 0
 	for k := range f.queue.keys {
 		if k.line == nil {
@@ -19,7 +19,7 @@ func (s *State) checkLines(f *function) error {
 			return fmt.Errorf("key %q has a line of %d tasks; the function has lines: %v", k.name, len(k.line.members), f.lined())
 		}
 		for i, m := range k.line.members {
-			if err := s.checkMember(k, i, m); err != nil {
+			if err := ck.checkMember(k, i, m); err != nil {
 				return fmt.Errorf("task %s (%v) in the line of key %q: %w", m.entry.task.ID, m.entry.state, k.name, err)
 			}
 		}
@@ -27,7 +27,7 @@ func (s *State) checkLines(f *function) error {
 	if f.lined() && members != len(f.lines.members) {
 		return fmt.Errorf("the lines hold %d tasks, and %d are known", members, len(f.lines.members))
 	}
-	for _, e := range s.tasks.entries {
+	for _, e := range ck.core.tasks.entries {
 		if e == nil || e.fn != f || e.d == nil || e.state.Terminal() {
 			continue
 		}
@@ -38,9 +38,9 @@ func (s *State) checkLines(f *function) error {
 	return nil
 }
 
-func (s *State) checkMember(k *keyQueue, i int, m *member) error {
+func (ck *checker) checkMember(k *keyQueue, i int, m *member) error {
 	switch e := m.entry; {
-	case s.tasks.get(e.ref) != e || !e.isUnsettled():
+	case ck.core.tasks.get(e.ref) != e || !e.isUnsettled():
 		return errors.New("its outcome is on disk")
 	case m.index != i || m.line != k.line || e.member() != m || e.task.Key != k.name || e.task.Owner != k.owner.name:
 		return errors.New("it is not at its place")

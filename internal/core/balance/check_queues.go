@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"reparto/internal/core/balance/gate"
 	"reparto/internal/core/task"
 )
 
@@ -105,44 +106,40 @@ func (t *keyTurns) check() error {
 
 // checkGates verifies that the running counts equal the assignments and the awaited
 // attempts, and that a timer will open each throttled gate.
-func (s *State) checkGates() error {
-	running, err := s.countRunning()
+func (ck *checker) checkGates() error {
+	running, err := ck.countRunning()
 	if err != nil {
 		return err
 	}
-	timers := 0
-	for _, f := range s.functions {
+	var gates []*gate.Gate
+	for _, f := range ck.core.functions {
 		sum := 0
 		for k := range f.queue.keys {
-			if k.running != running[k] || k.throttled && k.timer == 0 {
-				return fmt.Errorf("key %q of function %s has the gate %+v and %d attempts", k.name, f.name, k.gate, running[k])
+			if k.Running() != running[k] {
+				return fmt.Errorf("key %q of function %s counts %d attempts, and has %d", k.name, f.name, k.Running(), running[k])
 			}
-			sum, timers = sum+k.running, timers+btoi(k.timer != 0)
+			sum += k.Running()
+			gates = append(gates, &k.Gate)
 		}
-		if g := &f.queue.gate; g.running != sum || g.throttled && g.timer == 0 {
-			return fmt.Errorf("function %s has the gate %+v and %d attempts", f.name, *g, sum)
+		if g := &f.queue.gate; g.Running() != sum {
+			return fmt.Errorf("function %s counts %d attempts, and has %d", f.name, g.Running(), sum)
 		}
-		timers += btoi(f.queue.gate.timer != 0)
+		gates = append(gates, &f.queue.gate)
 	}
-	for i, t := range s.gateTimers {
-		if int(t.gate.timer) != i+1 || t.wake.Before(s.gateTimers[(i-1)/2].wake) {
-			return fmt.Errorf("timer %d of the gates is not at its place", i)
-		}
+	if len(ck.core.pending.reopened) > 0 {
+		return fmt.Errorf("%d functions were reopened and not assigned", len(ck.core.pending.reopened))
 	}
-	if timers != len(s.gateTimers) || len(s.pending.reopened) > 0 {
-		return fmt.Errorf("%d gates have %d timers; %d functions were reopened and not assigned", timers, len(s.gateTimers), len(s.pending.reopened))
-	}
-	return nil
+	return ck.core.gateTimers.Check(gates)
 }
 
 // countRunning counts the attempts of each key from the sessions and the tasks.
-func (s *State) countRunning() (map[*keyQueue]int, error) {
+func (ck *checker) countRunning() (map[*keyQueue]int, error) {
 	running := map[*keyQueue]int{}
 	countsFor := func(e *entry, k *keyQueue) bool {
 		return (k == nil) == e.foreign() && (k == nil || k == e.fn.queue.findKey(e.task.Owner, e.task.Key))
 	}
-	for _, ses := range s.sessions.byWorker {
-		for _, list := range [...][]*assignment{ses.held, ses.pendingResults} {
+	for _, ses := range ck.core.sessions.byWorker {
+		for _, list := range [...][]*assignment{ses.assignments, ses.pendingResults} {
 			for _, a := range list {
 				if running[a.key]++; a.entry != nil && !countsFor(a.entry, a.key) {
 					return nil, fmt.Errorf("attempt %d of task %s does not count for its key", a.attempt, a.entry.task.ID)
@@ -150,16 +147,16 @@ func (s *State) countRunning() (map[*keyQueue]int, error) {
 			}
 		}
 	}
-	for _, e := range s.tasks.entries {
+	for _, e := range ck.core.tasks.entries {
 		if e != nil && e.awaitedAttempt > 0 {
 			if running[e.key]++; !countsFor(e, e.key) {
 				return nil, fmt.Errorf("the awaited attempt of task %s does not count for its key", e.task.ID)
 			}
 		}
 	}
-	for _, ofWorker := range s.orphans.byWorker {
+	for _, ofWorker := range ck.core.Orphans.byWorker {
 		for _, o := range ofWorker {
-			if o.held != nil && o.held.token != o.Token || o.asked != nil && o.asked.index < 0 {
+			if o.assignment != nil && o.assignment.token != o.Token || o.asked != nil && o.asked.index < 0 {
 				return nil, fmt.Errorf("an orphan of task %s waits for an answer that can't come", o.TaskID)
 			}
 			running[o.key]++

@@ -56,7 +56,7 @@ func TestRestore_EarlierAttemptWasReclaimed_AwaitsItsWorker(t *testing.T) {
 	wantOnlyOpenAttempt(t, s, 1)
 
 	restarted := New(Options{})
-	restarted.Restore(now, s.Changes(nil)[0].Record, now.Add(time.Minute))
+	restarted.Restore(now, s.Writes.Changes(nil)[0].Record, now.Add(time.Minute))
 	joinClaiming(restarted, now, "one", claims[0])
 	wantOnlyOpenAttempt(t, restarted, 1)
 }

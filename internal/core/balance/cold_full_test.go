@@ -14,7 +14,7 @@ var latestOfKey = task.FunctionLimits{OnLimit: task.KeepLatest, KeyMaxRunning: 1
 func (r *coldRig) fillWarm() {
 	r.limits = map[string]task.FunctionLimits{"g": {KeyOrder: task.StrictOrder}}
 	r.s.LimitFunction(r.now, "g", r.limits["g"])
-	for n := 50_000; r.s.unshelved() < r.s.opt.MaxWarmTasks; n++ {
+	for n := 50_000; r.s.admission.unshelved() < r.s.opt.MaxWarmTasks; n++ {
 		tk := r.task(n, fmt.Sprint(n))
 		tk.Function = "g"
 		r.enqueue(tk)
@@ -56,7 +56,7 @@ func TestCold_EachTaskOfABacklogFailsOnce_MemoryIsBoundedAndAllEnd(t *testing.T)
 					} else {
 						r.answer(0, nil)
 					}
-					if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() > warm+warm/16+slots {
+					if err := r.s.admission.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() > warm+warm/16+slots {
 						t.Fatalf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
 					}
 				}
@@ -184,7 +184,7 @@ func TestCold_PagesAreReadIntoAFullMemory_TakeNoHeadroom(t *testing.T) {
 	r.fillWarm()
 	r.restart() // as after an adoption, each shelf is read
 	r.settle()
-	if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < r.s.opt.MaxWarmTasks+r.s.opt.headroom() {
+	if err := r.s.admission.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < r.s.opt.MaxWarmTasks+r.s.opt.headroom() {
 		t.Errorf("%d tasks are in memory; another function gets %v", r.s.Warm(), err)
 	}
 }
@@ -198,7 +198,7 @@ func TestCold_OneFunctionHasMoreOwnersThanShelves_OthersKeepTheHeadroom(t *testi
 			_, _ = r.s.Submit(r.now, tk) // the last ones don't fit
 			r.advance(time.Millisecond)
 		}
-		if err := r.s.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < 64 {
+		if err := r.s.admission.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < 64 {
 			t.Errorf("%d tasks with a delay of %v are in memory; another function gets %v", r.s.Warm(), delay, err)
 		}
 	}

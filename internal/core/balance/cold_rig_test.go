@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/balance/clock"
+	"reparto/internal/core/balance/marks"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
 )
@@ -26,7 +28,7 @@ type coldRig struct {
 	forget  []task.Change
 	query   *task.ColdQuery
 	pages   *task.ColdPages
-	lookup  *StartLookup
+	lookup  *marks.Lookup
 
 	running  []Effect
 	started  map[string][]string // task IDs by function, in order
@@ -61,8 +63,8 @@ func must[T any](v T, err error) T {
 func (r *coldRig) reset() {
 	r.s, r.workers = New(r.opt), map[string]*Session{}
 	r.held, r.writing, r.forget, r.query, r.pages, r.running = nil, nil, nil, nil, nil, nil
-	r.s.UseShelves()
-	r.s.KeepMarks(0)
+	r.s.Pager.Enable()
+	r.s.Marks.Enable(0)
 	for name, l := range r.limits {
 		r.s.LimitFunction(r.now, name, l)
 	}
@@ -75,7 +77,7 @@ func (r *coldRig) restart() {
 		page, next, _ := r.store.Load(r.t.Context(), p)
 		lookup := r.lookUp(page)
 		for i := range page {
-			r.s.Offer(r.s.Restore(r.now, &page[i], r.now))
+			r.s.Pager.Offer(r.s.Restore(r.now, &page[i], r.now))
 		}
 		lookup.End()
 		r.write()
@@ -84,17 +86,17 @@ func (r *coldRig) restart() {
 		}
 	}
 	r.s.Restored()
-	r.s.SetShelves(r.now, must(r.store.Shelves(r.t.Context())))
+	r.s.Pager.SetShelves(r.now, must(r.store.Shelves(r.t.Context())))
 	r.step()
 }
 
 // lookUp reads the marks that may overtake a page of tasks.
-func (r *coldRig) lookUp(page []task.Record) *StartLookup {
+func (r *coldRig) lookUp(page []task.Record) *marks.Lookup {
 	var records []*task.Record
 	for i := range page {
 		records = append(records, &page[i])
 	}
-	lookup := r.s.LookUpStarts(records)
+	lookup := r.s.KeepLatest.LookUpStarts(records)
 	if len(lookup.Names) > 0 {
 		lookup.Found(must(r.store.ReadSettings(r.t.Context(), task.SettingRange{Kind: task.StartMark, Names: lookup.Names})))
 	}
@@ -120,8 +122,8 @@ func (r *coldRig) step() {
 }
 
 func (r *coldRig) beginWrite() {
-	r.forget = r.s.TakeMarks(r.forget)
-	r.writing = &coldWrite{changes: r.s.Changes(slices.Clone(r.forget)), extra: len(r.forget), effects: r.held}
+	r.forget = r.s.Marks.Take(r.forget)
+	r.writing = &coldWrite{changes: r.s.Writes.Changes(slices.Clone(r.forget)), extra: len(r.forget), effects: r.held}
 	r.held = nil
 }
 
@@ -144,7 +146,7 @@ func (r *coldRig) endWrite() (stored []string) {
 			continue
 		}
 		id := c.Record.ID
-		r.s.Refused(r.now, i, "conflict")
+		r.s.Writes.Refused(r.now, i, "conflict")
 		for _, list := range []*[]Effect{&w.effects, &r.held} {
 			*list = slices.DeleteFunc(*list, func(e Effect) bool { return e.TaskID == id })
 		}
@@ -152,8 +154,8 @@ func (r *coldRig) endWrite() (stored []string) {
 	for _, e := range w.effects {
 		r.carryOut(e)
 	}
-	r.s.Written(r.now)
-	r.s.StoreUp(r.now)
+	r.s.Writes.Written(r.now)
+	r.s.Writes.StoreUp(r.now)
 	r.step()
 	return stored
 }
@@ -177,18 +179,18 @@ func (r *coldRig) failWrite() {
 	w := r.writing
 	effects := append(w.effects, r.held...)
 	r.writing, r.held = nil, nil
-	r.s.StoreDown()
+	r.s.Writes.StoreDown()
 	for _, e := range slices.Backward(effects) {
 		if e.Kind == Assign {
 			r.s.Unassign(r.now, e.Session, e.Token, 0)
 		}
 	}
 	seqs := task.NewSeqs(w.changes)
-	for _, id := range r.s.Unwritten(r.now) {
+	for _, id := range r.s.Writes.Unwritten(r.now) {
 		r.forget = append(r.forget, task.Change{Forget: id, Unfinished: true, Seq: seqs[id]})
 	}
-	r.s.Changes(nil)
-	r.s.Unwritten(r.now)
+	r.s.Writes.Changes(nil)
+	r.s.Writes.Unwritten(r.now)
 	r.held = slices.DeleteFunc(effects, func(e Effect) bool { return e.Kind != Finish || !r.s.Live(e.Ref) })
 	r.step()
 }
@@ -211,14 +213,14 @@ func (r *coldRig) applyRead() {
 
 func (r *coldRig) endRead() {
 	r.applyRead()
-	r.s.Loaded(r.now, r.pages)
+	r.s.Pager.Loaded(r.now, r.pages)
 	r.lookup.End()
 	r.query, r.pages = nil, nil
 	r.step()
 }
 
 func (r *coldRig) read(ids ...string) {
-	if r.query = r.s.ColdQuery(ids); r.query != nil {
+	if r.query = r.s.Pager.Query(ids); r.query != nil {
 		r.endRead()
 	}
 }
@@ -230,9 +232,9 @@ func (r *coldRig) settle() {
 		r.step()
 		if at, ok := r.s.NextDeadline(); ok && !at.After(r.now) {
 			r.s.Tick(r.now)
-		} else if r.s.Changed() || len(r.held) > 0 {
+		} else if r.s.Writes.Pending() || len(r.held) > 0 {
 			r.write()
-		} else if r.s.WantsCold() {
+		} else if r.s.Pager.WantsRead() {
 			r.read()
 		} else {
 			return
@@ -245,7 +247,7 @@ func (r *coldRig) settle() {
 func (r *coldRig) advance(d time.Duration) {
 	end := r.now.Add(d)
 	for at, ok := r.s.NextDeadline(); ok && at.Before(end); at, ok = r.s.NextDeadline() {
-		r.now = later(r.now, at)
+		r.now = clock.Later(r.now, at)
 		r.settle()
 	}
 	r.now = end

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/balance/quota"
 	"reparto/internal/core/task"
 	"reparto/internal/test/testkit"
 )
@@ -50,7 +51,7 @@ func (r *coldRig) act(rng *rand.Rand, tasks *int) (refusals []error) {
 		}
 	case n < 85 && r.workers[function] == nil:
 		r.join(function, 1+rng.IntN(5), 0)
-	case n < 86 && r.workers[function] != nil && len(r.workers[function].held) < 2:
+	case n < 86 && r.workers[function] != nil && len(r.workers[function].assignments) < 2:
 		r.leave(function)
 	case n < 88:
 		r.s.LimitFunction(r.now, function, pick(rng, task.FunctionLimits{}, task.FunctionLimits{KeyMaxRunning: 1},
@@ -76,7 +77,7 @@ func TestCold_WindowOfAFewTasks_ChangesNothing(t *testing.T) {
 			cold := newColdRig(t, o)
 			rigs := []*coldRig{warm, cold}
 			for _, r := range rigs {
-				r.s.LimitOwners(OwnerLimits{Tasks: 80, Bytes: 20 * turnBytes}, nil)
+				r.s.Quotas.SetLimits(quota.Limits{Tasks: 80, Bytes: 20 * turnBytes}, nil)
 			}
 			var tasks [2]int
 			for step := range uint64(300) {
@@ -120,7 +121,7 @@ func (c *coldChaos) submit() {
 	} else {
 		c.tasks = append(c.tasks, t)
 	}
-	if !c.s.changes.storeDown {
+	if !c.s.Writes.storeDown {
 		_, _ = c.s.Submit(c.now, t) // a refused task is not acknowledged
 	}
 }
@@ -138,7 +139,7 @@ func (c *coldChaos) continueWrite() {
 			c.acknowledged[id] = true
 		}
 		if n == 9 {
-			c.s.SetShelves(c.now, must(c.store.Shelves(c.t.Context())))
+			c.s.Pager.SetShelves(c.now, must(c.store.Shelves(c.t.Context())))
 		}
 	}
 }
@@ -146,11 +147,11 @@ func (c *coldChaos) continueWrite() {
 func (c *coldChaos) continueRead() {
 	switch n := c.rng.IntN(20); {
 	case c.query == nil:
-		c.query = c.s.ColdQuery([]string{c.task(c.rng.IntN(len(c.tasks)+1), "").ID})
+		c.query = c.s.Pager.Query([]string{c.task(c.rng.IntN(len(c.tasks)+1), "").ID})
 	case n < 10:
 		c.applyRead()
 	case n < 11:
-		c.s.NotLoaded()
+		c.s.Pager.NotLoaded()
 		c.query, c.pages = nil, nil
 	default:
 		c.endRead()
@@ -193,7 +194,7 @@ func TestCold_OverlappingAndFailingCalls_EachTaskEndsOnce(t *testing.T) {
 			c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 48}), rng: rand.New(rand.NewPCG(seed, 1)), acknowledged: map[string]bool{}}
 			for range 1500 {
 				c.act()
-				overflowed = overflowed || len(c.s.cold.overflows) > 0
+				overflowed = overflowed || len(c.s.Pager.overflows) > 0
 			}
 			c.windDown()
 		})
@@ -237,8 +238,8 @@ func (c *coldChaos) wantOutcomes() {
 
 func (c *coldChaos) wantAllEnded() {
 	c.wantOutcomes()
-	if left := must(c.store.Shelves(c.t.Context())); !c.s.Empty() || c.s.cold.shelves+len(left)+len(c.s.owners.usage) > 0 {
-		c.t.Errorf("left: %+v, %d shelves, %d owners, and in the store %+v", c.s.Counts(), c.s.cold.shelves, len(c.s.owners.usage), left)
+	if left := must(c.store.Shelves(c.t.Context())); !c.s.Empty() || c.s.Pager.shelves+len(left)+c.s.Quotas.Owners() > 0 {
+		c.t.Errorf("left: %+v, %d shelves, %d owners, and in the store %+v", c.s.Counts(), c.s.Pager.shelves, c.s.Quotas.Owners(), left)
 	}
 }
 

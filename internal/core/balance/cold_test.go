@@ -145,7 +145,7 @@ func TestCold_KeepLatestIsSetOverABacklog_OnlyTheNewestRuns(t *testing.T) {
 
 func TestCold_StoreHasLostTasks_CountsRecover(t *testing.T) {
 	r := newColdRig(t, Options{Window: 4})
-	r.s.SetShelves(r.now, []task.ShelfCount{
+	r.s.Pager.SetShelves(r.now, []task.ShelfCount{
 		{Shelf: task.Shelf{Function: "f", Owner: "o", Priority: 3}, Tasks: 7, Bytes: 700, LastSeq: 9},
 		{Shelf: task.Shelf{Function: "f", Owner: "o"}, Tasks: 5, Bytes: 500},
 	})

@@ -29,7 +29,7 @@ func TestDemand_WithoutWorkers_IsWhatWorkersThenRun(t *testing.T) {
 		"key-rate":          {limits: task.FunctionLimits{KeyRate: hourly}, want: 7},
 		"strict order":      {limits: task.FunctionLimits{KeyOrder: task.StrictOrder}, want: 3},
 		"paused":            {then: func(r *rig) { r.s.Pause(r.now, "f", true) }},
-		"the store is down": {then: func(r *rig) { r.s.StoreDown(); r.submit("a", 2) }, want: 2},
+		"the store is down": {then: func(r *rig) { r.s.Writes.StoreDown(); r.submit("a", 2) }, want: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, Options{MaxMeasured: 1}, c.limits)

@@ -174,7 +174,7 @@ func (k *durableSimulation) pickRefused(changes []task.Change) map[int]bool {
 // write writes all changes. The disk may fail before that or, if late, after it. If it
 // does not fail, it may refuse some changes.
 func (k *durableSimulation) write(fails, late bool) {
-	changes := k.s.Changes(nil)
+	changes := k.s.Writes.Changes(nil)
 	refused := k.pickRefused(changes)
 	if !fails || late {
 		for i, c := range changes {
@@ -183,7 +183,7 @@ func (k *durableSimulation) write(fails, late bool) {
 				continue
 			}
 			old, known := k.disk[r.ID]
-			if c.New == known && !fails && k.s.changes.storeDown == false && c.New {
+			if c.New == known && !fails && k.s.Writes.storeDown == false && c.New {
 				k.fail("%s is written as new a second time (%v)", r.ID, old.State)
 			}
 			k.checkUnchangedAttempts(&c, &old)
@@ -214,15 +214,15 @@ func (k *durableSimulation) write(fails, late bool) {
 			}
 		}
 		k.unconfirmed = nil
-		k.s.Written(k.now)
-		if k.s.changes.storeDown {
-			k.s.StoreUp(k.now)
+		k.s.Writes.Written(k.now)
+		if k.s.Writes.storeDown {
+			k.s.Writes.StoreUp(k.now)
 		}
 		k.checkAndApply()
 		return
 	}
 	k.note("not written: %d (late %v)", len(changes), late)
-	k.s.StoreDown()
+	k.s.Writes.StoreDown()
 	for _, e := range slices.Backward(held) {
 		if e.Kind == Assign {
 			k.s.Unassign(k.now, e.Session, e.Token, 0)
@@ -230,7 +230,7 @@ func (k *durableSimulation) write(fails, late bool) {
 			k.held = append([]Effect{e}, k.held...)
 		}
 	}
-	for _, id := range k.s.Unwritten(k.now) {
+	for _, id := range k.s.Writes.Unwritten(k.now) {
 		delete(k.disk, id) // like the next write; after a kill before that the task may still exist
 	}
 	k.held = slices.DeleteFunc(k.held, func(e Effect) bool { return e.Kind == Finish && !k.s.Live(e.Ref) })
@@ -257,7 +257,7 @@ func (k *durableSimulation) checkUnchangedAttempts(c *task.Change, old *task.Rec
 // refused does what the caller must do after a refused change, and returns the effects
 // that still wait for the write.
 func (k *durableSimulation) refused(i int, id string, held []Effect) []Effect {
-	is := k.s.Refused(k.now, i, "it is too large")
+	is := k.s.Writes.Refused(k.now, i, "it is too large")
 	k.note("  %s is refused: %d", id, is)
 	if is == Outdated {
 		return held

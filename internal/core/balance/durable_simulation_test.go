@@ -56,7 +56,7 @@ func simulateDurable(t *testing.T, seed uint64) {
 		k.step()
 		k.resolve(3)
 		k.checkAndApply()
-		if k.rng.IntN(2) == 0 && !k.s.changes.storeDown || k.rng.IntN(6) == 0 {
+		if k.rng.IntN(2) == 0 && !k.s.Writes.storeDown || k.rng.IntN(6) == 0 {
 			k.write(k.rng.IntN(12) == 0, k.rng.IntN(2) == 0)
 		}
 	}
@@ -121,7 +121,7 @@ func (k *durableSimulation) enqueue() {
 		t.AttemptTimeout = 30 * time.Millisecond
 	}
 	k.addDependencies(t)
-	if k.s.changes.storeDown {
+	if k.s.Writes.storeDown {
 		return // the caller refuses new tasks
 	}
 	_, err := k.s.Submit(k.now, t)
@@ -219,7 +219,7 @@ func (k *durableSimulation) settleNow() bool {
 
 func (k *durableSimulation) cancel() {
 	ref, ok := k.s.Find(fmt.Sprint("t", 1+k.rng.IntN(k.n+1)))
-	if ok && !k.s.changes.storeDown {
+	if ok && !k.s.Writes.storeDown {
 		k.note("cancel %s", k.s.tasks.get(ref).task.ID)
 		k.s.Cancel(k.now, ref, task.ReasonCancelled)
 	}
@@ -228,7 +228,7 @@ func (k *durableSimulation) cancel() {
 func (k *durableSimulation) retry() {
 	id := fmt.Sprint("t", 1+k.rng.IntN(k.n+1))
 	r, ok := k.disk[id]
-	if _, reported := k.reported[id]; !ok || !reported || k.s.changes.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
+	if _, reported := k.reported[id]; !ok || !reported || k.s.Writes.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
 		return
 	}
 	// A strict order puts the task behind the others of its key. If one of those waits for it
@@ -321,7 +321,7 @@ func (k *durableSimulation) windDown() {
 		}
 		k.checkAndApply()
 		k.write(false, false)
-		if k.s.Empty() && len(k.s.changes.changed) == 0 {
+		if k.s.Empty() && len(k.s.Writes.changed) == 0 {
 			break
 		}
 		if i == 9_999 {

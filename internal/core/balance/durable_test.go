@@ -21,8 +21,8 @@ func report(retention time.Duration) *task.Task {
 // commit writes the changes and returns them.
 func commit(t *testing.T, s *State, now time.Time) []task.Change {
 	t.Helper()
-	changes := s.Changes(nil)
-	s.Written(now)
+	changes := s.Writes.Changes(nil)
+	s.Writes.Written(now)
 	s.Take()
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestChanges_ManyAttempts_NameFirstUnwritten(t *testing.T) {
 	again.Restored()
 	again.Join(now, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	again.Tick(now.Add(time.Minute))
-	if c := again.Changes(nil); len(c) != 1 || c[0].FromAttempt != 1 {
+	if c := again.Writes.Changes(nil); len(c) != 1 || c[0].FromAttempt != 1 {
 		t.Errorf("after a restart: %+v, want all attempts to be written", c)
 	}
 }
@@ -163,11 +163,11 @@ func TestUnwritten_AttemptsAreWrittenLater(t *testing.T) {
 	commit(t, s, start)
 	ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	a := assignedTo(t, s, start)
-	s.Changes(nil)
-	s.Unwritten(start)
+	s.Writes.Changes(nil)
+	s.Writes.Unwritten(start)
 	s.Result(start, ses, &Result{TaskID: a.TaskID, Attempt: 1, Token: a.Token, Failure: &task.Failure{Reason: "R", Retry: true}})
 	s.Tick(start.Add(time.Minute))
-	if c := s.Changes(nil); len(c) != 1 || c[0].FromAttempt != 1 || len(c[0].Record.Attempts) != 2 {
+	if c := s.Writes.Changes(nil); len(c) != 1 || c[0].FromAttempt != 1 || len(c[0].Record.Attempts) != 2 {
 		t.Errorf("%+v, want both attempts", c)
 	}
 }

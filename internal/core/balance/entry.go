@@ -3,6 +3,7 @@ package balance
 import (
 	"time"
 
+	"reparto/internal/core/balance/ledger"
 	"reparto/internal/core/task"
 )
 
@@ -22,14 +23,12 @@ type entry struct {
 	ownerSaves     bool       // see ForwardSaves
 	marked         bool       // markRunning has handled its present attempt
 	awaitedAttempt int32      // the past attempt (from 1) that its worker may reclaim until due; 0: none
-	timer          int32      // its place in taskTable.timers, from 1; 0: none
 	size           int32      // bytes of the payload, even if that is not in memory
 	bytes          int
 	fn             *function
 	current        *assignment     // while RUNNING
 	d              *durable        // nil for a submitted task
 	history        *attemptHistory // past attempts; nil if there are none
-	ownerUsage     *ownerUsage     // nil without an owner, or once it has its outcome
 	waiter         Waiter
 	task           task.Task
 
@@ -63,8 +62,10 @@ type attemptHistory struct {
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
 
-	ledger   *ledger    // what the attempts have saved; nil if nothing, or if that was not read yet
-	runNotes *noteQueue // of the ledger and the journal; nil until there is one of them
+	ledger    *ledger.Ledger    // what the attempts have saved; nil if nothing, or if that was not read yet
+	runNotes  *ledger.Notes     // of the ledger and the journal; nil until there is one of them
+	trace     map[string]string // see RunInfo; nil without a ledger
+	lastChild Ref               // the one that followParent has moved last
 }
 
 // late returns the past attempts that still occupy a slot.

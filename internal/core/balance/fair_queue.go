@@ -1,6 +1,11 @@
 package balance
 
-import "strings"
+import (
+	"strings"
+
+	"reparto/internal/core/balance/gate"
+	"reparto/internal/core/balance/ring"
+)
 
 // fairQueue holds the waiting tasks of one function, by owner. Owners take turns, so
 // that one with a hundred thousand tasks and one with ten get the same number of
@@ -20,7 +25,7 @@ type fairQueue struct {
 	dropAt      int   // how many owners make it worthwhile to call dropIdle
 	backlog
 	limits  *functionLimits // nil if there are none
-	gate    gate            // of the function as a whole
+	gate    gate.Gate       // of the function as a whole
 	owners  int             // from first to last
 	named   int             // keys in all ownerQueue.byKey
 	surplus int             // those of them with keyQueue.surplus
@@ -290,7 +295,7 @@ func (s *fairQueue) unlink(h *ownerQueue) {
 }
 
 // head returns the next task, or nil; see keyQueue.next.
-func (s *fairQueue) head(of queueSet, limit capacity) *entry {
+func (s *fairQueue) head(of queueSet, limit ring.Capacity) *entry {
 	for h := s.first; h != nil; h = h.next {
 		var e *entry
 		if len(h.byKey) == 0 {

@@ -49,11 +49,11 @@ func TestFairQueue_StoreDown_DurableOwnerDoesNotBlock(t *testing.T) {
 		Durable: &task.Durable{TTL: time.Hour, Retention: time.Hour},
 	})
 	mustSubmit(t, s, start, &task.Task{ID: "live", Owner: "b", Function: "f", Deadline: start.Add(time.Hour), MaxAttempts: 1})
-	s.StoreDown()
+	s.Writes.StoreDown()
 	if got := assignmentOrder(t, s, start); len(got) != 1 || got[0] != "live" {
 		t.Fatalf("assigned are %q, want the task that needs no store", got)
 	}
-	s.StoreUp(start)
+	s.Writes.StoreUp(start)
 	if e := s.Take(); len(e) != 1 || e[0].TaskID != "kept" {
 		t.Fatalf("%+v follows when the store is back", e)
 	}

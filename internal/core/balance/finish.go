@@ -10,15 +10,15 @@ import (
 func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	o.WasRunning = e.state == task.Running || e.awaitedAttempt > 0
 	wasQueued := e.state == task.Queued
-	s.orphanAwaited(now, e, &o, reason)
+	s.Orphans.addAwaited(now, e, &o, reason)
 	if e.d != nil {
 		s.endOpenAttempts(now, e, &o, reason)
 		s.nameCallback(now, e, &o)
-		s.abortWait(e)
+		s.Dependencies.abort(e)
 	}
 	s.leaveState(e)
 	s.become(e, o.State)
-	s.leaveRivals(e)
+	s.KeepLatest.leave(e)
 	if e.current != nil {
 		s.cancelAssignment(now, e.current, reason)
 		e.current = nil
@@ -29,20 +29,20 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	if e.history != nil {
 		e.history.late = e.history.late[:0]
 	}
-	s.tasks.timers.remove(e)
+	s.tasks.timers.Remove(e.ref.Index)
 	e.awaitedAttempt = 0
 	if e.d == nil {
 		s.counts.bytes -= e.bytes
 	}
-	s.owners.remove(e)
+	s.Quotas.Add(e.task.Owner, -1, -e.bytes)
 	f := e.fn
 	f.tasks--
 	if e.foreign() {
 		s.counts.foreignBytes -= e.bytes
 	} else {
-		f.finished.add(now)
-		f.totals.count(o.State)
-		s.measures.all.count(o.State)
+		f.finished.Add(now)
+		f.totals.Count(o.State)
+		s.measures.All.Count(o.State)
 	}
 	x := s.addEffect(Finish, e)
 	x.Ref = e.ref
@@ -57,7 +57,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	if e.d != nil {
 		e.completion = &completion{outcome: o, finished: now}
 		s.counts.unsettled++
-		s.changes.touch(e)
+		s.Writes.touch(e)
 		return // it leaves the tables once its outcome is written
 	}
 	if e.task.OwnID && !e.task.FreshID && !e.foreign() && (o.State == task.Succeeded || o.State == task.Failed) {
@@ -76,21 +76,8 @@ func (s *State) endOpenAttempts(now time.Time, e *entry, o *task.Outcome, reason
 	}
 	for i := range e.d.attempts {
 		if a := &e.d.attempts[i]; a.Ended.IsZero() {
-			e.ended(s.Wall(now), a.Token, f)
+			e.ended(s.Clock.At(now), a.Token, f)
 		}
-	}
-}
-
-func (t *Totals) count(state task.State) {
-	switch state {
-	case task.Succeeded:
-		t.Succeeded++
-	case task.Failed:
-		t.Failed++
-	case task.Cancelled:
-		t.Cancelled++
-	case task.Expired:
-		t.Expired++
 	}
 }
 
@@ -104,7 +91,7 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 	e.completion = &completion{outcome: o, finished: now, keptUntil: until}
 	s.tasks.discharge(e)
 	if e.history != nil {
-		e.history.ledger, e.history.runNotes = nil, nil
+		e.history.ledger, e.history.runNotes, e.history.trace = nil, nil, nil
 	}
 	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
 	if e.bytes = o.Bytes(); e.d != nil {

@@ -18,16 +18,6 @@ var ErrNoFreeSlot = errors.New("no worker here has a free slot for the task")
 
 func (e *entry) foreign() bool { return e.task.Foreign > 0 }
 
-// fitsForeignReserve reports whether a foreign task gets in whatever the limits and quotas are. The tasks
-// that fill these may wait for it, and its owner may have no other worker. One task of any size fits.
-func (s *State) fitsForeignReserve(bytes int) bool {
-	most := s.opt.MaxBytes
-	if s.opt.MaxMemory > 0 {
-		most = min(most, s.opt.MaxMemory)
-	}
-	return s.counts.foreignBytes == 0 || s.counts.foreignBytes+bytes <= most/16
-}
-
 // Stop asks the worker of a foreign task to stop, or does so when that reconnects. The task ends with
 // the worker's answer or loss. Until then its owner may accept a late result, and keeps its place in
 // the limits.
@@ -71,7 +61,7 @@ func (s *State) ForeignSaves(ses *Session, token uint64) Waiter {
 
 func (s *State) countForeign(e *entry) {
 	e.fn.totals.Foreign++
-	s.measures.all.Foreign++
+	s.measures.All.Foreign++
 }
 
 // loseForeign ends a foreign task that was lost with its worker.

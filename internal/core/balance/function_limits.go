@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"reparto/internal/core/balance/gate"
 	"reparto/internal/core/task"
 )
 
@@ -14,20 +15,28 @@ import (
 // functionLimits are the limits of a function that has any.
 type functionLimits struct {
 	task.FunctionLimits
-	whole, perKey rule
-	service       serviceTime
+	whole, perKey gate.Rule
+	service       gate.ServiceTime
 }
 
+// gateOwner is the function or the key that a gate belongs to.
+type gateOwner struct {
+	fn  *function
+	key *keyQueue // nil for the gate of the function
+}
+
+func (k *keyQueue) gateOwner() gateOwner { return gateOwner{k.owner.fn, k} }
+
 // ruleOf returns the rule of a key; nil if l is.
-func (l *functionLimits) ruleOf(key string) *rule {
+func (l *functionLimits) ruleOf(key string) *gate.Rule {
 	switch {
 	case l == nil:
 		return nil
 	case !l.LimitsByPattern():
 		return &l.perKey
 	}
-	r := newRule(l.OfKey(key))
-	r.alone = l.perKey.alone
+	r := gate.NewRule(l.OfKey(key))
+	r.Alone = l.perKey.Alone
 	return &r
 }
 
@@ -44,13 +53,13 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 	if q.limits != nil {
 		from = *q.limits
 	}
-	to := &functionLimits{l, newRule(l.MaxRunning, l.Rate), newRule(l.KeyMaxRunning, l.KeyRate), from.service}
-	to.perKey.alone = l.Lined()
+	to := &functionLimits{l, gate.NewRule(l.MaxRunning, l.Rate), gate.NewRule(l.KeyMaxRunning, l.KeyRate), from.service}
+	to.perKey.Alone = l.Lined()
 	if q.limits = to; l.IsZero() {
 		q.limits = nil
 	}
-	q.gate.convert(now, &from.whole, &to.whole)
-	s.gateTimers.update(now, f.gateTimer(), &to.whole)
+	q.gate.Convert(now, &from.whole, &to.whole)
+	s.gateTimers.Update(now, &q.gate, &to.whole, gateOwner{fn: f})
 	for k := range q.keys {
 		weight := q.weight(k.name)
 		if k.classes != 0 {
@@ -58,8 +67,8 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		}
 		k.weight = weight
 		r := to.ruleOf(k.name)
-		k.convert(now, cmp.Or(k.rule, &from.perKey), r)
-		s.gateTimers.update(now, k.gateTimer(), r)
+		k.Convert(now, cmp.Or(k.rule, &from.perKey), r)
+		s.gateTimers.Update(now, &k.Gate, r, k.gateOwner())
 		if k.rule = r; q.limits == nil {
 			k.rule = nil
 		}
@@ -70,9 +79,9 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 	}
 	s.deferAssigning()
 	if l.IsZero() {
-		s.unplaceOrphans(f)
+		s.Orphans.unplace(f)
 	}
-	s.trackRivals(now, f)
+	s.KeepLatest.track(now, f)
 	if l.Lined() && !f.lined() {
 		s.formLines(now, f)
 	} else if !l.Lined() && f.lined() {
@@ -92,15 +101,15 @@ func (s *State) FunctionLimits(name string) task.FunctionLimits {
 }
 
 // closed reports whether the function as a whole is at a limit.
-func (s *fairQueue) closed() bool { return s.limits != nil && s.gate.closed(&s.limits.whole) }
+func (s *fairQueue) closed() bool { return s.limits != nil && s.gate.Closed(&s.limits.whole) }
 
 // keyClosed reports whether a key is at a limit of its own.
 func (s *fairQueue) keyClosed(k *keyQueue) bool {
-	return s.limits != nil && k.closed(k.rule) || k.name == overflowKey
+	return s.limits != nil && k.Closed(k.rule) || k.name == overflowKey
 }
 
-// holdsBack reports whether a limit keeps a new task from running now.
-func (s *fairQueue) holdsBack(t *task.Task) bool {
+// limitsDelay reports whether a limit keeps a new task from running now.
+func (s *fairQueue) limitsDelay(t *task.Task) bool {
 	if t.Foreign > 0 {
 		return false
 	}
@@ -111,11 +120,11 @@ func (s *fairQueue) holdsBack(t *task.Task) bool {
 // countAttempt counts a new attempt against the limits of a key and its function.
 func (s *State) countAttempt(now time.Time, k *keyQueue, e *entry) {
 	f := e.fn
-	k.running++
-	f.queue.gate.running++
+	k.Begin()
+	f.queue.gate.Begin()
 	if l := f.queue.limits; l != nil {
-		s.gateTimers.take(now, f.gateTimer(), &l.whole, e.ref)
-		s.gateTimers.take(now, k.gateTimer(), k.rule, e.ref)
+		s.gateTimers.TakeToken(now, &f.queue.gate, &l.whole, gateOwner{fn: f}, e.ref.Generation)
+		s.gateTimers.TakeToken(now, &k.Gate, k.rule, k.gateOwner(), e.ref.Generation)
 		f.queue.refresh(k)
 	}
 }
@@ -128,8 +137,8 @@ func (e *entry) countEarlier() *keyQueue {
 	}
 	q := &e.fn.queue
 	k := q.findOrAddKey(e)
-	k.running++
-	q.gate.running++
+	k.Begin()
+	q.gate.Begin()
 	q.refresh(k)
 	return k
 }
@@ -143,8 +152,8 @@ func (s *State) uncount(k *keyQueue) {
 	f := k.owner.fn
 	q := &f.queue
 	wasClosed := q.closed() || q.keyClosed(k)
-	k.running--
-	q.gate.running--
+	k.End()
+	q.gate.End()
 	if wasClosed {
 		q.refresh(k)
 		s.pending.reopen(f)
@@ -160,9 +169,9 @@ func (s *State) refundTokens(now time.Time, e *entry) {
 	if q.limits == nil {
 		return
 	}
-	s.gateTimers.refund(now, e.fn.gateTimer(), &q.limits.whole, e.ref)
+	s.gateTimers.RefundToken(now, &q.gate, &q.limits.whole, gateOwner{fn: e.fn}, e.ref.Generation)
 	if k := q.findKey(e.task.Owner, e.task.Key); k != nil {
-		s.gateTimers.refund(now, k.gateTimer(), k.rule, e.ref)
+		s.gateTimers.RefundToken(now, &k.Gate, k.rule, k.gateOwner(), e.ref.Generation)
 		q.refresh(k)
 		q.dropIfIdle(k)
 	}
@@ -180,7 +189,7 @@ func (s *State) assignReopened(now time.Time) {
 // worker that has just answered would get every task of a function that is at its limit.
 func (s *State) assignReopenedInTurn(now time.Time) {
 	for i := 0; i < len(s.pending.reopened); i++ { // the list may shrink meanwhile
-		if f := s.pending.reopened[i]; f.ring.next() != nil {
+		if f := s.pending.reopened[i]; f.ring.Next() != nil {
 			s.assignWaiting(now, f)
 		}
 	}
@@ -188,12 +197,11 @@ func (s *State) assignReopenedInTurn(now time.Time) {
 
 // wakeGates opens the gates that have got a token, and drops idle keys with full buckets.
 func (s *State) wakeGates(now time.Time) {
-	for len(s.gateTimers) > 0 && !s.gateTimers[0].wake.After(now) {
-		t := s.gateTimers[0]
+	for t, due := s.gateTimers.Due(now); due; t, due = s.gateTimers.Due(now) {
 		if q := &t.fn.queue; t.key == nil {
-			s.gateTimers.update(now, t, &q.limits.whole)
+			s.gateTimers.Update(now, &q.gate, &q.limits.whole, t)
 		} else {
-			s.gateTimers.update(now, t, t.key.rule)
+			s.gateTimers.Update(now, &t.key.Gate, t.key.rule, t)
 			q.refresh(t.key)
 			q.dropIfIdle(t.key)
 		}

@@ -57,7 +57,7 @@ func TestMaxRunning_AfterARestart_CountsTheAwaitedAttempt(t *testing.T) {
 	before, r := newRig(t, Options{}, l), newRig(t, Options{}, l)
 	before.join("w", 9)
 	before.submit("a", 2, enqueued)
-	for _, c := range before.s.Changes(nil) {
+	for _, c := range before.s.Writes.Changes(nil) {
 		r.s.Restore(r.now, c.Record, r.now.Add(20*time.Second))
 	}
 	r.join("other", 9)
@@ -89,8 +89,8 @@ func TestMaxRunning_WorkersFailAtRandom_IsNeverExceeded(t *testing.T) {
 			r.answer(0, nil)
 		}
 		r.pass(time.Minute)
-		if q := &r.s.functions["f"].queue; !r.s.Empty() || q.gate.running != 0 || q.named != 0 {
-			t.Fatalf("seed %d: %+v, %d attempts and %d keys are left", seed, r.s.Counts(), q.gate.running, q.named)
+		if q := &r.s.functions["f"].queue; !r.s.Empty() || q.gate.Running() != 0 || q.named != 0 {
+			t.Fatalf("seed %d: %+v, %d attempts and %d keys are left", seed, r.s.Counts(), q.gate.Running(), q.named)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (r *rig) disturb(rng *rand.Rand, worker **Session) {
 		// Only the stream breaks, or the process dies. Cancelled attempts end in either case.
 		survives := rng.IntN(2) == 0
 		r.running = slices.DeleteFunc(r.running, func(a attempt) bool {
-			return a.ses == ses && (!survives || r.s.assignments.held(ses, a.Token).cancelSent)
+			return a.ses == ses && (!survives || r.s.assignments.find(ses, a.Token).cancelSent)
 		})
 		r.s.Leave(r.now, Leaving{Session: ses, Heard: r.now, Broken: survives || rng.IntN(2) == 0})
 		r.settle()
@@ -224,8 +224,8 @@ func (r *rig) wantSuperseded(want ...string) {
 			got = append(got, id)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) || r.s.measures.all.Superseded != int64(len(want)) {
-		r.t.Fatalf("%q were superseded, and %d are counted; want %q", got, r.s.measures.all.Superseded, want)
+	if slices.Sort(got); !slices.Equal(got, want) || r.s.measures.All.Superseded != int64(len(want)) {
+		r.t.Fatalf("%q were superseded, and %d are counted; want %q", got, r.s.measures.All.Superseded, want)
 	}
 }
 
@@ -244,8 +244,8 @@ func TestKeepLatest_DurableTask_IsReplacedOnlyByOneOnDisk(t *testing.T) {
 	r.write()
 	r.submit("a", 1)
 	r.submit("a", 1, enqueued)
-	r.s.Changes(nil)
-	r.s.Unwritten(r.now)
+	r.s.Writes.Changes(nil)
+	r.s.Writes.Unwritten(r.now)
 	r.submit("a", 2, enqueued)
 	r.wantSuperseded()
 	r.submit("a", 1, r.delayed(time.Minute))
@@ -292,7 +292,7 @@ func TestKeepLatest_CallbackBehindANewerTask_DoesNotHideIt(t *testing.T) {
 	before.join("w", 1)
 	before.submit("a", 1, enqueued)
 	r := newRig(t, Options{}, task.FunctionLimits{OnLimit: task.KeepLatest})
-	r.s.Restore(r.now, before.s.Changes(nil)[0].Record, r.now.Add(time.Minute)) // returns to the head
+	r.s.Restore(r.now, before.s.Writes.Changes(nil)[0].Record, r.now.Add(time.Minute)) // returns to the head
 	r.tasks++
 	r.pass(time.Second)
 	r.submit("a", 1, enqueued)
@@ -306,7 +306,7 @@ func TestKeepLatest_OlderTaskOfABusierBalancer_ReplacesNoNewerOne(t *testing.T) 
 	other := newRig(t, Options{}, task.FunctionLimits{})
 	other.submit("b", 9)
 	other.submit("a", 1, other.delayed(time.Minute))
-	old := *other.s.Changes(nil)[0].Record
+	old := *other.s.Writes.Changes(nil)[0].Record
 	r := newRig(t, Options{}, task.FunctionLimits{OnLimit: task.KeepLatest})
 	r.pass(time.Second)
 	r.submit("a", 1, enqueued)
@@ -323,9 +323,9 @@ func TestKeepLatest_OlderTaskOfABusierBalancer_ReplacesNoNewerOne(t *testing.T) 
 func TestRate_NoWorkerGotTheAttempt_RefundsItsToken(t *testing.T) {
 	hourly := task.Rate{Count: 1, Per: time.Hour}
 	for name, undo := range map[string]func(*rig, attempt){
-		"returned": func(r *rig, a attempt) { r.s.Return(r.now, a.ses, []uint64{a.Token}) },
+		"returned": func(r *rig, a attempt) { r.s.Handovers.Return(r.now, a.ses, []uint64{a.Token}) },
 		"unsent":   func(r *rig, a attempt) { r.s.Leave(r.now, Leaving{Session: a.ses}) },
-		"refused":  func(r *rig, _ attempt) { r.s.Changes(nil); r.s.Refused(r.now, 0, "the ID is taken") },
+		"refused":  func(r *rig, _ attempt) { r.s.Writes.Changes(nil); r.s.Writes.Refused(r.now, 0, "the ID is taken") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, Options{}, task.FunctionLimits{Rate: hourly, KeyRate: hourly})

@@ -24,40 +24,16 @@ type Loss struct {
 // remote reports whether the session stands for another balancer.
 func (ses *Session) remote() bool { return ses.Node != "" }
 
-// hasWorkers reports whether a member is active that is not remote.
-func (r *ring) hasWorkers() bool { return r.active > r.activeRemotes }
-
-// eachRemote yields the remote members with a free slot, beginning with the one whose
-// turn it is. It may yield some of them twice.
-func (r *ring) eachRemote(yield func(*Session) bool) {
-	for _, from := range [2]int{r.remote.cursor, 0} {
-		for pos := r.remote.next(from); pos >= 0; pos = r.remote.next(pos + 1) {
-			if !yield(r.members[pos]) {
-				return
-			}
-		}
-	}
-}
-
-// advanceRemoteTurn moves the turn past this session among the remote members of the ring.
-func (ses *Session) advanceRemoteTurn(e *entry) {
-	for _, o := range ses.offers {
-		if o.fn == e.fn {
-			o.fn.ring.remote.cursor = o.pos + 1
-		}
-	}
-}
-
-func (s *State) countHandover(e *entry) {
+func (ho *Handovers) count(e *entry) {
 	e.fn.totals.HandedOver++
-	s.measures.all.HandedOver++
+	ho.core.measures.All.HandedOver++
 }
 
 // matchRemote returns a waiting task of f and a remote session that may get it now; both
 // are nil if there is no such pair.
-func (s *State) matchRemote(now time.Time, f *function) (*entry, *Session) {
-	for ses := range f.ring.eachRemote {
-		if e := s.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && s.mayHandOver(now, e) {
+func (ho *Handovers) matchRemote(now time.Time, f *function) (*entry, *Session) {
+	for ses := range f.ring.EachRemote {
+		if e := ho.core.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && ho.mayHandOver(now, e) {
 			return e, ses
 		}
 	}
@@ -67,74 +43,76 @@ func (s *State) matchRemote(now time.Time, f *function) (*entry, *Session) {
 // mayHandOver reports whether e has waited long enough for a worker of this balancer. If
 // not, Tick looks at its function again. Where only peers offer the function, there is
 // nothing to wait for.
-func (s *State) mayHandOver(now time.Time, e *entry) bool {
-	at := s.handoverAt(e)
+func (ho *Handovers) mayHandOver(now time.Time, e *entry) bool {
+	at := ho.handoverAt(e)
 	if !at.After(now) {
 		return true
 	}
-	s.handovers.add(e.fn, at)
+	ho.add(e.fn, at)
 	return false
 }
 
-func (s *State) handoverAt(e *entry) time.Time {
-	if e.fn.ring.hasWorkers() {
-		return e.due.Add(s.opt.HandoverAfter)
+func (ho *Handovers) handoverAt(e *entry) time.Time {
+	if e.fn.ring.HasWorkers() {
+		return e.due.Add(ho.core.opt.HandoverAfter)
 	}
 	return e.due
 }
 
-// handovers are the functions with a task that may soon go to a remote session.
-type handovers struct {
+// Handovers gives tasks to remote sessions, and takes the reports of the peers about them.
+type Handovers struct {
+	core *State
+
 	functions []*function // those with a handoverAt
 	next      time.Time   // the earliest handoverAt, or earlier
 }
 
-func (h *handovers) add(f *function, at time.Time) {
+func (ho *Handovers) add(f *function, at time.Time) {
 	if f.handoverAt.IsZero() {
-		h.functions = append(h.functions, f)
+		ho.functions = append(ho.functions, f)
 	} else if !at.Before(f.handoverAt) {
 		return
 	}
-	if f.handoverAt = at; len(h.functions) == 1 || at.Before(h.next) {
-		h.next = at
+	if f.handoverAt = at; len(ho.functions) == 1 || at.Before(ho.next) {
+		ho.next = at
 	}
 }
 
-// handOverDue assigns the tasks that have waited long enough for a worker here.
-func (s *State) handOverDue(now time.Time) {
-	if len(s.handovers.functions) == 0 || s.handovers.next.After(now) {
+// tick assigns the tasks that have waited long enough for a worker here.
+func (ho *Handovers) tick(now time.Time) {
+	if len(ho.functions) == 0 || ho.next.After(now) {
 		return
 	}
-	all := s.handovers.functions
-	s.handovers = handovers{functions: all[:0]}
+	all := ho.functions
+	ho.functions, ho.next = all[:0], time.Time{}
 	for _, f := range all {
 		at := f.handoverAt
 		if f.handoverAt = (time.Time{}); at.After(now) {
-			s.handovers.add(f, at)
+			ho.add(f, at)
 		} else {
-			s.assignWaiting(now, f)
+			ho.core.assignWaiting(now, f)
 		}
 	}
-	clear(all[len(s.handovers.functions):])
+	clear(all[len(ho.functions):])
 }
 
 // SetSlots sets how many slots of the peer are free for a remote session, beside those
 // that its assignments occupy. Nothing else makes them free: after an answer, the peer
 // may have given the slot to a task of its own.
-func (s *State) SetSlots(now time.Time, ses *Session, free int) {
+func (ho *Handovers) SetSlots(now time.Time, ses *Session, free int) {
 	if ses.index < 0 || !ses.remote() {
 		return
 	}
-	ses.Slots = len(ses.held) + max(free, 0)
+	ses.Slots = len(ses.assignments) + max(free, 0)
 	if ses.free() == 0 {
 		ses.setAvailable(false)
 	}
-	s.fillFreeSlots(now, ses)
+	ho.core.fillFreeSlots(now, ses)
 }
 
 // TaskID returns the ID of the task that the session holds under a token, or "".
 func (s *State) TaskID(ses *Session, token uint64) (id string) {
-	if a := s.assignments.held(ses, token); a != nil {
+	if a := s.assignments.find(ses, token); a != nil {
 		id, _ = a.names()
 	}
 	return id
@@ -161,39 +139,39 @@ func (a *assignment) worker() string {
 // Return gives back assignments that the peer did not take, usually because it had no
 // free slot. Their tasks wait again as if they had not been assigned. The session has no
 // free slot until the next SetSlots, so that no task goes back and forth all the time.
-func (s *State) Return(now time.Time, ses *Session, tokens []uint64) {
+func (ho *Handovers) Return(now time.Time, ses *Session, tokens []uint64) {
 	if !ses.remote() {
 		return
 	}
-	s.deferAssigning()
+	ho.core.deferAssigning()
 	for i := len(tokens) - 1; i >= 0; i-- { // the owner of the first task gets the next turn
-		a := s.assignments.held(ses, tokens[i])
+		a := ho.core.assignments.find(ses, tokens[i])
 		if a == nil {
 			continue
 		}
-		ses.Slots = len(ses.held) // none is free
+		ses.Slots = len(ses.assignments) // none is free
 		ses.setAvailable(false)
 		e := a.entry
 		current := e != nil && e.current == a
 		a.answeredByPeer()
-		s.release(a)
+		ho.core.release(a)
 		switch {
 		case current:
 			e.fn.totals.Returned++
-			s.measures.all.Returned++
-			s.requeueUnassigned(now, e, 0)
-			s.assignWaiting(now, e.fn)
+			ho.core.measures.All.Returned++
+			ho.core.requeueUnassigned(now, e, 0)
+			ho.core.assignWaiting(now, e.fn)
 		case e != nil:
 			e.removeLate(a)
 		}
 	}
-	s.assignDeferred(now)
+	ho.core.assignDeferred(now)
 }
 
 // Lose reports that the peer has lost the worker that ran an assignment. That counts like
 // the loss of a worker here.
-func (s *State) Lose(now time.Time, ses *Session, l Loss) {
-	a := s.assignments.held(ses, l.Token)
+func (ho *Handovers) Lose(now time.Time, ses *Session, l Loss) {
+	a := ho.core.assignments.find(ses, l.Token)
 	if a == nil || !ses.remote() {
 		return
 	}
@@ -208,20 +186,20 @@ func (s *State) Lose(now time.Time, ses *Session, l Loss) {
 	}
 	current := e != nil && e.current == a
 	a.answeredByPeer()
-	s.release(a)
+	ho.core.release(a)
 	if current {
 		e.ranAt(l.WorkerID, l.Token)
-		s.awaitWorker(now, e, p, false)
+		ho.core.awaitWorker(now, e, p, false)
 	} else if e != nil {
 		e.removeLate(a)
 	}
-	s.fillFreeSlots(now, ses) // it may take another suspect
+	ho.core.fillFreeSlots(now, ses) // it may take another suspect
 }
 
 // takeFromSiblings ends the assignments that a remote session claims and that other
 // sessions of the same peer still hold, so that it can claim them. So a peer may claim
 // all its tasks in the first session after the link was restored.
-func (s *State) takeFromSiblings(now time.Time, ses *Session) {
+func (ho *Handovers) takeFromSiblings(now time.Time, ses *Session) {
 	if len(ses.Running) == 0 {
 		return
 	}
@@ -229,33 +207,33 @@ func (s *State) takeFromSiblings(now time.Time, ses *Session) {
 	for i := range ses.Running {
 		claimed[ses.Running[i].Token] = true
 	}
-	for _, other := range s.sessions.all {
+	for _, other := range ho.core.sessions.all {
 		if other == nil || other == ses || other.Node != ses.Node {
 			continue
 		}
-		for _, a := range append(slices.Clone(other.held), other.pendingResults...) {
+		for _, a := range append(slices.Clone(other.assignments), other.pendingResults...) {
 			if claimed[a.token] {
-				s.loseAtPeer(now, a)
+				ho.loseAtPeer(now, a)
 			}
 		}
 		for _, o := range other.offers {
-			s.assignWaiting(now, o.fn) // it may take another suspect
+			ho.core.assignWaiting(now, o.fn) // it may take another suspect
 		}
 	}
 }
 
 // loseAtPeer ends an assignment of a remote session. Its task goes back to its place.
-func (s *State) loseAtPeer(now time.Time, a *assignment) {
+func (ho *Handovers) loseAtPeer(now time.Time, a *assignment) {
 	e, ses := a.entry, a.session
 	p := pastAttempt{token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal, began: a.started(), lossNoticed: now}
 	current := e != nil && e.current == a
 	a.answeredByPeer()
-	s.release(a)
+	ho.core.release(a)
 	switch {
 	case current:
-		s.losePeer(now, e, p, ses.Node)
-		s.pending.reopen(e.fn)
-		s.putBack(now, e, 0)
+		ho.losePeer(now, e, p, ses.Node)
+		ho.core.pending.reopen(e.fn)
+		ho.core.putBack(now, e, 0)
 	case e != nil:
 		e.removeLate(a)
 	}
@@ -263,10 +241,10 @@ func (s *State) loseAtPeer(now time.Time, a *assignment) {
 
 // losePeer ends the attempt of a task at a peer that can't be reached any more. The peer
 // may still claim the task, or deliver its result, in a later session.
-func (s *State) losePeer(now time.Time, e *entry, p pastAttempt, node string) {
+func (ho *Handovers) losePeer(now time.Time, e *entry, p pastAttempt, node string) {
 	e.current = nil
-	s.recordPast(e, p).lost = true
-	e.ended(s.Wall(now), p.token, &task.Failure{
+	ho.core.recordPast(e, p).lost = true
+	e.ended(ho.core.Clock.At(now), p.token, &task.Failure{
 		Reason: task.ReasonPeerLost, Message: "the link to balancer " + node + " was lost while that one ran it", Retry: true,
 	})
 }

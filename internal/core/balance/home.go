@@ -21,7 +21,7 @@ func (s *State) SetLoading(now time.Time, name string, loading bool) {
 // Presence returns how many unfinished tasks a function has, and how many sessions offer it.
 func (s *State) Presence(name string) (tasks, sessions int) {
 	if f := s.functions[name]; f != nil {
-		return f.tasks, f.sessions
+		return f.tasks, f.ring.Len()
 	}
 	return 0, 0
 }
@@ -55,6 +55,6 @@ func (s *State) NumberCallback(now time.Time, stored *task.Record) bool {
 	if !s.AddCallback(now, &r) {
 		return false
 	}
-	s.changes.touch(s.tasks.byID[r.ID])
+	s.Writes.touch(s.tasks.byID[r.ID])
 	return true
 }

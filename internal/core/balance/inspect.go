@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"reparto/internal/core/balance/ring"
 	"reparto/internal/core/task"
 )
 
@@ -120,7 +121,7 @@ func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
 
 // Paused returns the names of the paused functions in ascending order.
 func (s *State) Paused() (names []string) {
-	for name, f := range s.functionsInOrder.after("") {
+	for name, f := range s.functionsInOrder.After("") {
 		if f.paused {
 			names = append(names, name)
 		}
@@ -179,12 +180,12 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		return x, true
 	}
 	x.Paused, x.Line = e.fn.paused, s.linePlace(e)
-	for _, ses := range e.fn.ring.members {
+	for _, ses := range e.fn.ring.Members {
 		switch {
-		case ses == nil || ses.draining:
-		case !ses.capacity().knows(&e.task):
+		case ses.draining:
+		case !ses.capacity().Knows(&e.task):
 			x.NoInputs++
-		case !accepts(ses.MaxPayload, e.size):
+		case !ring.Accepts(ses.MaxPayload, e.size):
 			x.TooSmall++
 		case ses.remote():
 			x.Peers++
@@ -223,4 +224,21 @@ func (s *State) Progressing(ref Ref) (p Progress) {
 	}
 	p.WorkerID = cmp.Or(p.WorkerID, e.current.session.WorkerID)
 	return p
+}
+
+// KeptSuccess returns a durable task with its result, if that is on disk and still kept in memory
+// for a client that repeats the task. Otherwise it returns nil.
+func (s *State) KeptSuccess(now time.Time, id string) *task.Record {
+	if e := s.tasks.byID[id]; e != nil && e.state == task.Succeeded && e.keptUntil().After(now) {
+		return s.Record(e.ref)
+	}
+	return nil
+}
+
+// Enqueued returns when a task was accepted, by the wall clock; zero if it is not in the tables.
+func (s *State) Enqueued(ref Ref) time.Time {
+	if e := s.tasks.get(ref); e != nil {
+		return s.Clock.At(e.accepted)
+	}
+	return time.Time{}
 }

@@ -3,6 +3,9 @@ package balance
 import (
 	"container/heap"
 	"math/bits"
+
+	"reparto/internal/core/balance/gate"
+	"reparto/internal/core/balance/ring"
 )
 
 // keyQueue holds the waiting tasks of one function, owner and key, and the key's use of
@@ -10,7 +13,8 @@ import (
 // until its rate has earned the whole burst again.
 type keyQueue struct {
 	owner *ownerQueue
-	gate
+	gate.Gate
+	urgent  urgentTurn
 	classes classSet // the heaps of keyTurns that it is in
 	surplus bool     // there was no room for the key, but its task had been accepted earlier
 	weight  int16
@@ -20,12 +24,14 @@ type keyQueue struct {
 	priorityQueues
 	places [classes]int32 // in those heaps
 	name   string
-	rule   *rule // its limits; nil if the function has none
-	line   *line // nil without tasks in it
+	rule   *gate.Rule // its limits; nil if the function has none
+	line   *line      // nil without tasks in it
 }
 
 // idle reports whether a new keyQueue would behave like this one, apart from its turn.
-func (k *keyQueue) idle() bool { return k.len == 0 && k.running == 0 && k.timer == 0 && k.line == nil }
+func (k *keyQueue) idle() bool {
+	return k.len == 0 && k.Running() == 0 && !k.Refilling() && k.line == nil
+}
 
 // A class is the queues of all priorities for one kind of task: durable or not, big or not,
 // suspect or not. classSet has a bit for each.
@@ -97,7 +103,7 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 }
 
 // head returns the next task of the first key that has one; see keyQueue.next.
-func (t *keyTurns) head(of queueSet, limit capacity) *entry {
+func (t *keyTurns) head(of queueSet, limit ring.Capacity) *entry {
 	var best *keyQueue
 	for c := range t.heaps {
 		if h, queues := &t.heaps[c], of&(classQueues<<(c*priorities)); len(h.keys) > 0 && queues != 0 {
@@ -122,7 +128,7 @@ type keyHeap struct {
 
 // search returns the first key at or below place i that has a task within the limit, or
 // best if that goes before it. It descends only past keys whose next tasks are too big.
-func (h *keyHeap) search(i int, best *keyQueue, of queueSet, limit capacity) *keyQueue {
+func (h *keyHeap) search(i int, best *keyQueue, of queueSet, limit ring.Capacity) *keyQueue {
 	if i >= len(h.keys) || best != nil && !h.keys[i].before(best) {
 		return best
 	}

@@ -130,8 +130,8 @@ func TestKeys_AtMaxKeys_NewOnesAreRefusedUntilOneIsIdle(t *testing.T) {
 	r.pass(1)
 	r.submit("c", 1)
 	r.pass(time.Second)
-	if keys, _ := r.s.Keys(r.now, "f", "", 9); len(keys) > 0 || len(r.s.gateTimers) > 0 {
-		t.Errorf("%+v and %d timers are left", keys, len(r.s.gateTimers))
+	if keys, _ := r.s.Keys(r.now, "f", "", 9); len(keys) > 0 || r.s.gateTimers.Len() > 0 {
+		t.Errorf("%+v and %d timers are left", keys, r.s.gateTimers.Len())
 	}
 }
 

@@ -23,11 +23,11 @@ func (u Use) Limited() bool { return u.Full() || u.NextToken > 0 }
 
 // uses returns the Use of the function and of one of its keys.
 func (s *fairQueue) uses(now time.Time, k *keyQueue) (whole, key Use) {
-	whole.Running, key.Running = s.gate.running, k.running
+	whole.Running, key.Running = s.gate.Running(), k.Running()
 	if l := s.limits; l != nil {
-		whole.MaxRunning, whole.NextToken = l.MaxRunning, s.gate.tokenIn(now, &l.whole, 0)
-		key.MaxRunning, key.NextToken = k.rule.maxRunning, k.tokenIn(now, k.rule, 0)
-		if k.rule.alone {
+		whole.MaxRunning, whole.NextToken = l.MaxRunning, s.gate.TokenIn(now, &l.whole, 0)
+		key.MaxRunning, key.NextToken = k.rule.MaxRunning, k.TokenIn(now, k.rule, 0)
+		if k.rule.Alone {
 			key.MaxRunning = 1
 		}
 	}
@@ -73,7 +73,7 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 }
 
 func busier(a, b *keyQueue) int {
-	if more := b.waitingTasks() + b.running - a.waitingTasks() - a.running; more != 0 {
+	if more := b.waitingTasks() + b.Running() - a.waitingTasks() - a.Running(); more != 0 {
 		return more
 	}
 	return cmp.Or(strings.Compare(a.name, b.name), strings.Compare(a.owner.name, b.owner.name))

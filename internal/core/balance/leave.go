@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -53,10 +54,10 @@ func (s *State) remove(now time.Time, l Leaving) {
 	ses := l.Session
 	stopping := ses.draining
 	s.Drain(ses)
-	s.leaveOrphans(now, l)
-	held := append(ses.held, ses.pendingResults...)
+	s.Orphans.leave(now, l)
+	held := append(ses.assignments, ses.pendingResults...)
 	trial := slices.ContainsFunc(held, (*assignment).onTrial)
-	ses.held, ses.pendingResults, ses.adopted, ses.trial = nil, nil, nil, nil
+	ses.assignments, ses.pendingResults, ses.adopted, ses.trial = nil, nil, nil, nil
 	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.seq(), b.seq()) })
 	var back []*entry // they go back to their places in the queue
 	for _, a := range held {
@@ -75,7 +76,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 			s.refundTokens(now, e)
 			back = append(back, e)
 		case ses.remote() && !s.draining && !e.task.AtMostOnce:
-			s.losePeer(now, e, p, ses.Node)
+			s.Handovers.losePeer(now, e, p, ses.Node)
 			back = append(back, e)
 		default:
 			s.awaitWorker(now, e, p, l.Broken)
@@ -195,7 +196,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	}
 	e.totalLost++
 	e.fn.totals.Lost++
-	s.measures.all.Lost++
+	s.measures.All.Lost++
 	if e.task.AtMostOnce {
 		s.loseOnlyAttempt(now, e, p.attempt, p.worker)
 		return
@@ -204,11 +205,11 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	if restarted {
 		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
 	}
-	e.ended(s.Wall(now), p.token, f)
+	e.ended(s.Clock.At(now), p.token, f)
 	e.keepsPlace = true
 	if restarted {
-		s.orphanUnclaimed(now, e, p)
-		s.changes.touch(e)
+		s.Orphans.addUnclaimed(now, e, p)
+		s.Writes.touch(e)
 		s.endWait(now, e, task.WaitWorker)
 		return
 	}
@@ -314,7 +315,7 @@ func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {
 		a.byWorker[worker] = w
 	}
 	w.tasks = append(w.tasks, ref)
-	w.until = later(w.until, until)
+	w.until = clock.Later(w.until, until)
 	if a.nextExpiry.IsZero() || w.until.Before(a.nextExpiry) {
 		a.nextExpiry = w.until
 	}

@@ -8,7 +8,7 @@ type Leftovers struct {
 }
 
 // Leftovers returns those of the State.
-func (s *State) Leftovers() *Leftovers { return &s.changes.leftovers }
+func (ws *Writes) Leftovers() *Leftovers { return &ws.leftovers }
 
 // Add is for a task that is revoked. The caller must delete it with the next write.
 func (l *Leftovers) Add(id string) {

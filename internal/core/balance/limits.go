@@ -9,6 +9,6 @@ func (s *State) SetLimits(o Options) {
 	o.Aging, o.TokenKey, o.ReconnectWindow = s.opt.Aging, s.opt.TokenKey, s.opt.ReconnectWindow
 	lowered := o.MaxWarmTasks < s.opt.MaxWarmTasks
 	if s.opt = o; lowered {
-		s.surplus = s.beyondWarm()
+		s.admission.surplus = s.admission.beyondWarm()
 	}
 }

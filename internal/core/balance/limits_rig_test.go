@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -105,8 +106,8 @@ func (r *rig) delayed(d time.Duration) func(*task.Task) {
 func always(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
 
 func (r *rig) write() {
-	r.s.Changes(nil)
-	r.s.Written(r.now)
+	r.s.Writes.Changes(nil)
+	r.s.Writes.Written(r.now)
 	r.settle()
 }
 
@@ -156,7 +157,7 @@ func (r *rig) pass(d time.Duration) {
 			r.now = end
 			return
 		}
-		if r.now = later(r.now, next); first >= 0 {
+		if r.now = clock.Later(r.now, next); first >= 0 {
 			r.answer(first, nil)
 		} else {
 			r.s.Tick(r.now)

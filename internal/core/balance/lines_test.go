@@ -52,10 +52,10 @@ func (r *rig) cancel(id string) {
 
 // records returns the records of the next write, which it completes.
 func (r *rig) records() (all []*task.Record) {
-	for _, c := range r.s.Changes(nil) {
+	for _, c := range r.s.Writes.Changes(nil) {
 		all = append(all, c.Record.Clone())
 	}
-	r.s.Written(r.now)
+	r.s.Writes.Written(r.now)
 	r.settle()
 	return all
 }
@@ -77,8 +77,8 @@ func TestStrictOrder_FirstTask_HoldsItsKeyUntilItsOutcomeIsOnDisk(t *testing.T) 
 	r.join("other", 9)
 	r.pass(time.Minute)
 	r.answer(0, &task.Failure{}) // for good
-	r.s.Changes(nil)
-	r.s.Unwritten(r.now)
+	r.s.Writes.Changes(nil)
+	r.s.Writes.Unwritten(r.now)
 	r.pass(time.Minute)
 	r.wantAttempts("b/3 a/1 a/1 a/1")
 	r.write()
@@ -222,8 +222,8 @@ func TestDebounce_NewTaskIsNotStored_ReplacesNone(t *testing.T) {
 	r.submit("a", 1, enqueued)
 	r.write()
 	r.submit("a", 1, enqueued)
-	r.s.Changes(nil)
-	r.s.Unwritten(r.now)
+	r.s.Writes.Changes(nil)
+	r.s.Writes.Unwritten(r.now)
 	r.pass(time.Minute)
 	r.wantAttempts("a/1")
 }
@@ -366,13 +366,13 @@ func benchmarkRounds(b *testing.B, l task.FunctionLimits) {
 		for _, e := range s.Take() {
 			results = append(results, Result{TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token})
 		}
-		changes = s.Changes(changes[:0])
-		s.Written(now)
+		changes = s.Writes.Changes(changes[:0])
+		s.Writes.Written(now)
 		for i := range results {
 			s.Result(now, ses, &results[i])
 		}
-		changes = s.Changes(changes[:0])
-		s.Written(now)
+		changes = s.Writes.Changes(changes[:0])
+		s.Writes.Written(now)
 		s.Take()
 	}
 }

@@ -204,10 +204,10 @@ func (n *node) receiveFromPeer(l *peerLink, m *message) {
 	}
 	n.setSlots(l, m)
 	for _, token := range m.returned {
-		n.s.Return(n.net.now, l.holder(token), []uint64{token})
+		n.s.Handovers.Return(n.net.now, l.holder(token), []uint64{token})
 	}
 	for _, loss := range m.lost {
-		n.s.Lose(n.net.now, l.holder(loss.Token), loss)
+		n.s.Handovers.Lose(n.net.now, l.holder(loss.Token), loss)
 	}
 }
 
@@ -256,6 +256,6 @@ func (n *node) setSlots(l *peerLink, m *message) {
 		if i >= 0 {
 			free = m.offers[i].Free
 		}
-		n.s.SetSlots(n.net.now, l.sessions[key], free)
+		n.s.Handovers.SetSlots(n.net.now, l.sessions[key], free)
 	}
 }

@@ -76,7 +76,7 @@ func TestLink_MessagesLostRepeatedAndReordered_EachTaskEndsOnce(t *testing.T) {
 			t.Fatalf("%s\nagain: go test ./internal/core/balance -run TestLink -seed %d", report, seed)
 		}
 		for _, n := range w.nodes {
-			handedOver += n.s.measures.all.HandedOver - n.s.measures.all.Returned
+			handedOver += n.s.measures.All.HandedOver - n.s.measures.All.Returned
 		}
 	}
 	t.Logf("%d tasks were handed over in %d schedules", handedOver, len(seeds))
@@ -129,12 +129,12 @@ func (n *node) connect() {
 
 // store writes the changes of durable tasks.
 func (n *node) store() {
-	for _, c := range n.s.Changes(nil) {
+	for _, c := range n.s.Writes.Changes(nil) {
 		if n.stored[c.Record.ID] = *c.Record; c.Record.State.Terminal() {
 			delete(n.stored, c.Record.ID)
 		}
 	}
-	n.s.Written(n.net.now)
+	n.s.Writes.Written(n.net.now)
 }
 
 // restart kills the balancer and starts it again. It keeps its durable tasks only.
@@ -246,7 +246,7 @@ func (w *network) settle() {
 		if err := n.s.Check(); err != nil {
 			w.fail("%s: %v", n.name, err)
 		}
-		for _, f := range n.s.handovers.functions {
+		for _, f := range n.s.Handovers.functions {
 			if wait := f.handoverAt.Sub(w.now); wait > n.s.opt.HandoverAfter {
 				w.fail("%s: a task for %s may go to another node only in %v", n.name, f.name, wait)
 			}

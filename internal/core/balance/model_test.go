@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/task"
 )
 
@@ -38,7 +39,7 @@ type model struct {
 	seenTokens map[uint64]bool             // every token ever given
 	taskCounts map[string]map[*Session]int // by function: tasks of the sessions that have been free all along
 	done       map[*Session]int64          // answers, by session
-	totals     map[string]*Totals          // by function in use
+	totals     map[string]*measure.Totals  // by function in use
 	known      []assignmentRef             // the latest tokens
 }
 
@@ -96,7 +97,7 @@ func newModel(o Options, now time.Time) *model {
 		opt: o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
 		limit: map[string]int{}, waitUntil: map[string]time.Time{},
 		wantOutcomes: map[Ref]task.Outcome{}, wantCancels: map[slotKey]string{},
-		seenTokens: map[uint64]bool{}, taskCounts: map[string]map[*Session]int{}, done: map[*Session]int64{}, totals: map[string]*Totals{},
+		seenTokens: map[uint64]bool{}, taskCounts: map[string]map[*Session]int{}, done: map[*Session]int64{}, totals: map[string]*measure.Totals{},
 	}
 }
 
@@ -121,9 +122,9 @@ func (b *model) bytes() (n int) {
 	return n
 }
 
-func (b *model) totalsOf(function string) *Totals {
+func (b *model) totalsOf(function string) *measure.Totals {
 	if b.totals[function] == nil {
-		b.totals[function] = &Totals{}
+		b.totals[function] = &measure.Totals{}
 	}
 	return b.totals[function]
 }
@@ -290,7 +291,7 @@ func (b *model) end(j *job, o task.Outcome, reason string) {
 	if !j.t.OwnID || o.State != task.Succeeded && o.State != task.Failed {
 		delete(b.ids, j.t.ID)
 	}
-	b.totalsOf(j.t.Function).count(o.State)
+	b.totalsOf(j.t.Function).Count(o.State)
 	if !b.inUse(j.t.Function) { // dropped, even if a session offers it again in the same fact
 		b.dropFunction(j.t.Function)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -33,7 +34,7 @@ func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
 // stored attempts, so that it goes on growing for a task that was cold. A jitter spreads the runs of a burst.
 func (e *entry) noRoomPause() time.Duration {
 	pause := min(max(2*e.noRoomWait(), firstNoRoomPause), longestNoRoomPause)
-	return times(pause, 1-e.jitter(int(e.attempt))/4)
+	return clock.Times(pause, 1-e.jitter(int(e.attempt))/4)
 }
 
 // noRoomWait returns how long e has backed off for lack of room before its last attempt; 0 if it has not.
@@ -60,11 +61,4 @@ func (v Saver) TakeOverdraft() bool {
 	taken := extra.overdrawn
 	extra.overdrawn = true
 	return !taken
-}
-
-// overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a
-// sixteenth, or by itself. It grows with the level, so that children can't block grandchildren.
-func overdraftBytes(t *task.Task, limit, size int) int {
-	level, most := max(int(t.Parent().Depth), 1), limit/16
-	return max(most-most>>level, level*size)
 }

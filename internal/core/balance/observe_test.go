@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -238,7 +239,7 @@ func (b *model) checkNextDeadline(s *State) {
 		case j.state == task.Scheduled:
 			at(j.runAt)
 		case j.state == task.Queued && b.tooLarge(j):
-			at(later(b.waitUntil[j.t.Function], b.now))
+			at(clock.Later(b.waitUntil[j.t.Function], b.now))
 		case j.state == task.Running && j.t.AttemptTimeout > 0:
 			at(j.since.Add(j.t.AttemptTimeout))
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"reparto/internal/core/balance/ring"
 )
 
 // Offer describes the free slots of the workers that offer the same functions and have
@@ -35,7 +37,7 @@ type offerGroup struct {
 	key        string
 	functions  []string // in ascending order
 	repeatable []string // likewise
-	capacity   capacity
+	capacity   ring.Capacity
 	sessions   int
 	available  int // sessions with a free slot
 	// Set by Offers: the sessions that are not draining, and their free slots.
@@ -43,7 +45,7 @@ type offerGroup struct {
 	offeredAs    string // likewise: its Offer.Key
 }
 
-func offerKey(functions, repeatable []string, c capacity) string {
+func offerKey(functions, repeatable []string, c ring.Capacity) string {
 	return strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
 }
 
@@ -127,8 +129,8 @@ func (s *State) Offers() []Offer {
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.bytes(), Repeatable: repeatable, Notes: g.capacity.inputs(), Saves: g.capacity.saves(), Key: key})
+		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable, Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Key: key})
 	}
-	s.bidding.addReservations(all, places)
+	s.Bidding.addReservations(all, places)
 	return all
 }

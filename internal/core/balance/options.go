@@ -51,9 +51,9 @@ type Options struct {
 	// 2,000,000.
 	MaxDurableTasks int
 	// BoundedByDisk lifts MaxDurableTasks while tasks can become cold, here and at any balancer that
-	// may adopt them. Otherwise it gives that limit a headroom; see headroom.go.
+	// may adopt them. Otherwise it gives that limit a headroom; see admission_durable.go.
 	BoundedByDisk bool
-	// MaxWarmTasks is how many of them may be in memory. The others are cold; see shelf.go.
+	// MaxWarmTasks is how many of them may be in memory. The others are cold; see Pager.
 	// Default 2,000,000.
 	MaxWarmTasks int
 	// Window is how many durable tasks may wait before any becomes cold. At most a quarter of

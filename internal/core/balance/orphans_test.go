@@ -27,8 +27,8 @@ func TestCancel_AdoptedTaskAwaitsItsWorker_KeepsItsPlace(t *testing.T) {
 		}
 		ref, _ := s.Find("a")
 		s.Cancel(start, ref, task.ReasonCancelled)
-		s.Changes(nil)
-		s.Written(start)
+		s.Writes.Changes(nil)
+		s.Writes.Written(start)
 		want(false, "after the cancel")
 		if !claims {
 			s.Tick(until)

@@ -25,7 +25,7 @@ func (s *State) AcceptOutput(ses *Session, token uint64) (OutputSource, bool) {
 	from := OutputSource{TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput, HasSaves: e.task.HasSaves}
 	if from.First {
 		e.task.HasOutput = true
-		s.changes.touch(e)
+		s.Writes.touch(e)
 	}
 	return from, true
 }
@@ -43,7 +43,7 @@ func (s *State) AcceptOutputEnd(r *Result) (OutputSource, bool) {
 	}
 	first := !e.task.HasOutput
 	e.task.HasOutput = true
-	s.changes.touch(e) // a late failure changes nothing else, and only a record ends the stream
+	s.Writes.touch(e) // a late failure changes nothing else, and only a record ends the stream
 	return OutputSource{TaskID: e.task.ID, Attempt: int32(last.Number), First: first, HasSaves: e.task.HasSaves}, true
 }
 
@@ -64,7 +64,7 @@ func (s *State) HasOutput(ref Ref) bool {
 
 // running returns the task whose running attempt the session holds under a token, or nil.
 func (s *State) running(ses *Session, token uint64) *entry {
-	if a := s.assignments.held(ses, token); a != nil && a.entry != nil && a.entry.current == a {
+	if a := s.assignments.find(ses, token); a != nil && a.entry != nil && a.entry.current == a {
 		return a.entry
 	}
 	return nil

@@ -89,7 +89,7 @@ func (r *coldRig) runOrAnswer(t *task.Task) {
 
 func TestKeepLatest_SubmittedTaskOvertakesAColdOne_OutlivesItsCaller(t *testing.T) {
 	r, _ := newOvertakingRig(t, ordinaryTask)
-	if !r.s.MustStore("f") {
+	if !r.s.KeepLatest.MustStore("f") {
 		t.Error("a submitted task need not be stored")
 	}
 	newer := r.task(1, "k")
@@ -116,7 +116,7 @@ func TestKeepLatest_NewerTaskIsRefusedByTheStore_OvertakesNone(t *testing.T) {
 
 func TestKeepLatest_NewerTaskStartsDuringTheRead_OvertakesTheOlder(t *testing.T) {
 	r, older := newOvertakingRig(t, ordinaryTask)
-	r.query = r.s.ColdQuery([]string{older})
+	r.query = r.s.Pager.Query([]string{older})
 	r.applyRead()
 	r.enqueue(r.task(1, "k"))
 	r.drain()
@@ -157,7 +157,7 @@ func (r *coldRig) adoptBeside(ballast int) {
 		waiting.SetAfter(task.After{IDs: []string{"never"}, Count: 1, Open: 1})
 		r.s.Restore(r.now, &waiting, r.now)
 	}
-	r.s.SetHeldJournals(nil, true)
+	r.s.Marks.SetJournals(nil, true)
 	a := r.s.Adopt(r.now)
 	for p := (task.Page{Limit: 5}); ; {
 		page, next, _ := r.store.Load(r.t.Context(), p)
@@ -172,9 +172,9 @@ func (r *coldRig) adoptBeside(ballast int) {
 		}
 	}
 	r.write()
-	r.s.SetShelves(r.now, must(r.store.Shelves(r.t.Context())))
+	r.s.Pager.SetShelves(r.now, must(r.store.Shelves(r.t.Context())))
 	a.End()
-	r.s.SetHeldJournals(nil, false)
+	r.s.Marks.SetJournals(nil, false)
 	r.step()
 }
 
@@ -183,7 +183,7 @@ func (r *coldRig) resolve() {
 	for _, e := range r.s.tasks.entries {
 		if e.isUnsettled() && e.waitsForTasks() && e.d.stored != task.None {
 			if d := must(r.store.Get(r.t.Context(), e.task.After().IDs[0])); d != nil && d.State.Terminal() {
-				r.s.Resolve(r.now, e.ref, 0, d.Ending(true))
+				r.s.Dependencies.Resolve(r.now, e.ref, 0, d.Ending(true))
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func (c *keyChaos) adoptOften() (beyond int) {
 		c.actAndNote()
 		if step%400 == 350 {
 			c.adoptBeside(30 + c.rng.IntN(30))
-			beyond += c.s.beyondWarm()
+			beyond += c.s.admission.beyondWarm()
 		} else if step%30 == 0 {
 			c.resolve()
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/balance/quota"
 	"reparto/internal/core/task"
 )
 
@@ -25,7 +26,7 @@ func wantFull(t *testing.T, s *State, tk *task.Task, message string) {
 // accepted, and an outcome makes room again.
 func TestOwnerLimits_Exceeded_RefuseTask(t *testing.T) {
 	s := New(Options{})
-	s.LimitOwners(OwnerLimits{Tasks: 2}, map[string]OwnerLimits{"big": {Bytes: 2*least + 10}, "free": {}})
+	s.Quotas.SetLimits(quota.Limits{Tasks: 2}, map[string]quota.Limits{"big": {Bytes: 2*least + 10}, "free": {}})
 	ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	mustSubmit(t, s, start, ownedTask("usual", "1", 0))
 	mustSubmit(t, s, start, ownedTask("usual", "2", 0))
@@ -48,7 +49,7 @@ func TestOwnerLimits_Exceeded_RefuseTask(t *testing.T) {
 // Durable tasks count too, including those that were restored after a restart.
 func TestOwnerLimits_DurableTasks_Count(t *testing.T) {
 	s := New(Options{})
-	s.LimitOwners(OwnerLimits{Tasks: 2}, nil)
+	s.Quotas.SetLimits(quota.Limits{Tasks: 2}, nil)
 	kept := ownedTask("o", "1", 0)
 	kept.Durable = &task.Durable{TTL: time.Hour, Retention: time.Hour}
 	mustSubmit(t, s, start, kept)
@@ -59,8 +60,8 @@ func TestOwnerLimits_DurableTasks_Count(t *testing.T) {
 	ref, _ := s.Find("2")
 	s.Cancel(start, ref, task.CancelClientGone)
 	mustSubmit(t, s, start, ownedTask("o", "3", 0))
-	s.Changes(nil)
-	if forget := s.Unwritten(start); len(forget) != 1 || forget[0] != "1" {
+	s.Writes.Changes(nil)
+	if forget := s.Writes.Unwritten(start); len(forget) != 1 || forget[0] != "1" {
 		t.Fatalf("%q are forgotten, want the new one", forget)
 	}
 	mustSubmit(t, s, start, ownedTask("o", "4", 0))

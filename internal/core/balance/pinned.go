@@ -20,7 +20,7 @@ const (
 	inAttempt   // it runs, its worker may still answer or reclaim it, or it has ended
 	unsureStore // the store has refused it, or may have another task of its ID
 	aboutToEnd  // a bulk action is about to cancel it
-	awaitedHere // a task that is not durable waits for its end; see overtaking
+	awaitedHere // a task that is not durable waits for its end; see KeepLatest.MustStore
 )
 
 // pinned returns why a durable task in the tables can't become cold.

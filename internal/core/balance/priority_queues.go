@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"time"
 
+	"reparto/internal/core/balance/clock"
+	"reparto/internal/core/balance/ring"
 	"reparto/internal/core/task"
 )
 
@@ -136,11 +138,11 @@ func (l *priorityQueues) remove(e *entry) {
 
 // head returns the next task of the given queues, or nil. It skips queues whose first
 // task the limit does not accept.
-func (l *priorityQueues) head(of queueSet, limit capacity) *entry {
+func (l *priorityQueues) head(of queueSet, limit ring.Capacity) *entry {
 	var best *entry
 	for m := l.occupied & of; m != 0; m &= m - 1 {
 		head := l.at(bits.TrailingZeros64(uint64(m))).head
-		if (best == nil || head.before(best)) && (!head.big || limit.accepts(&head.task, head.size)) {
+		if (best == nil || head.before(best)) && (!head.big || limit.Accepts(&head.task, head.size)) {
 			best = head
 		}
 	}
@@ -158,56 +160,7 @@ const maxAging = 50 * 365 * 24 * time.Hour
 
 // rankOf returns the rank of a task that may run from the given time on.
 func (s *State) rankOf(t *task.Task, from time.Time) int64 {
-	return plus(nanos(from), int64(t.Priority-task.DefaultPriority)*int64(min(s.opt.Aging, maxAging)))
-}
-
-// next returns the next task of f in the given queues that may be assigned, or nil.
-// Unless limit is 0, its payload has at most limit bytes.
-func (s *State) next(f *function, of queueSet, limit capacity) *entry {
-	if f.queue.first == nil || f.paused || f.loading || f.queue.closed() {
-		return nil
-	}
-	if limit != 0 && !f.ring.takesBig(limit) {
-		of, limit = of&^bigQueues, 0 // none of them is accepted: this saves a search through all keys
-	}
-	if s.changes.storeDown {
-		of &^= durableQueues
-	}
-	if s.submittedFirst() {
-		if e := f.queue.head(of&^durableQueues, limit); e != nil {
-			return e
-		}
-	}
-	e := f.queue.head(of, limit)
-	if e != nil && e.placeholder() {
-		return s.nextBesideCold(e, of, limit)
-	}
-	return e
-}
-
-// nextFor returns the task that a free slot of ses should get, or nil.
-func (s *State) nextFor(now time.Time, ses *Session) *entry {
-	var oldest, urgent *entry
-	better := func(e, best *entry) bool {
-		return e != nil && (best == nil || s.goesBefore(e, best)) && (!ses.remote() || s.mayHandOver(now, e))
-	}
-	for i := range ses.offers {
-		f := ses.offers[i].fn
-		head := s.next(f, ses.acceptedQueues(f), ses.capacity())
-		if head == nil {
-			continue
-		}
-		if better(head, oldest) {
-			oldest = head
-		}
-		if e := s.urgentBeside(head, ses); better(e, urgent) {
-			urgent = e
-		}
-	}
-	if urgent != nil && oldest != nil && s.urgentGoesFirst(ses, urgent, oldest) {
-		return urgent
-	}
-	return oldest
+	return clock.Plus(clock.Nanos(from), int64(t.Priority-task.DefaultPriority)*int64(min(s.opt.Aging, maxAging)))
 }
 
 // creditPerTask is one task in the unit of State.submitCredit.
@@ -235,7 +188,7 @@ func (s *State) updateSubmitCredit(durable bool) {
 	switch {
 	case !durable:
 		s.submitCredit = max(0, s.submitCredit-creditPerTask)
-	case 0 < share && share < 100 && (s.counts.queuedSubmitted > 0 || s.bidding.submitted):
+	case 0 < share && share < 100 && (s.counts.queuedSubmitted > 0 || s.Bidding.submitted):
 		each := creditPerTask * share / (100 - share)
 		s.submitCredit = min(s.submitCredit+each, creditPerTask+each) // the credit does not accumulate
 	}
@@ -248,7 +201,7 @@ func (ses *Session) acceptedQueues(f *function) queueSet {
 	switch {
 	case ses.trial != nil:
 		return allQueues &^ suspectQueues
-	case ses.remote() && f.ring.hasWorkers():
+	case ses.remote() && f.ring.HasWorkers():
 		return allQueues &^ (suspectQueues &^ bigQueues)
 	}
 	return allQueues

@@ -51,11 +51,11 @@ var limitSettings = []struct{ limit, setting string }{
 
 // queueFull returns the error for a refused task. It returns the previous error again
 // if that says the same, so that a client that is refused all the time costs little.
-func (s *State) queueFull(limit, name string, most int) *QueueFullError {
-	e := s.lastFull
+func (ad *admission) queueFull(limit, name string, most int) *QueueFullError {
+	e := ad.lastFull
 	if e == nil || e.Max != most || len(e.Limit) != len(limit)+len(name) || e.Limit[:len(limit)] != limit || e.Limit[len(limit):] != name {
 		e = &QueueFullError{Limit: limit + name, Max: most}
-		s.lastFull = e
+		ad.lastFull = e
 	}
 	return e
 }

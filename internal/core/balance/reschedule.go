@@ -18,7 +18,7 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	if e.waiting() {
 		s.overdue(now, e)
 	}
-	at := to.From(now.Add(s.wall.ahead())).Add(-s.wall.ahead())
+	at := to.From(now.Add(s.Clock.Ahead())).Add(-s.Clock.Ahead())
 	state, _ := s.Where(ref)
 	if state == task.Queued && !at.After(now) {
 		return nil
@@ -27,7 +27,7 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 		return err
 	}
 	if to.TTL == 0 && !at.Before(e.task.Deadline) {
-		return &task.PastDeadlineError{Deadline: e.task.Deadline.Add(s.wall.ahead())}
+		return &task.PastDeadlineError{Deadline: e.task.Deadline.Add(s.Clock.Ahead())}
 	}
 	s.setOwnTime(e, at, to)
 	if at.After(now) {
@@ -57,7 +57,7 @@ func (s *State) checkReschedulable(e *entry, state task.State) error {
 func (s *State) setOwnTime(e *entry, at time.Time, to task.NewTime) {
 	d := *e.task.Durable // the original is shared
 	if e.attempt == 0 {
-		d.RunAt, d.Delayed = at.Add(s.wall.ahead()), to.At.IsZero()
+		d.RunAt, d.Delayed = at.Add(s.Clock.Ahead()), to.At.IsZero()
 	}
 	if to.TTL > 0 {
 		d.TTL, e.task.Deadline = to.TTL, at.Add(to.TTL)

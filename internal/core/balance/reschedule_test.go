@@ -56,7 +56,7 @@ func TestReschedule_WaitsForItsTime_StartsAtTheNewOne(t *testing.T) {
 				if err := r.reschedule(id, to); err != nil {
 					t.Fatal(err)
 				}
-				if !r.s.Changed() {
+				if !r.s.Writes.Pending() {
 					t.Error("the new time is not to be written")
 				}
 				r.pass(after + time.Second)

@@ -55,14 +55,14 @@ func (a *auction) step() {
 		for _, o := range a.Offers() {
 			released[o.Key] = a.r.IntN(2)
 		}
-		a.SetBids(a.now, bidder, []Bid{{
+		a.Bidding.SetBids(a.now, bidder, []Bid{{
 			Function: t.Function, Owner: t.Owner, Key: t.Key, Priority: a.r.IntN(7), Tasks: a.r.IntN(5), Longest: time.Duration(a.r.IntN(1e10)),
 		}}, released)
 	case n < 15:
 		t := a.task()
 		t.Foreign = 1
 		fits := a.Fits(t)
-		if _, err := a.SubmitReserved(a.now, t, bidder); err == nil && !fits {
+		if _, err := a.Bidding.SubmitReserved(a.now, t, bidder); err == nil && !fits {
 			a.redeemed++
 		}
 	case len(a.running) > 0:

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -38,11 +39,11 @@ type Result struct {
 // Result reports whether the answer concerns a durable task that is still in the
 // tables: then acknowledge it only after writing the changes up to now.
 func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
-	a := s.assignments.held(ses, r.Token)
+	a := s.assignments.find(ses, r.Token)
 	if a == nil {
 		e := s.tasks.named(r.TaskID, r.Token)
 		durable = e.isUnsettled()
-		s.orphanStopped(ses, r.Token, nil)
+		s.Orphans.stopped(ses, r.Token, nil)
 		s.answerLate(now, &ses.Registration, e, r)
 		s.assignReopened(now)
 		return durable
@@ -71,10 +72,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	switch {
 	case current:
 		e.current = nil
-		e.fn.answered(now, took)
-		if !e.foreign() {
-			e.fn.measure.busy.add(now, took)
-		}
+		e.fn.measure.Answered(now, took, e.foreign())
 		s.settle(now, e, r, endedAttempt{attempt, worker, noRoom})
 	case e != nil:
 		e.removeLate(a)
@@ -133,7 +131,7 @@ func (s *State) answerLate(now time.Time, worker *Registration, e *entry, r *Res
 	if e.wasLost(r.Token) {
 		e.totalLost = max(0, e.totalLost-1)
 	}
-	e.ended(s.Wall(now), r.Token, nil)
+	e.ended(s.Clock.At(now), r.Token, nil)
 	s.succeed(now, cmp.Or(r.WorkerID, worker.WorkerID), e, r.Attempt, r)
 }
 
@@ -162,7 +160,7 @@ type endedAttempt struct {
 func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 	f, attempt, worker := r.Failure, ended.number, ended.worker
 	if f == nil {
-		e.ended(s.Wall(now), r.Token, nil)
+		e.ended(s.Clock.At(now), r.Token, nil)
 		s.succeed(now, worker, e, attempt, r)
 		return
 	}
@@ -185,7 +183,7 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 		s.putOff(now, e, r.Token, failed, e.noRoomPause())
 	case f.Reason == task.ReasonCancelled && f.Retry:
 		// It was not asked to stop: the worker returns the task.
-		e.ended(s.Wall(now), r.Token, f)
+		e.ended(s.Clock.At(now), r.Token, f)
 		s.retryReturned(now, e)
 	case f.Reason == task.ReasonCancelled && e.task.Deadline.Sub(now) < deadlineSlack:
 		// The worker's clock is ahead.
@@ -194,7 +192,7 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 		e.task.Deadline = now
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 	default:
-		e.ended(s.Wall(now), r.Token, f)
+		e.ended(s.Clock.At(now), r.Token, f)
 		s.fail(now, e, failed)
 	}
 }
@@ -273,11 +271,11 @@ func (s *State) backoffBefore(e *entry, n int) time.Duration {
 	wait, most := cmp.Or(b.Initial, s.opt.Backoff), cmp.Or(b.Maximum, s.opt.MaxBackoff)
 	by := cmp.Or(b.Multiplier, 2)
 	for i := 1; i < n && wait < most; i++ {
-		wait = times(wait, by)
+		wait = clock.Times(wait, by)
 	}
 	wait = min(wait, most)
 	if b.Jitter > 0 {
-		wait = times(wait, 1+b.Jitter*(2*e.jitter(n)-1))
+		wait = clock.Times(wait, 1+b.Jitter*(2*e.jitter(n)-1))
 	}
 	return wait
 }
@@ -327,13 +325,13 @@ func (s *State) timeOut(now time.Time, e *entry) {
 		Message: fmt.Sprintf("attempt %d took longer than its %v at worker %s", attempt, e.task.AttemptTimeout, worker),
 		Retry:   true,
 	}
-	e.ended(s.Wall(now), a.token, f)
+	e.ended(s.Clock.At(now), a.token, f)
 	s.fail(now, e, task.Outcome{State: task.Failed, Failure: f, Attempt: attempt, WorkerID: worker})
 }
 
 // Progress records the progress that a worker reports. It ignores an unknown token.
 func (s *State) Progress(ses *Session, token uint64, p Progress) {
-	if a := s.assignments.held(ses, token); a != nil {
+	if a := s.assignments.find(ses, token); a != nil {
 		a.ensureExtra().progress = p
 	}
 }

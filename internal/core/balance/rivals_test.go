@@ -110,7 +110,7 @@ func TestKeepLatest_CancellationOfAHeldTaskNeverComes_NewerOneReplacesIt(t *test
 		r.enqueue(r.task(n, key))
 	}
 	ref, _ := r.s.Find("t00000")
-	r.s.Hold(r.now, ref, r.now.Add(time.Minute))
+	r.s.HoldForCancel(r.now, ref, r.now.Add(time.Minute))
 	r.settle()
 	if r.enqueue(r.task(3, "a")); r.outcomes["t00000"] != task.Cancelled {
 		t.Errorf("the outcomes are %v", r.outcomes)
@@ -139,7 +139,7 @@ func TestKeepLatest_ColdBacklogWithFaults_NoTaskStartsAfterANewerOne(t *testing.
 			c := newKeyChaos(t, seed, latest)
 			for range 1500 {
 				c.actAndNote()
-				overflowed = overflowed || len(c.s.cold.overflows) > 0
+				overflowed = overflowed || len(c.s.Pager.overflows) > 0
 			}
 			c.windDown()
 			c.wantNoStaleStart()

@@ -31,8 +31,8 @@ func (v Saver) Record(number uint32, record []byte) error {
 	if !j.fits(record) {
 		return errJournalFull
 	}
-	if quota, over := v.s.exceedsQuota(v.e, task.JournalBytes(record)); over {
-		return v.s.ownerFull("bytes in tasks without an outcome of principal ", v.e.task.Owner, quota)
+	if quota, over := v.s.Quotas.NotesExceed(v.e.task.Owner, task.JournalBytes(record)); over {
+		return v.s.admission.ownerFull("bytes in tasks without an outcome of principal ", v.e.task.Owner, quota)
 	}
 	j.append(record, number)
 	return nil
@@ -55,7 +55,7 @@ func (j runJournal) fits(record []byte) bool {
 
 func (j runJournal) append(record []byte, save uint32) {
 	sum := j.e.task.Run().Journal
-	j.e.runNotes().addRecord(int(sum.Records), bytes.Clone(record)) // without the memory of its frame
+	j.e.runNotes().AddRecord(int(sum.Records), bytes.Clone(record)) // without the memory of its frame
 	sum.Records++
 	sum.Bytes += int32(task.JournalBytes(record))
 	sum.Attempt, sum.Save = j.attempt, save
@@ -68,7 +68,7 @@ func (j runJournal) clear() {
 		return
 	}
 	for index := range records {
-		j.e.runNotes().addRecord(index, nil)
+		j.e.runNotes().AddRecord(index, nil)
 	}
 	j.set(task.RunJournal{Attempt: j.attempt})
 }

@@ -53,16 +53,16 @@ func (v Saver) Open() bool {
 		run := e.task.Run()
 		run.Origin = v.s.origin(e)
 		e.task.SetRun(run)
-		e.addLedger()
+		e.addLedger(nil)
 	}
 	return v.e.ledger() != nil
 }
 
-// Mark stands for all that was saved so far.
-func (v Saver) Mark() uint64 { return v.e.ledger().added() }
+// Position stands for all that was saved so far.
+func (v Saver) Position() uint64 { return v.e.runNotes().Mark() }
 
 // Written reports whether all before a Mark is on disk.
-func (v Saver) Written(mark uint64) bool { return v.e.ledger().written >= mark }
+func (v Saver) Written(mark uint64) bool { return v.e.runNotes().Written(mark) }
 
 // Save saves all steps of a request, or none. The error is a *task.StepError or a *QueueFullError.
 func (v Saver) Save(number uint32, steps []task.Step) error {
@@ -70,8 +70,8 @@ func (v Saver) Save(number uint32, steps []task.Step) error {
 		return err
 	}
 	for _, step := range steps {
-		step.Number, step.Ended = number, v.s.Wall(v.now)
-		old, _ := v.e.ledger().find(step.Name, step.Kind)
+		step.Number, step.Ended = number, v.s.Clock.At(v.now)
+		old, _ := v.e.ledger().Find(step.Name, step.Kind)
 		if old == nil || old.Kind == task.Checkpoint && (old.Attempt != v.e.attempt || old.Number < number) { // else it is a repeat
 			v.put(step)
 		}
@@ -81,24 +81,9 @@ func (v Saver) Save(number uint32, steps []task.Step) error {
 
 // Admit returns an error unless the task may save these steps.
 func (v Saver) Admit(steps []task.Step) error {
-	names, bytes, seen := 0, 0, map[string]bool{}
-	for i := range steps {
-		step := &steps[i]
-		old, err := v.e.ledger().find(step.Name, step.Kind)
-		switch {
-		case err != nil:
-			return err
-		case seen[step.Name]:
-			return task.StepErrorf(reason.StepNameReused, "one save has the name %q twice: give each call its own name", step.Name)
-		case old == nil:
-			names, bytes = names+1, bytes+step.Bytes()
-		case old.Kind == task.Checkpoint:
-			bytes += step.Bytes() - int(old.bytes)
-		}
-		seen[step.Name] = true
-	}
-	if names == 0 && bytes <= 0 {
-		return nil
+	names, bytes, err := v.e.ledger().Growth(steps)
+	if err != nil || names == 0 && bytes <= 0 {
+		return err
 	}
 	s, e := v.s, v.e
 	switch size := e.messageBytes() + bytes; {
@@ -106,41 +91,34 @@ func (v Saver) Admit(steps []task.Step) error {
 		return task.StepErrorf(reason.TooManySteps, "with %q, the task has more than %d steps, sleeps and children: start a detached child to continue", steps[0].Name, task.MaxSteps)
 	case size > s.opt.MaxInputBytes:
 		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
-	case names > 0 && !s.hasRoomForNames(e, names):
-		return s.queueFull(limitMemory, "", s.opt.MaxMemory)
+	case names > 0 && !s.admission.hasRoomForNames(e, names):
+		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
-	if quota, over := s.exceedsQuota(e, bytes); over {
-		return s.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
+	if quota, over := s.Quotas.NotesExceed(e.task.Owner, bytes); over {
+		return s.admission.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
 	}
 	return nil
-}
-
-// hasRoomForNames reports whether the ledger of e may grow. Runs must go on to free their memory, so they
-// may use more of the headroom than a backlog, and small ones all of it; see admitMemory.
-func (s *State) hasRoomForNames(e *entry, names int) bool {
-	m, most := s.Memory(), s.opt.MaxMemory
-	over := m.total() - m.Attempts + s.outside.Bytes - s.outside.Reserved + names*nameBytes - most
-	return most == 0 || over <= most/12 || over <= most/8 && e.task.Run().Names+names < smallRun
 }
 
 // put saves a step that Admit has accepted, and returns its index.
 func (v Saver) put(step task.Step) int {
 	e, l, run := v.e, v.e.ledger(), v.e.task.Run()
 	step.Attempt = e.attempt
-	index, more := l.set(step)
-	l.notes = append(l.notes, step.Note(index))
+	index, more := l.Put(step)
 	if index == run.Names || step.Kind != task.Checkpoint {
 		e.failed, e.returned = 0, 0
 	}
 	e.lost, e.lossesSinceFailure = 0, min(e.lossesSinceFailure, 1)
-	run.Names, run.Bytes, run.Open = len(l.names), run.Bytes+more, run.Open+btoi(step.Kind == task.ChildStep)
+	run.Names = l.Len()
+	run.Bytes += more
+	run.Open += btoi(step.Kind == task.ChildStep)
 	run.FirstSave = cmp.Or(run.FirstSave, int(e.attempt))
 	v.s.setRun(e, run)
 	v.s.tasks.recharge(e)
 	e.outdatePast()
 	if !e.task.HasSaves { // from now on, no newer task of its key replaces it
 		e.task.HasSaves, e.replaced = true, false
-		v.s.leaveRivals(e)
+		v.s.KeepLatest.leave(e)
 		v.s.assignReopened(v.now)
 	}
 	return index
@@ -166,13 +144,11 @@ func (s *State) setRun(e *entry, run task.Run) {
 	old := e.task.Run()
 	more := run.StoredBytes() - old.StoredBytes()
 	e.task.SetRun(run)
-	s.changes.touch(e)
+	s.Writes.touch(e)
 	if more == 0 && run.Bytes == old.Bytes {
 		return
 	}
-	if e.ownerUsage != nil {
-		e.ownerUsage.bytes += more
-	}
+	s.Quotas.Add(e.task.Owner, 0, more)
 	e.size = int32(min(int(e.size)+run.Bytes-old.Bytes, maxSize))
 	if e.state != task.Queued {
 		e.bytes += more
@@ -187,7 +163,7 @@ func (s *State) origin(e *entry) time.Time {
 	if at := e.task.Run().Origin; !at.IsZero() {
 		return at
 	}
-	return s.wall.wallTime(e.accepted)
+	return s.Clock.At(e.accepted)
 }
 
 func (s *State) runEffect(kind Kind, e *entry) {
@@ -215,14 +191,14 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	t := &e.task
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
 	info.Origin = s.origin(e)
-	if l := e.ledger(); l != nil {
-		if l.trace == nil && !e.d.absent {
-			l.trace = task.TraceOf(t.Metadata)
+	if h := e.history; e.ledger() != nil {
+		if h.trace == nil && !e.d.absent {
+			h.trace = task.TraceOf(t.Metadata)
 		}
-		info.Trace = l.trace
+		info.Trace = h.trace
 	}
 	return info, true
 }
 
 // SetTrace sets RunInfo.Trace.
-func (v Saver) SetTrace(trace map[string]string) { v.e.ledger().trace = trace }
+func (v Saver) SetTrace(trace map[string]string) { v.e.history.trace = trace }

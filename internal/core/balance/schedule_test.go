@@ -370,8 +370,8 @@ func (x *schedule) windDown() {
 		}
 	}
 	s := x.s
-	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes; n > 0 || s.Counts() != (Counts{}) {
-		x.model.fail("tables are left: %+v, %d ids, %d functions, %d timers, %d kept", s.Counts(), len(s.tasks.byID), len(s.functions), s.tasks.timers.len(), s.tasks.kept.len)
+	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes; n > 0 || s.Counts() != (Counts{}) {
+		x.model.fail("tables are left: %+v, %d ids, %d functions, %d timers, %d kept", s.Counts(), len(s.tasks.byID), len(s.functions), s.tasks.timers.Len(), s.tasks.kept.len)
 	}
 	if used := len(s.assignments.all) - len(s.assignments.unused); used != 0 {
 		x.model.fail("%d assignments were never released", used)

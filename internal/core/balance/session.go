@@ -65,7 +65,7 @@ type Session struct {
 	index          int // in sessionTable.all; -1 once it has left
 	joined         time.Time
 	offers         []offer
-	held           []*assignment
+	assignments    []*assignment
 	reserved       int                    // slots for tasks of other balancers; see reservation
 	trial          *assignment            // the suspect on trial; nil if there is none
 	pendingResults []*assignment          // finished before the session joined; their results follow
@@ -87,15 +87,15 @@ type offer struct {
 
 // free returns the number of free slots. It is computed, so that no second count can
 // differ from held.
-func (ses *Session) free() int { return ses.Slots - len(ses.held) - ses.reserved }
+func (ses *Session) free() int { return ses.Slots - len(ses.assignments) - ses.reserved }
 
 // Occupied returns how many slots the session's assignments occupy.
-func (ses *Session) Occupied() int { return len(ses.held) }
+func (ses *Session) Occupied() int { return len(ses.assignments) }
 
-// Held returns how many tasks would be lost with the session, and whether the session
+// Unfinished returns how many tasks would be lost with the session, and whether the session
 // is draining.
-func (ses *Session) Held() (tasks int, draining bool) {
-	for _, list := range [][]*assignment{ses.held, ses.pendingResults} {
+func (ses *Session) Unfinished() (tasks int, draining bool) {
+	for _, list := range [][]*assignment{ses.assignments, ses.pendingResults} {
 		for _, a := range list {
 			if a.entry != nil && a.entry.current == a {
 				tasks++
@@ -107,8 +107,8 @@ func (ses *Session) Held() (tasks int, draining bool) {
 
 // Tokens returns the tokens of the assignments that the session has not answered.
 func (ses *Session) Tokens() []uint64 {
-	tokens := make([]uint64, 0, len(ses.held)+len(ses.pendingResults))
-	for _, list := range [][]*assignment{ses.held, ses.pendingResults} {
+	tokens := make([]uint64, 0, len(ses.assignments)+len(ses.pendingResults))
+	for _, list := range [][]*assignment{ses.assignments, ses.pendingResults} {
 		for _, a := range list {
 			tokens = append(tokens, a.token)
 		}
@@ -121,7 +121,7 @@ func (ses *Session) listOf(a *assignment) *[]*assignment {
 	if a.resultPending {
 		return &ses.pendingResults
 	}
-	return &ses.held
+	return &ses.assignments
 }
 
 // setAvailable records in the rings of all its functions whether the session may get a
@@ -138,12 +138,8 @@ func (ses *Session) setAvailable(free bool) {
 }
 
 func (ses *Session) updateRings() {
-	for i := range ses.offers {
-		if r, pos := &ses.offers[i].fn.ring, ses.offers[i].pos; ses.remote() {
-			r.remote.put(pos, ses.available)
-		} else {
-			r.setFree(pos, ses.available, ses.trial == nil)
-		}
+	for _, o := range ses.offers {
+		o.fn.ring.SetFree(o.pos, ses.available, ses.trial == nil)
 	}
 }
 
@@ -161,7 +157,7 @@ func (ses *Session) setTrial(a *assignment) {
 func (ses *Session) advanceTurn(e *entry) {
 	for i := range ses.offers {
 		if f := e.fn; ses.offers[i].fn == f {
-			f.ring.advance(ses.offers[i].pos, e)
+			f.ring.Advance(ses.offers[i].pos, e.kind())
 			return
 		}
 	}
@@ -197,7 +193,7 @@ func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 	ses.setAvailable(ses.Slots > 0)
 	s.claim(now, ses)
 	ses.Running = nil
-	s.claimOrphans(ses)
+	s.Orphans.claim(ses)
 	s.loseUnclaimed(now, ses)
 	if old != nil {
 		s.afterLeave(now, old)
@@ -264,7 +260,7 @@ func (r *Registration) Check() error {
 // claim handles the assignments of earlier sessions that the worker claims.
 func (s *State) claim(now time.Time, ses *Session) {
 	if ses.remote() {
-		s.takeFromSiblings(now, ses)
+		s.Handovers.takeFromSiblings(now, ses)
 	}
 	for _, c := range ses.Running {
 		if ses.adopted[c.Token] != nil {
@@ -320,10 +316,9 @@ func (s *State) Drain(ses *Session) {
 	ses.setAvailable(false)
 	for i := range ses.offers {
 		f := ses.offers[i].fn
-		f.ring.active--
-		f.ring.activeRemotes -= btoi(ses.remote())
-		if f.ring.activeRemotes > 0 && !f.ring.hasWorkers() {
-			s.handovers.add(f, ses.joined) // its tasks need not wait any more
+		f.ring.Drain(ses.offers[i].pos)
+		if f.ring.ActiveRemotes() > 0 && !f.ring.HasWorkers() {
+			s.Handovers.add(f, ses.joined) // its tasks need not wait any more
 		}
 	}
 	s.sessions.offers.changed = s.sessions.offers.changed || ses.group != nil

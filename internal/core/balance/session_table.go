@@ -1,6 +1,11 @@
 package balance
 
-import "time"
+import (
+	"time"
+
+	"reparto/internal/core/balance/ordered"
+	"reparto/internal/core/balance/token"
+)
 
 // sessionTable holds the sessions, and the workers that are expected to reconnect.
 type sessionTable struct {
@@ -8,7 +13,7 @@ type sessionTable struct {
 	freeIndices  []int
 	remotes      int // remote sessions
 	byWorker     map[string]*Session
-	inOrder      ordered[*Session] // for listings
+	inOrder      ordered.Keys[*Session] // for listings
 	offers       offers
 	disconnected disconnectedWorkers
 	expected     expectedWorkers
@@ -20,7 +25,7 @@ func newSessionTable() sessionTable {
 		byWorker:     map[string]*Session{},
 		disconnected: disconnectedWorkers{byWorker: map[string]*disconnectedWorker{}},
 	}
-	t.inOrder.entries = t.byWorker
+	t.inOrder = ordered.Of(t.byWorker)
 	return t
 }
 
@@ -39,7 +44,7 @@ func (t *sessionTable) add(ses *Session) {
 // register makes an added session that of its worker. Remove the worker's earlier one first.
 func (t *sessionTable) register(ses *Session) {
 	t.byWorker[ses.WorkerID] = ses
-	t.inOrder.add(ses.WorkerID)
+	t.inOrder.Add(ses.WorkerID)
 	if ses.remote() {
 		t.remotes++
 	} else {
@@ -69,7 +74,7 @@ func (t *sessionTable) workers() int { return len(t.all) - len(t.freeIndices) - 
 type assignmentTable struct {
 	all    []*assignment // by the low half of their decrypted token
 	unused []uint32      // free indices of all
-	tokens tokens        // encrypt the numbers of assignments
+	tokens token.Cipher  // encrypt the numbers of assignments
 }
 
 // add returns a new assignment of the session, without a token.
@@ -92,9 +97,9 @@ func (t *assignmentTable) add(ses *Session, attempt int, now time.Time, resultPe
 	return a
 }
 
-// held returns the assignment that the session holds under a token, or nil.
-func (t *assignmentTable) held(ses *Session, token uint64) *assignment {
-	if i := int(uint32(t.tokens.open(token))); i < len(t.all) {
+// find returns the assignment that the session holds under a token, or nil.
+func (t *assignmentTable) find(ses *Session, token uint64) *assignment {
+	if i := int(uint32(t.tokens.Open(token))); i < len(t.all) {
 		if a := t.all[i]; a.token == token && a.session == ses {
 			return a
 		}
@@ -104,7 +109,7 @@ func (t *assignmentTable) held(ses *Session, token uint64) *assignment {
 
 // giveToken gives a its token. The generation distinguishes the uses of one index.
 func (t *assignmentTable) giveToken(a *assignment, generation uint32) {
-	a.token = t.tokens.seal(uint64(generation)<<32 | uint64(a.index))
+	a.token = t.tokens.Seal(uint64(generation)<<32 | uint64(a.index))
 }
 
 // free keeps an assignment for reuse.

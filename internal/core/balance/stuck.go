@@ -17,7 +17,7 @@ func (a *assignment) stuck(now time.Time) bool {
 
 // stuckSlots returns how many of the session's slots stuck handlers occupy.
 func (ses *Session) stuckSlots(now time.Time) (n int) {
-	for _, a := range ses.held {
+	for _, a := range ses.assignments {
 		n += btoi(a.stuck(now))
 	}
 	return n
@@ -31,7 +31,7 @@ func (s *State) StuckAt(now time.Time, r *task.Record) (workers []string) {
 		if ses == nil || slices.Contains(workers, ses.WorkerID) {
 			continue
 		}
-		if a := s.assignments.held(ses, attempt.Token); a != nil && a.stuck(now) {
+		if a := s.assignments.find(ses, attempt.Token); a != nil && a.stuck(now) {
 			workers = append(workers, ses.WorkerID)
 		}
 	}

@@ -27,7 +27,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 		return Ref{}, ErrDraining
 	}
 	f := s.functions[t.Function]
-	if err := s.keepFirst(f, t); err != nil {
+	if err := s.admission.keepFirst(f, t); err != nil {
 		return Ref{}, err
 	}
 	awaitsWorker := t.FailFast && !s.Offered(t.Function)
@@ -41,11 +41,11 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if t.Foreign > 0 && free == nil {
 		return Ref{}, ErrNoFreeSlot
 	}
-	if t.Foreign == 0 || !s.fitsForeignReserve(bytes) {
-		if err := s.checkLimits(now, t, f, bytes, free); err != nil {
+	if t.Foreign == 0 || !s.admission.fitsForeignReserve(bytes) {
+		if err := s.admission.checkLimits(now, t, f, bytes, free); err != nil {
 			return Ref{}, err
 		}
-		if err := s.admitMemory(t, f); err != nil {
+		if err := s.admission.admitMemory(t, f); err != nil {
 			return Ref{}, err
 		}
 	}
@@ -56,7 +56,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	e.task = *t
 	if t.Overdraft { // it takes none of the headroom
 		e.task.Overdraft = false
-		s.surplus++
+		s.admission.surplus++
 	}
 	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
 	e.task.Function = f.name // one string for all
@@ -68,32 +68,32 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if named {
 		s.tasks.byID[t.ID], e.indexed = e, true
 	}
-	s.owners.add(e)
+	s.Quotas.Add(e.task.Owner, 1, e.bytes)
 	f.tasks++
 	if t.Foreign > 0 {
 		e.attempt = t.Foreign - 1
 		s.counts.foreignBytes += bytes
 	} else {
 		f.totals.Submitted++
-		s.measures.all.Submitted++
-		f.submitted.add(now)
+		s.measures.All.Submitted++
+		f.submitted.Add(now)
 		if f.keepsLatest() {
-			s.arrivals.note(t)
+			s.KeepLatest.arrivals.note(t)
 		}
 	}
 	if t.Durable != nil {
 		s.acceptDurable(now, e)
-		s.joinRivals(now, e)
+		s.KeepLatest.join(now, e)
 		s.overdue(now, e) // before it can replace another task
 		s.assignWaiting(now, f)
 		return e.ref, nil
 	}
 	s.counts.bytes += bytes
 	e.due = now
-	s.joinRivals(now, e)
+	s.KeepLatest.join(now, e)
 	if free != nil {
 		s.assignUnqueued(now, e, free)
-		s.outdateRivals(now, e)
+		s.KeepLatest.started(now, e)
 		s.assignReopened(now)
 		return e.ref, nil
 	}
@@ -115,12 +115,12 @@ func (s *State) Fits(t *task.Task) bool {
 // freeSession returns a session that can take a new task of f at once, or nil.
 func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.holdsBack(t) || s.mustQueue(f, t)):
+	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.limitsDelay(t) || s.KeepLatest.mustQueue(f, t)):
 		return nil
-	case f.ring.selective() || t.ForeignInputs > 0 || t.HasSaves:
+	case f.ring.Selective() || t.ForeignInputs > 0 || t.HasSaves:
 		return s.freeSessionFor(f, t, size)
 	}
-	ses := f.ring.next()
+	ses := f.ring.Next()
 	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil { // suspects don't block other tasks
 		return nil
 	}
@@ -138,7 +138,7 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 		s.joinLine(now, e)
 	}
 	if e.task.Open() > 0 {
-		s.awaitDependencies(e)
+		s.Dependencies.begin(e)
 	}
 	s.waitForRunAt(now, e)
 	if e.task.EndsWithParent() && s.crowded() {
@@ -148,7 +148,7 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 
 // waitForRunAt gives a task its first state: it waits for its RunAt, unless that has passed.
 func (s *State) waitForRunAt(now time.Time, e *entry) {
-	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+	if at := e.task.Durable.RunAt.Add(-s.Clock.Ahead()); at.After(now) {
 		s.waitFor(e, task.WaitDelay, at)
 	} else {
 		s.waitFor(e, 0, now)
@@ -173,66 +173,6 @@ func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
 		s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: e.completion.outcome})
 	}
 	return e.ref, nil
-}
-
-// checkLimits returns an error if the task exceeds a limit. A task for which a session
-// is free does not count as waiting.
-func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
-	name := t.Function
-	if f != nil && (f.queue.limits != nil || t.Key != "") {
-		if err := s.admit(now, t, f, free); err != nil {
-			return err
-		}
-	}
-	if t.Overdraft {
-		return nil
-	}
-	if t.Owner != "" {
-		if err := s.checkOwnerLimits(t.Owner, bytes); err != nil {
-			return err
-		}
-	}
-	if t.Durable != nil {
-		return s.checkDurableLimits(t, f)
-	}
-	if s.counts.bytes+bytes > s.opt.MaxBytes {
-		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)
-	}
-	if free != nil {
-		return nil
-	}
-	var all, own backlog
-	var key *keyQueue
-	if f != nil {
-		all = f.queue.backlog
-		if h := f.queue.find(t.Owner); h != nil {
-			own = h.backlog
-			if t.Key != "" {
-				key, h.usesKeys = h.byKey[t.Key], true
-			} else if h.usesKeys {
-				key = &h.keyless
-			}
-		}
-	}
-	if s.counts.queued+s.counts.scheduled-s.counts.waitingDurables() >= s.opt.MaxQueuedTasks {
-		return s.queueFull("tasks waiting", "", s.opt.MaxQueuedTasks)
-	}
-	tasks, size := s.opt.MaxFunctionQueuedTasks, s.opt.MaxFunctionQueuedBytes
-	switch {
-	case all.submitted >= tasks:
-		return s.queueFull("tasks waiting for function ", name, tasks)
-	case all.submittedBytes+bytes > size:
-		return s.queueFull("bytes waiting for function ", name, size)
-	case exceedsFairShare(t.Owner, own.submitted, all.submitted, tasks):
-		return s.queueFull("tasks, the last for principals with few, waiting for function ", name, tasks)
-	case exceedsFairShare(t.Owner, own.submittedBytes, all.submittedBytes+bytes, size):
-		return s.queueFull("bytes, the last for principals with few, waiting for function ", name, size)
-	case key != nil && exceedsKeyShare(t.Owner, key.submitted, own.submitted, tasks-all.submitted):
-		return s.queueFull("tasks, the last for keys with few, waiting for function ", name, tasks)
-	case key != nil && exceedsKeyShare(t.Owner, key.submittedBytes, own.submittedBytes, size-all.submittedBytes-bytes):
-		return s.queueFull("bytes, the last for keys with few, waiting for function ", name, size)
-	}
-	return nil
 }
 
 // Waiter returns a pointer through which the caller sets a task's waiter, or nil if the

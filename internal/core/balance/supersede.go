@@ -6,7 +6,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-// This file has the rule by which task.KeepLatest and a debounce replace tasks. rivals.go and
+// This file has the rule by which task.KeepLatest and a debounce replace tasks. keep_latest.go and
 // debounce.go find the tasks to which it applies.
 
 // standing is how sure a task is to run, and so which others it may replace.
@@ -40,11 +40,11 @@ func (e *entry) standing() standing {
 func (s *State) acknowledge(e *entry) {
 	d := *e.task.Durable // the original is shared
 	d.Submitted, e.task.Durable = false, &d
-	s.changes.touch(e)
+	s.Writes.touch(e)
 	if r := e.rival(); r != nil {
 		r.unlink()
 		r.link()
-		s.releaseIfFree(r)
+		s.KeepLatest.releaseIfFree(r)
 	}
 }
 
@@ -81,7 +81,7 @@ func (e *entry) lifetime() time.Duration {
 // supersede cancels the waiting tasks that a new task replaces. It has been stored, or is not durable.
 func (s *State) supersede(now time.Time, e *entry) {
 	if r := e.rival(); r != nil {
-		s.replaceRivals(now, r)
+		s.KeepLatest.replaceRivals(now, r)
 	} else if e.fn.debounces(&e.task) {
 		s.replaceUnstarted(now, e)
 	}
@@ -94,7 +94,7 @@ func (s *State) cancelReplaced(now time.Time, e *entry, byID string) {
 		by = "the newer task " + byID
 	}
 	e.fn.totals.Superseded++
-	s.measures.all.Superseded++
+	s.measures.All.Superseded++
 	s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: &task.Failure{
 		Reason: task.CancelSuperseded, Message: by + " of the same key has replaced it",
 	}}, task.CancelSuperseded)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance/timers"
 	"reparto/internal/core/task"
 )
 
@@ -14,12 +15,12 @@ type taskTable struct {
 	pool        []*entry          // empty entries for reuse
 	byID        map[string]*entry // entries that can be found by task ID; see index
 	foreign     map[uint64]*entry // tasks of other balancers that lost their worker's session, by token
-	timers      timers
-	kept        queue  // finished entries that a client may repeat, oldest first
-	charged     Memory // the sum of the durable tasks' charges
-	pinnedBytes int    // the sum of their charge.pinnedBytes
-	lastSeq     uint64 // the highest entry.seq so far
-	generation  uint32 // the last one given to a task or an assignment
+	timers      timers.Heap       // by Ref.Index; each unfinished task has one
+	kept        queue             // finished entries that a client may repeat, oldest first
+	charged     Memory            // the sum of the durable tasks' charges
+	pinnedBytes int               // the sum of their charge.pinnedBytes
+	lastSeq     uint64            // the highest entry.seq so far
+	generation  uint32            // the last one given to a task or an assignment
 }
 
 func newTaskTable() taskTable {
@@ -88,7 +89,7 @@ func (t *taskTable) free(e *entry) {
 		// This was the last entry: release the tables, which never shrink otherwise. Old
 		// Refs stay invalid because generations continue.
 		t.byID = map[string]*entry{}
-		t.entries, t.unused, t.timers = nil, nil, timers{}
+		t.entries, t.unused, t.timers = nil, nil, timers.Heap{}
 	} else {
 		t.entries[e.ref.Index] = nil
 		t.unused = append(t.unused, e.ref.Index)
@@ -183,3 +184,11 @@ func (c *taskCounts) addQueued(e *entry, sign int) {
 
 // waitingDurables counts the durable tasks that are queued or scheduled.
 func (c *taskCounts) waitingDurables() int { return c.durables - c.unsettled - c.runningDurables }
+
+// btoi returns 1 for true, and 0 for false.
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

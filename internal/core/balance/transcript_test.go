@@ -153,16 +153,16 @@ func (p *transcript) fact(line []string) {
 		p.s.Pause(p.now, names[0], line[0] == "pause")
 	case "slots":
 		free, _ := strconv.Atoi(names[1])
-		p.s.SetSlots(p.now, p.sessions[names[0]], free)
+		p.s.Handovers.SetSlots(p.now, p.sessions[names[0]], free)
 	case "return":
 		var tokens []uint64
 		for _, name := range names {
 			tokens = append(tokens, p.tokens[fmt.Sprintf("%s/%d", name, p.last[name])])
 		}
-		p.s.Return(p.now, p.sessions[set["from"]], tokens)
+		p.s.Handovers.Return(p.now, p.sessions[set["from"]], tokens)
 	case "lost":
 		_, counted := set["counted"]
-		p.s.Lose(p.now, p.sessions[set["from"]], Loss{p.tokens[fmt.Sprintf("%s/%d", names[0], p.last[names[0]])], set["worker"], counted})
+		p.s.Handovers.Lose(p.now, p.sessions[set["from"]], Loss{p.tokens[fmt.Sprintf("%s/%d", names[0], p.last[names[0]])], set["worker"], counted})
 	case "drain":
 		p.s.Drain(p.sessions[names[0]])
 	case "cancel":
@@ -328,7 +328,7 @@ func (p *transcript) printState() {
 	for _, name := range slices.Sorted(maps.Keys(p.s.sessions.byWorker)) {
 		ses := p.s.sessions.byWorker[name]
 		var held []string
-		for _, a := range ses.held {
+		for _, a := range ses.assignments {
 			id, _ := a.names()
 			word := fmt.Sprintf("%s/%d", id, a.attempt)
 			if a.cancelSent {

@@ -1,6 +1,9 @@
 package balance
 
-import "reparto/internal/core/task"
+import (
+	"reparto/internal/core/balance/ring"
+	"reparto/internal/core/task"
+)
 
 // By rank alone, a backlog that is old enough goes before every new urgent task. So each assignment of
 // another priority lets one urgent task overtake. The assignment after that goes by rank again, so
@@ -56,7 +59,7 @@ func (s *State) passUrgentTurns(e *entry, ses *Session) {
 }
 
 // next is priorityQueues.head, but it respects the turn of urgent tasks.
-func (k *keyQueue) next(of queueSet, limit capacity) *entry {
+func (k *keyQueue) next(of queueSet, limit ring.Capacity) *entry {
 	e := k.head(of, limit)
 	if e == nil || k.occupied&urgentQueues == 0 || !k.urgent.overtakes(e.task.Priority, e.class()) {
 		return e
@@ -74,12 +77,12 @@ func (s *State) urgentBeside(head *entry, ses *Session) *entry {
 	if of == 0 {
 		return nil
 	}
-	if s.changes.storeDown || s.submittedFirst() && head.d == nil {
+	if s.Writes.storeDown || s.submittedFirst() && head.d == nil {
 		of &^= durableQueues
 	}
 	e := head.key.head(of&ses.acceptedQueues(head.fn), ses.capacity())
-	if e != nil && e.placeholder() {
-		s.cold.want(e.fn.shelves[e.queueShelf()])
+	if e != nil && e.isPlaceholder() {
+		s.Pager.want(e.fn.shelves[e.queueShelf()])
 		return nil
 	}
 	return e
@@ -88,7 +91,7 @@ func (s *State) urgentBeside(head *entry, ses *Session) *entry {
 // urgentGoesFirst reports whether the turn of ses lets urgent overtake oldest. Within one function, the
 // turn of the key decides instead, unless bids may keep that from advancing.
 func (s *State) urgentGoesFirst(ses *Session, urgent, oldest *entry) bool {
-	if urgent.fn == oldest.fn && len(s.bidding.bidders) == 0 || s.shareForbids(urgent.d != nil, oldest) {
+	if urgent.fn == oldest.fn && len(s.Bidding.bidders) == 0 || s.shareForbids(urgent.d != nil, oldest) {
 		return false
 	}
 	return ses.urgent.overtakes(oldest.task.Priority, oldest.class())
@@ -100,7 +103,7 @@ func (s *State) shareForbids(durable bool, other *entry) bool {
 }
 
 // urgentBid returns an urgent bid that gets a free slot by the turn of ses, or nil. own is as for winner.
-func (s *State) urgentBid(ses *Session, own *entry) (*bidder, *openBid) {
+func (bd *Bidding) urgentBid(ses *Session, own *entry) (*bidder, *openBid) {
 	if own == nil && ses.urgent.over == 0 || own != nil && !ses.urgent.overtakes(own.task.Priority, own.class()) {
 		return nil, nil
 	}
@@ -109,12 +112,12 @@ func (s *State) urgentBid(ses *Session, own *entry) (*bidder, *openBid) {
 			return false
 		}
 		if own == nil {
-			return !bid.Durable || !s.submittedFirst() || !s.bidding.submitted
+			return !bid.Durable || !bd.core.submittedFirst() || !bd.submitted
 		}
-		return bid.competesByRank(own) && !s.shareForbids(bid.Durable, own)
+		return bid.competesByRank(own) && !bd.core.shareForbids(bid.Durable, own)
 	}
-	for _, b := range s.bidding.bidders {
-		if bid := s.bestBid(b, eligible); bid != nil {
+	for _, b := range bd.bidders {
+		if bid := bd.bestBid(b, eligible); bid != nil {
 			return b, bid
 		}
 	}

@@ -137,14 +137,14 @@ func TestUrgentTurn_BidsOfAnotherBalancer_Alternate(t *testing.T) {
 			r.pass(10 * time.Minute)
 			r.join("w", 1)
 			c.bid.Function, c.bid.Tasks = "f", 5
-			r.s.SetBids(r.now, 1, []Bid{c.bid}, nil)
+			r.s.Bidding.SetBids(r.now, 1, []Bid{c.bid}, nil)
 			for n := range 4 {
 				r.answer(0, nil)
 				if len(r.running) > 0 {
 					continue
 				}
 				foreign := &task.Task{ID: fmt.Sprint("bid/", n), Function: "f", Foreign: 1, Deadline: r.now.Add(time.Hour)}
-				if _, err := r.s.SubmitReserved(r.now, foreign, 1); err != nil {
+				if _, err := r.s.Bidding.SubmitReserved(r.now, foreign, 1); err != nil {
 					t.Fatal(err)
 				}
 				r.settle()

@@ -74,7 +74,7 @@ func (s *State) setWaits(e *entry, waits task.Waits, place queuePlacement) {
 		e.key = e.countEarlier()
 	}
 	if waits.Has(task.WaitOlderTask) {
-		e.rival().hold()
+		e.rival().block()
 	}
 	s.setTimer(e)
 }
@@ -88,7 +88,7 @@ func (s *State) becomeQueued(e *entry, place queuePlacement) {
 		e.fn.queue.giveBack(e)
 	case place == byRank:
 		e.fn.queue.insert(e, nil)
-	case !s.parkIfBehind(e):
+	case !s.Pager.parkIfBehind(e):
 		e.fn.queue.pushBack(e)
 	}
 }
@@ -100,7 +100,7 @@ func (s *State) enqueue(e *entry) { s.setWaits(e, 0, atEnd) }
 func (s *State) waitFor(e *entry, waits task.Waits, until time.Time) {
 	e.due = until
 	s.setWaits(e, waits, atEnd)
-	s.changes.touch(e)
+	s.Writes.touch(e)
 }
 
 // addWait adds to the waits of a task that no worker has.
@@ -121,12 +121,12 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	if over.Has(e.waitsFor & (task.WaitSleep | task.WaitChildren)) {
 		over |= task.WaitSleep | task.WaitChildren
 		e.endSuspension()
-		s.changes.touch(e)
+		s.Writes.touch(e)
 	}
 	rest, place := e.waitsFor&^over|e.impliedWaits(), atEnd
 	if rest == 0 || rest == task.WaitAnswer { // it is ready, for a worker or for its answer
 		e.due = now
-		s.changes.touch(e)
+		s.Writes.touch(e)
 	}
 	if e.keepsPlace {
 		place = byRank
@@ -138,7 +138,7 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	if rest == 0 || rest == task.WaitAnswer {
 		s.assignDue(now, e)
 	} else {
-		s.joinRivals(now, e) // its delay may have ended
+		s.KeepLatest.join(now, e) // its delay may have ended
 	}
 }
 
@@ -167,9 +167,10 @@ func (e *entry) storedDue() time.Time {
 
 // checkWaits verifies that a task is queued exactly while it waits for nothing, that each of its waits has
 // its cause, and that the timed ones will end.
-func (s *State) checkWaits(e *entry) error {
+func (ck *checker) checkWaits(e *entry) error {
 	const implied = task.WaitDependencies | task.WaitAnswer | task.WaitTurn
 	w := e.waitsFor
+	wake, _ := ck.core.tasks.timers.Wake(e.ref.Index)
 	switch {
 	case (w != 0) != (e.state == task.Scheduled):
 		return fmt.Errorf("it waits for %q", w)
@@ -181,8 +182,73 @@ func (s *State) checkWaits(e *entry) error {
 		return fmt.Errorf("it waits for %q, and its awaited attempt is %d", w, e.awaitedAttempt)
 	case w.Has(task.WaitChildren) != (e.task.Run().Awaited > 0):
 		return fmt.Errorf("it waits for %q, and awaits %d children", w, e.task.Run().Awaited)
-	case w.Has(task.TimedWaits) && s.tasks.timers.heap[e.timer-1].wake.After(e.due):
+	case w.Has(task.TimedWaits) && wake.After(e.due):
 		return fmt.Errorf("it waits for %q, and no timer ends that", w)
 	}
 	return nil
+}
+
+// assignDue is assignWaiting for a task that is queued after a wait, or was read from the store.
+func (s *State) assignDue(now time.Time, e *entry) {
+	f := e.fn
+	if r := s.KeepLatest.join(now, e); e.replaced {
+		s.cancelReplaced(now, e, "")
+	} else if r != nil {
+		if newer := r.replacement(); newer != nil {
+			s.cancelReplaced(now, e, newer.entry.task.ID)
+		} else {
+			s.KeepLatest.replaceRivals(now, r)
+		}
+	}
+	s.assignWaiting(now, f)
+}
+
+// become changes the state of e. A change that task.State.MayBecome forbids is a bug,
+// which Check reports.
+func (s *State) become(e *entry, next task.State) {
+	if !e.state.MayBecome(next) && s.illegalChange == "" {
+		s.illegalChange = fmt.Sprintf("task %s went from %v to %v", e.task.ID, e.state, next)
+	}
+	e.state = next
+	if e.marked && next != task.Running && !e.waitsFor.Has(task.WaitWorker) {
+		s.Orphans.unmarkRunning(e)
+	}
+	if e.task.HasSaves && next != task.Scheduled {
+		e.endSuspension()
+	}
+	if next == task.Queued && e.fn != nil {
+		e.big = e.fn.ring.Classify(&e.task, e.size)
+	}
+	s.Writes.touch(e)
+}
+
+// leaveState removes e from the queue, the waits and the counts of its present state. The caller gives it the next.
+func (s *State) leaveState(e *entry) {
+	switch e.state {
+	case task.Queued:
+		e.fn.queue.remove(e)
+		s.counts.addQueued(e, -1)
+		if e.d != nil && len(e.fn.shelves) > 0 {
+			s.Pager.leftQueue(e)
+		}
+	case task.Scheduled:
+		s.counts.scheduled--
+		e.fn.waiting--
+		s.uncount(e.key)
+		e.key = nil
+		if e.waitsFor.Has(task.WaitOlderTask) {
+			e.rival().unblock()
+		}
+		e.waitsFor = 0
+	case task.Running:
+		s.counts.running--
+		e.fn.running--
+		if e.d != nil {
+			s.counts.runningDurables--
+			e.d.unsent = false
+		}
+		if e.inRun() {
+			s.runEffect(RunChanged, e)
+		}
+	}
 }

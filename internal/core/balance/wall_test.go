@@ -79,79 +79,6 @@ func TestStepped_Backoff_IsUnchanged(t *testing.T) {
 	}
 }
 
-func TestWall_SeveralSteps_ConvertsBothWays(t *testing.T) {
-	var w wall
-	at := func(d time.Duration) time.Time { return start.Add(d) }
-	w.step(at(time.Hour), 8*24*time.Hour)
-	w.step(at(2*time.Hour), -10*24*time.Hour)
-	const behind = -2 * 24 * time.Hour
-	for lived, want := range map[time.Duration]time.Duration{
-		-time.Hour:       -time.Hour,
-		time.Hour - 1:    time.Hour - 1,
-		time.Hour:        time.Hour + 8*24*time.Hour,
-		2*time.Hour - 1:  2*time.Hour - 1 + 8*24*time.Hour,
-		2 * time.Hour:    2*time.Hour + behind,
-		49 * time.Hour:   49*time.Hour + behind,
-		1000 * time.Hour: 1000*time.Hour + behind,
-	} {
-		if got := w.wallTime(at(lived)); !got.Equal(at(want)) {
-			t.Errorf("after %v it showed %v, want %v", lived, got, at(want))
-		}
-	}
-	now := at(50 * time.Hour)
-	for _, lived := range []time.Duration{time.Hour, 2*time.Hour - 1, 2 * time.Hour, 49 * time.Hour} {
-		if got := w.factTime(now, w.wallTime(at(lived))); !got.Equal(at(lived)) {
-			t.Errorf("%v came back as %v", at(lived), got)
-		}
-	}
-	// A time that the wall clock showed twice means the later moment; for one that it
-	// never showed, the last step applies.
-	if got := w.factTime(now, at(time.Hour/2)); !got.Equal(at(time.Hour/2 - behind)) {
-		t.Errorf("%v is not the later of two moments", got)
-	}
-	if got := w.factTime(now, at(24*time.Hour)); !got.Equal(at(24*time.Hour - behind)) {
-		t.Errorf("a time that was not shown counts as %v", got)
-	}
-	for i := range 3 * maxWallSteps {
-		w.step(now.Add(time.Duration(i)), math.MaxInt64/2)
-	}
-	if len(w.steps) > maxWallSteps || w.ahead() != math.MaxInt64 {
-		t.Errorf("%d steps are remembered, the last of %v", len(w.steps), w.ahead())
-	}
-}
-
-func TestLapsed_RetentionPassed_IsTrue(t *testing.T) {
-	s := New(Options{})
-	day := 24 * time.Hour
-	r := func(finished, forget time.Duration) *task.Record {
-		return &task.Record{Finished: start.Add(finished), ForgetAt: start.Add(forget)}
-	}
-	old := r(-time.Hour, day-time.Hour)
-	s.Stepped(start, 8*day)
-	late := r(8*day+time.Hour, 9*day+time.Hour)
-	for _, c := range []struct {
-		name string
-		r    *task.Record
-		at   time.Duration
-	}{{"finished before the step", old, day - time.Hour}, {"finished after the step", late, day + time.Hour}} {
-		for _, d := range []time.Duration{-1, 0} {
-			now := start.Add(c.at + d)
-			if lapsed, known := s.Lapsed(now, c.r); lapsed != (d == 0) || !known {
-				t.Errorf("%s: lapsed %v, known %v after %v", c.name, lapsed, known, c.at+d)
-			}
-			if d == 0 && c.r.ForgetAt.After(s.Forgettable(now)) {
-				t.Errorf("%s: not forgettable when it has lapsed", c.name)
-			}
-		}
-	}
-	old.Finished = time.Time{} // missing, as in the index of a store
-	for at, want := range map[time.Duration][2]bool{-7*day - 2*time.Hour: {false, true}, 0: {false, false}, day: {true, true}} {
-		if lapsed, known := s.Lapsed(start.Add(at), old); [2]bool{lapsed, known} != want {
-			t.Errorf("after %v, without the time of the end: lapsed %v, known %v, want %v", at, lapsed, known, want)
-		}
-	}
-}
-
 // The retry delay that a worker asks for applies, up to the task's deadline.
 func TestRetryAfter_HoldsUpToTheDeadline(t *testing.T) {
 	for _, after := range []time.Duration{72 * time.Hour, 167 * time.Hour, 168 * time.Hour, math.MaxInt64} {
@@ -201,11 +128,11 @@ func TestSubmit_HugeTimes(t *testing.T) {
 		if tk.Durable == nil {
 			continue
 		}
-		c := s.Changes(nil)
+		c := s.Writes.Changes(nil)
 		if r := c[len(c)-1].Record; r.ForgetAt.Sub(r.Finished) != most {
 			t.Errorf("%s is kept for %v", tk.ID, r.ForgetAt.Sub(r.Finished))
 		}
-		s.Written(now)
+		s.Writes.Written(now)
 		s.Tick(now.Add(time.Second))
 		if err := s.Check(); err != nil {
 			t.Error(err)

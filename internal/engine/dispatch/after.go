@@ -115,12 +115,12 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 			continue
 		}
 		ref, _ := d.state.Find(b.Task.ID)
-		if _, waiting := d.state.Waiting(ref); waiting == nil {
+		if _, waiting := d.state.Dependencies.Waiting(ref); waiting == nil {
 			continue // it was cancelled, or has expired
 		}
 		if !refuseDependent(batch, graph, i) {
 			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After(), Enqueued: d.state.Enqueued(ref)})
-		} else if r := d.state.Record(ref); d.state.Withdraw(d.now(), ref) {
+		} else if r := d.state.Record(ref); d.state.Dependencies.Withdraw(d.now(), ref) {
 			deletion = d.takeBack(r)
 		}
 	}
@@ -136,7 +136,7 @@ func waitKey(ref balance.Ref) uint64 { return ticket(ref, 0).Task }
 
 // await carries out balance.Await. The caller holds d.mu.
 func (d *Dispatcher) await(e *balance.Effect) {
-	if owner, after := d.state.Waiting(e.Ref); after != nil {
+	if owner, after := d.state.Dependencies.Waiting(e.Ref); after != nil {
 		d.waits.Add(waits.Task{Key: waitKey(e.Ref), ID: e.TaskID, Owner: owner, After: after, Enqueued: d.state.Enqueued(e.Ref)})
 	}
 }
@@ -185,7 +185,7 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 			case r.Role == waits.Child:
 				h.d.state.ResolveChild(now, ref, r.Index, r.Ending)
 			case r.Role == waits.Dependency:
-				h.d.state.Resolve(now, ref, r.Index, r.Ending)
+				h.d.state.Dependencies.Resolve(now, ref, r.Index, r.Ending)
 			}
 		}
 		h.d.settle()
@@ -196,7 +196,7 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 func (h holder) Overtakers(keys []uint64) []uint64 {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !h.d.state.Overtakes((Ticket{Task: key}).ref()) })
+	return slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !h.d.state.Dependencies.Overtakes((Ticket{Task: key}).ref()) })
 }
 
 func (h holder) Ahead(ctx context.Context, id string, stored *task.Record) string {
@@ -239,7 +239,7 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 		if owner, held := h.d.state.Owner(id); held {
 			seen[i] = waits.Sighting{Exists: true, Owner: owner, InLine: h.d.state.InLine(id)}
 			ref, _ := h.d.state.Find(id)
-			_, seen[i].Waiting = h.d.state.Waiting(ref)
+			_, seen[i].Waiting = h.d.state.Dependencies.Waiting(ref)
 			info, _ := h.d.state.RunInfo(ref)
 			seen[i].Enqueued, seen[i].Run = h.d.state.Enqueued(ref), info.Run
 			if h.d.state.MayHide(id) {

@@ -16,7 +16,7 @@ func (s *session) Bids() []Bid {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
 	defer s.d.settle() // a task may have set the timer for its handover
-	return s.d.state.Bids(s.d.now(), s.core)
+	return s.d.state.Bidding.Bids(s.d.now(), s.core)
 }
 
 func (s *session) Free() int {
@@ -31,7 +31,7 @@ func (s *session) Free() int {
 func (d *Dispatcher) SetBids(b Bidder, bids []Bid, released map[string]int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.state.SetBids(d.now(), b, bids, released)
+	d.state.Bidding.SetBids(d.now(), b, bids, released)
 	d.settle()
 }
 
@@ -39,7 +39,7 @@ func (d *Dispatcher) SetBids(b Bidder, bids []Bid, released map[string]int) {
 func (d *Dispatcher) DropBids(b Bidder) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.state.DropBids(d.now(), b)
+	d.state.Bidding.DropBids(d.now(), b)
 	d.settle()
 }
 
@@ -57,7 +57,7 @@ func (n notices) post(s *balance.State) {
 	if s.OffersChanged() {
 		loop.Wake(n.offers)
 	}
-	if s.BidsChanged() {
+	if s.Bidding.Changed() {
 		loop.Wake(n.bids)
 	}
 }

@@ -118,7 +118,7 @@ func (d *Dispatcher) checkWallClock() time.Time {
 	before := d.now()
 	wall := d.opt.WallClock()
 	now := d.now()
-	by := wall.Sub(now) - d.state.Ahead()
+	by := wall.Sub(now) - d.state.Clock.Ahead()
 	if by.Abs() < minClockStep || now.Sub(before) > minClockStep/2 { // or the process was stopped between the readings
 		return now
 	}
@@ -133,7 +133,7 @@ func (d *Dispatcher) deadline(t time.Time) time.Time {
 	if t != t.Round(0) {
 		return d.clock.at(t)
 	}
-	return t.Add(-d.state.Ahead())
+	return t.Add(-d.state.Clock.Ahead())
 }
 
 // expiryGrace extends the deadline of a loaded task by the expiry grace if it passed
@@ -165,7 +165,7 @@ func (d *Dispatcher) lapsed(r *task.Record) bool {
 
 // lapsedLocked is lapsed for callers that hold d.mu.
 func (d *Dispatcher) lapsedLocked(r *task.Record) bool {
-	lapsed, _ := d.state.Lapsed(d.now(), r)
+	lapsed, _ := d.state.Clock.Lapsed(d.now(), r)
 	return lapsed
 }
 
@@ -175,7 +175,7 @@ func (d *Dispatcher) forgettable(ctx context.Context, page []task.Record) (expir
 	now := d.now()
 	for i := range page {
 		d.mu.Lock()
-		lapsed, known := d.state.Lapsed(now, &page[i])
+		lapsed, known := d.state.Clock.Lapsed(now, &page[i])
 		d.mu.Unlock()
 		if !known { // the index does not contain the finishing time
 			r, err := restOf(d.opt.Store.Get(ctx, page[i].ID))

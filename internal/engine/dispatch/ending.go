@@ -103,7 +103,7 @@ func (d *Dispatcher) recordEnd(s *session, cause error, held int) {
 	}
 	reason := d.endReason(s, cause)
 	d.sessions.ended[reason]++
-	if _, draining := s.core.Held(); !draining && (reason == EndBroken || reason == EndSilent || reason == EndNotReading || reason == EndReplaced) {
+	if _, draining := s.core.Unfinished(); !draining && (reason == EndBroken || reason == EndSilent || reason == EndNotReading || reason == EndReplaced) {
 		d.sessions.loops.Lost(d.now(), crashloop.Session{
 			WorkerID: s.workerID, Address: s.core.Address, Functions: s.core.Functions, Joined: s.core.Joined(), Reason: string(reason),
 		})

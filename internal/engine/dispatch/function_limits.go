@@ -39,7 +39,7 @@ func (d *Dispatcher) applyLimits(name string) {
 	if !inFile {
 		l = d.limits.stored[name]
 	}
-	if l.Lined() && d.LineKind(name) == task.NoLine && d.state.HasCold(name) {
+	if l.Lined() && d.LineKind(name) == task.NoLine && d.state.Pager.HasCold(name) {
 		d.log.Warn("a function has more waiting tasks than are in memory; its key order or debounce applies only to tasks that are enqueued from now on", "function", name)
 	}
 	l.Defaults = d.applyDefaults(name, l.Defaults)
@@ -126,7 +126,7 @@ func (d *Dispatcher) changeLimits(name string, l task.FunctionLimits, changes []
 	if d.health.err != nil {
 		return was, nil, &StoreError{d.health.err}
 	}
-	if was = d.limits.stored[name]; l.Lined() && !was.Lined() && d.state.HasCold(name) {
+	if was = d.limits.stored[name]; l.Lined() && !was.Lined() && d.state.Pager.HasCold(name) {
 		return was, nil, ErrColdBacklog
 	}
 	if d.putLimits(name, l); d.opt.Store == nil {

@@ -133,7 +133,7 @@ func (d *Dispatcher) awaitAgain(f *fetch) bool {
 	}
 	ref, _ := d.state.Find(f.a.TaskID)
 	d.undoFetch(d.now(), f, errInputsOutdated, readRetryPause)
-	d.state.AwaitAgain(d.now(), ref, f.outdated)
+	d.state.Dependencies.AwaitAgain(d.now(), ref, f.outdated)
 	d.settle()
 	return true
 }

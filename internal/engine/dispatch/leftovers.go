@@ -10,7 +10,7 @@ import (
 // takeBack deletes a new task from the store with the returned write; see balance.Leftovers. The caller
 // holds d.mu.
 func (d *Dispatcher) takeBack(r *task.Record) *group {
-	d.state.Leftovers().Add(r.ID)
+	d.state.Writes.Leftovers().Add(r.ID)
 	d.committer.add(task.Change{Forget: r.ID, Unfinished: true, Seq: r.Seq})
 	return d.committer.join()
 }
@@ -19,7 +19,7 @@ func (d *Dispatcher) takeBack(r *task.Record) *group {
 // refuse. A repeat that joined one would be acknowledged and lost.
 func (d *Dispatcher) getLasting(ctx context.Context, ids []string) ([]task.Record, error) {
 	d.mu.Lock()
-	leftovers := d.state.Leftovers()
+	leftovers := d.state.Writes.Leftovers()
 	before := leftovers.Deletions()
 	d.mu.Unlock()
 	stored, err := d.opt.Store.GetMany(ctx, ids)

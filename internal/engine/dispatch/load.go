@@ -111,7 +111,7 @@ func (d *Dispatcher) restore(page []task.Record, l *loading) error {
 	claimUntil := l.began.Add(d.opt.ClaimWindow)
 	for i := range page {
 		d.prepare(&page[i], l)
-		d.state.Offer(d.state.Restore(l.began, &page[i], claimUntil))
+		d.state.Pager.Offer(d.state.Restore(l.began, &page[i], claimUntil))
 		l.tasks++
 	}
 	return nil

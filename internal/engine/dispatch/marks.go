@@ -64,7 +64,7 @@ func (m marks) restore(all []task.Orphan, mine func(*task.Orphan) bool) (others 
 	now := m.d.now()
 	for i := range all {
 		if o := &all[i]; mine(o) {
-			m.d.state.RestoreOrphan(now, o, now.Add(m.d.opt.ClaimWindow))
+			m.d.state.Orphans.Restore(now, o, now.Add(m.d.opt.ClaimWindow))
 		} else {
 			others = append(others, *o)
 		}
@@ -79,7 +79,7 @@ func (m marks) load(ctx context.Context) error {
 	d := m.d
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.state.KeepMarks(0)
+	d.state.Marks.Enable(0)
 	d.homes.orphans = m.restore(all, func(o *task.Orphan) bool {
 		tasks, _ := d.state.Presence(o.Function)
 		return !d.shared() || tasks > 0 && !o.Running || o.Ended < task.ListTime(d.opt.WallClock().Add(-strayAge))
@@ -90,7 +90,7 @@ func (m marks) load(ctx context.Context) error {
 // hold completes load. The caller holds Dispatcher.mu and must settle.
 func (m marks) hold(journals []task.Journal) {
 	if len(journals) > 0 {
-		m.d.state.KeepMarks(journals[0].ID)
+		m.d.state.Marks.Enable(journals[0].ID)
 	}
 	m.restore(m.d.homes.orphans, func(o *task.Orphan) bool {
 		return slices.ContainsFunc(journals, func(j task.Journal) bool { return j.ID == o.Journal })
@@ -112,7 +112,7 @@ func (m marks) adopt(ctx context.Context, journal uint32) error {
 // Unless there is an error, the caller must call end, without Dispatcher.mu, once it has added the page.
 func (m marks) lookUpStarts(ctx context.Context, page []*task.Record) (end func(), _ error) {
 	m.d.mu.Lock()
-	lookup := m.d.state.LookUpStarts(page)
+	lookup := m.d.state.KeepLatest.LookUpStarts(page)
 	m.d.mu.Unlock()
 	end = func() {
 		m.d.mu.Lock()
@@ -161,7 +161,7 @@ func (m marks) start(ctx context.Context, name string) (task.Start, error) {
 func (m marks) unwritten(name string) *task.Setting {
 	m.d.mu.Lock()
 	defer m.d.mu.Unlock()
-	if mark := m.d.state.PendingMark(name); mark != nil {
+	if mark := m.d.state.Marks.Pending(name); mark != nil {
 		return mark
 	}
 	for _, c := range slices.Backward(m.d.committer.extra) {

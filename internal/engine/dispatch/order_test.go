@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/quota"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
@@ -87,7 +87,7 @@ func TestEnqueue_StrictOrderAndARefusedTask_RefusesTheLaterOnesOfItsKey(t *testi
 func TestEnqueue_StrictOrderAndAFullQueue_GivesLaterTasksTheSameError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openOrdered(t, Options{Store: newStore()})
-		d.LimitOwners(balance.OwnerLimits{Bytes: 10_000}, nil)
+		d.LimitOwners(quota.Limits{Bytes: 10_000}, nil)
 		batch := keyed("a1", "a2", "b1")
 		batch[0].Task.Payload = make([]byte, 10_000)
 		for i := range batch {

@@ -23,7 +23,7 @@ func (d *Dispatcher) Outdated(ctx context.Context, r *task.Record) (bool, error)
 		return r.Reason() == task.CancelSuperseded, nil
 	}
 	d.mu.Lock()
-	submitted := d.state.NewerSubmitted(r)
+	submitted := d.state.KeepLatest.NewerSubmitted(r)
 	d.mu.Unlock()
 	if submitted {
 		return true, nil
@@ -67,11 +67,11 @@ func (n newerTasks) mayOutdateChild(ctx context.Context, r *task.Record) (bool, 
 func (n newerTasks) watch(r *task.Record) (w *balance.ArrivalWatch, stop func()) {
 	n.d.mu.Lock()
 	defer n.d.mu.Unlock()
-	w = n.d.state.WatchArrivals(&r.Task)
+	w = n.d.state.KeepLatest.WatchArrivals(&r.Task)
 	return w, func() {
 		n.d.mu.Lock()
 		defer n.d.mu.Unlock()
-		n.d.state.EndWatch(w)
+		n.d.state.KeepLatest.EndWatch(w)
 	}
 }
 

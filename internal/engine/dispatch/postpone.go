@@ -26,7 +26,7 @@ func (d *Dispatcher) postpone(c *task.Change, i int, v task.Verdict) {
 		p.why, p.ids = errors.New(v.Reason), map[string]struct{}{}
 	}
 	p.ids[c.Record.ID] = struct{}{}
-	d.state.Postponed(i)
+	d.state.Writes.Postponed(i)
 }
 
 // withhold takes the outcomes and acknowledgements of the postponed tasks out of a written group.

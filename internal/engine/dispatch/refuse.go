@@ -53,9 +53,9 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 	ref, _ := d.state.Find(id)
 	var kind balance.Refusal
 	if v.Code == task.Conflict && !c.New {
-		kind = d.state.Superseded(now, i)
+		kind = d.state.Writes.Superseded(now, i)
 	} else {
-		kind = d.state.Refused(now, i, v.Reason)
+		kind = d.state.Writes.Refused(now, i, v.Reason)
 	}
 	if kind == balance.Outdated {
 		return

@@ -19,7 +19,7 @@ const MaxLinkTasks = 1024
 func (s *session) SetSlots(slots int) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	s.d.state.SetSlots(s.d.now(), s.core, slots-s.core.Occupied())
+	s.d.state.Handovers.SetSlots(s.d.now(), s.core, slots-s.core.Occupied())
 	s.d.settle()
 }
 
@@ -31,7 +31,7 @@ func (s *session) Return(tokens []uint64) {
 			s.d.trails.attemptEnded(s, token, AttemptEnd{Kind: NotSent, Reason: balance.ErrNoFreeSlot.Error()})
 		}
 	}
-	s.d.state.Return(s.d.now(), s.core, tokens)
+	s.d.state.Handovers.Return(s.d.now(), s.core, tokens)
 	s.d.settle()
 }
 
@@ -43,7 +43,7 @@ func (s *session) Lost(losses []Loss) {
 		if s.d.trails != nil {
 			s.d.trails.attemptEnded(s, l.Token, AttemptEnd{Kind: WorkerLost, Reason: "worker " + l.WorkerID + " was lost"})
 		}
-		s.d.state.Lose(now, s.core, l)
+		s.d.state.Handovers.Lose(now, s.core, l)
 	}
 	s.d.settle()
 }

@@ -68,7 +68,7 @@ func (d *Dispatcher) runRetention(ctx context.Context) {
 // fails, the walk starts again; the committer reports the failure.
 func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	d.mu.Lock()
-	at := d.state.Forgettable(d.now())
+	at := d.state.Clock.Forgettable(d.now())
 	d.committer.replaced = replacedOutcomes{}
 	d.mu.Unlock()
 	after, step := r.next, r.step
@@ -103,7 +103,7 @@ func (d *Dispatcher) withoutLapsed(page []task.Record) []task.Record {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, kept := d.now(), page[:0]
-	if d.state.KeptAt(now).Equal(d.state.Forgettable(now)) {
+	if d.state.Clock.KeptAt(now).Equal(d.state.Clock.Forgettable(now)) {
 		return page
 	}
 	for i := range page {

@@ -203,7 +203,7 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 	if x.Wait != nil && !slices.ContainsFunc(x.answer.Children, func(c Enqueuing) bool { return c.Err != nil }) {
 		x.wait, x.answer.Err = v.Wait(x.Wait)
 	}
-	x.mark, h.applied = v.Mark(), append(h.applied, x)
+	x.mark, h.applied = v.Position(), append(h.applied, x)
 }
 
 // decideWaits decides those that are over or should not be held. It returns when to look at the others
@@ -214,9 +214,9 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 		case x.wait == nil:
 		case v.Over(x.wait):
 			x.ended = v.Deliver(x.wait)
-			x.answer.Ready, x.wait, x.mark = true, nil, v.Mark()
+			x.answer.Ready, x.wait, x.mark = true, nil, v.Position()
 		case !h.suspending:
-			hold := min(v.Hold(x.wait), holdCheck)
+			hold := min(v.KeepSlot(x.wait), holdCheck)
 			if h.suspending = hold == 0; again == 0 || hold < again {
 				again = hold
 			}

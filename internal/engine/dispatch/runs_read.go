@@ -67,7 +67,7 @@ func (r *runs) neededSaves(e *balance.Effect) *runFetch {
 func (r *runs) readOutcomes(h *handlerSaves, x *saving) {
 	h.reading = x
 	t := r.d.state.Record(h.ref)
-	a := Assignment{TaskID: t.ID, Deadline: time.Now().Add(t.Deadline.Sub(r.d.state.Wall(r.d.now())))}
+	a := Assignment{TaskID: t.ID, Deadline: time.Now().Add(t.Deadline.Sub(r.d.state.Clock.At(r.d.now())))}
 	r.d.reader.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(r.d.reader.ctx, r.d.opt.ReadLimit)
 		defer cancel()

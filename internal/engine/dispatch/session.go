@@ -311,7 +311,7 @@ func (s *session) Next(f *Frame) error {
 func (s *session) Detach(cause error) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	if held, draining := s.core.Held(); errors.Is(cause, ErrLeft) && held > 0 && !draining {
+	if held, draining := s.core.Unfinished(); errors.Is(cause, ErrLeft) && held > 0 && !draining {
 		cause = ErrGone
 	}
 	s.d.endLocked(cause, s)
@@ -336,7 +336,7 @@ func (d *Dispatcher) endLocked(cause error, all ...*session) {
 		}
 		s.err = cause
 		close(s.ended)
-		held, _ := s.core.Held()
+		held, _ := s.core.Unfinished()
 		d.recordEnd(s, cause, held)
 	}
 	if len(leaving) == 0 || cause == ErrReplaced { // ErrReplaced: settle is already running

@@ -36,7 +36,7 @@ func (d *Dispatcher) readShelves(ctx context.Context) ([]task.ShelfCount, error)
 		return nil, &StoreError{err}
 	}
 	d.shelves.enabled = true
-	d.state.UseShelves()
+	d.state.Pager.Enable()
 	return counts, nil
 }
 
@@ -46,7 +46,7 @@ func (d *Dispatcher) countShelves(ctx context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil && d.shelves.enabled && !d.phase.closed {
-		d.state.SetShelves(d.now(), counts)
+		d.state.Pager.SetShelves(d.now(), counts)
 		d.settle()
 	}
 	return err
@@ -67,7 +67,7 @@ func (d *Dispatcher) recountIfAsked() {
 		return
 	}
 	d.mu.Lock()
-	d.state.SetBesideOlder(d.opt.BesideOlder != nil && d.opt.BesideOlder())
+	d.state.Pager.SetBesideOlder(d.opt.BesideOlder != nil && d.opt.BesideOlder())
 	asked := d.shelves.recounts
 	d.shelves.recounts = nil
 	retry := !d.shelves.enabled && d.now().Sub(d.shelves.triedAt) >= shelvesRetry
@@ -113,7 +113,7 @@ func (d *Dispatcher) adoptShelves(ctx context.Context) (tasks int, err error) {
 // not run yet. After a failure the remaining tasks stay in memory.
 func (d *Dispatcher) coolLoaded() {
 	d.mu.Lock()
-	writes := d.shelves.enabled && d.health.err == nil && d.state.Changed()
+	writes := d.shelves.enabled && d.health.err == nil && d.state.Writes.Pending()
 	d.mu.Unlock()
 	if writes {
 		_, _, _ = d.commit(nil, false) // it has logged the error, and the committer tries again

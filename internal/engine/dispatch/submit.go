@@ -92,7 +92,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	for i := range batch {
 		b := &batch[i]
 		_, hasHome := homes[b.Task.Function]
-		if b.Task.Foreign == 0 && (hasHome || d.state.MustStore(b.Task.Function)) {
+		if b.Task.Foreign == 0 && (hasHome || d.state.KeepLatest.MustStore(b.Task.Function)) {
 			d.promoter.submit(w, b, &d.account)
 			continue
 		}
@@ -107,7 +107,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		if b.Bidder == 0 {
 			ref, err = d.state.Submit(now, &b.Task)
 		} else {
-			ref, err = d.state.SubmitReserved(now, &b.Task, b.Bidder)
+			ref, err = d.state.Bidding.SubmitReserved(now, &b.Task, b.Bidder)
 		}
 		if err != nil {
 			b.Err = err

@@ -1,0 +1,122 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// admission decides whether a new task is accepted. It changes no task.
+//
+//	checkLimits         the order of the questions, the quotas, and the limits on submitted tasks
+//	admit               the limits of the function: keys, rates, time (admission_limits.go)
+//	checkDurableLimits  the numbers of durable tasks (admission_durable.go)
+//	admitMemory         bytes of memory (admission_memory.go)
+type admission struct {
+	core *State
+
+	// surplus counts warm tasks that have come in beyond Options.MaxWarmTasks without asking: by a start, an
+	// adoption, an overdraft or a lower limit. They take none of the headroom.
+	surplus int
+	// lastFull is the last error of queueFull.
+	lastFull *QueueFullError
+}
+
+// checkLimits returns an error if the task exceeds a limit. A task for which a session
+// is free does not count as waiting.
+func (ad *admission) checkLimits(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
+	name := t.Function
+	if f != nil && (f.queue.limits != nil || t.Key != "") {
+		if err := ad.admit(now, t, f, free); err != nil {
+			return err
+		}
+	}
+	if t.Overdraft {
+		return nil
+	}
+	if t.Owner != "" {
+		if err := ad.checkOwnerLimits(t.Owner, bytes); err != nil {
+			return err
+		}
+	}
+	if t.Durable != nil {
+		return ad.checkDurableLimits(t, f)
+	}
+	if ad.core.counts.bytes+bytes > ad.core.opt.MaxBytes {
+		return ad.queueFull("bytes in all tasks that wait or run", "", ad.core.opt.MaxBytes)
+	}
+	if free != nil {
+		return nil
+	}
+	var all, own backlog
+	var key *keyQueue
+	if f != nil {
+		all = f.queue.backlog
+		if h := f.queue.find(t.Owner); h != nil {
+			own = h.backlog
+			if t.Key != "" {
+				key, h.usesKeys = h.byKey[t.Key], true
+			} else if h.usesKeys {
+				key = &h.keyless
+			}
+		}
+	}
+	if ad.core.counts.queued+ad.core.counts.scheduled-ad.core.counts.waitingDurables() >= ad.core.opt.MaxQueuedTasks {
+		return ad.queueFull("tasks waiting", "", ad.core.opt.MaxQueuedTasks)
+	}
+	tasks, size := ad.core.opt.MaxFunctionQueuedTasks, ad.core.opt.MaxFunctionQueuedBytes
+	switch {
+	case all.submitted >= tasks:
+		return ad.queueFull("tasks waiting for function ", name, tasks)
+	case all.submittedBytes+bytes > size:
+		return ad.queueFull("bytes waiting for function ", name, size)
+	case exceedsFairShare(t.Owner, own.submitted, all.submitted, tasks):
+		return ad.queueFull("tasks, the last for principals with few, waiting for function ", name, tasks)
+	case exceedsFairShare(t.Owner, own.submittedBytes, all.submittedBytes+bytes, size):
+		return ad.queueFull("bytes, the last for principals with few, waiting for function ", name, size)
+	case key != nil && exceedsKeyShare(t.Owner, key.submitted, own.submitted, tasks-all.submitted):
+		return ad.queueFull("tasks, the last for keys with few, waiting for function ", name, tasks)
+	case key != nil && exceedsKeyShare(t.Owner, key.submittedBytes, own.submittedBytes, size-all.submittedBytes-bytes):
+		return ad.queueFull("bytes, the last for keys with few, waiting for function ", name, size)
+	}
+	return nil
+}
+
+// checkOwnerLimits returns an error if the task exceeds a limit of its owner.
+func (ad *admission) checkOwnerLimits(owner string, bytes int) error {
+	l, has := ad.core.Quotas.LimitsOf(owner), ad.core.Quotas.UsageOf(owner)
+	switch {
+	case l.Tasks > 0 && has.Tasks >= l.Tasks:
+		return ad.ownerFull("tasks without an outcome of principal ", owner, l.Tasks)
+	case l.Bytes > 0 && has.Bytes+bytes > l.Bytes:
+		return ad.ownerFull("bytes in tasks without an outcome of principal ", owner, l.Bytes)
+	}
+	return nil
+}
+
+// ownerFull returns the error for a task that exceeds a limit of its owner.
+func (ad *admission) ownerFull(limit, owner string, most int) error {
+	e := ad.queueFull(limit, owner, most)
+	if !e.Own { // avoid a data race: the error is shared once Own is set
+		e.Own = true
+	}
+	return e
+}
+
+// admitDependencies returns an error if a new task has more dependencies than there is room for.
+func (ad *admission) admitDependencies(t *task.Task) error {
+	if most := max(dependenciesPerTask*ad.core.opt.MaxDurableTasks, task.MaxDependencies); t.Open() > 0 && ad.core.Dependencies.open+t.Open() > most {
+		return ad.queueFull("open dependencies of waiting tasks", "", most)
+	}
+	return nil
+}
+
+// fitsForeignReserve reports whether a foreign task gets in whatever the limits and quotas are. The tasks
+// that fill these may wait for it, and its owner may have no other worker. One task of any size fits.
+func (ad *admission) fitsForeignReserve(bytes int) bool {
+	most := ad.core.opt.MaxBytes
+	if ad.core.opt.MaxMemory > 0 {
+		most = min(most, ad.core.opt.MaxMemory)
+	}
+	return ad.core.counts.foreignBytes == 0 || ad.core.counts.foreignBytes+bytes <= most/16
+}

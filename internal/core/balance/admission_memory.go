@@ -1,0 +1,68 @@
+package balance
+
+import (
+	"reparto/internal/core/balance/ledger"
+	"reparto/internal/core/task"
+)
+
+// admitMemory returns an error if there is no memory for another task. f may be nil.
+//
+// Tasks that can become cold, and those of a function, an owner or a key that holds little, may exceed
+// the limit by an eighth. Attempts grow without asking, so they don't count against that headroom.
+func (ad *admission) admitMemory(t *task.Task, f *function) error {
+	most := ad.core.opt.MaxMemory
+	if most == 0 {
+		return nil
+	}
+	m, need, awaited := ad.core.Memory(), 0, t.Open()*task.DependencyBytes
+	if t.Durable == nil {
+		need = t.Bytes()
+	} else { // its payload leaves memory with the write
+		need = costOf(t, f).total() + awaited
+	}
+	// The rest of the memory is for the tasks themselves, which must get there to end a wait.
+	if all := awaited + ad.core.outside.Awaited*task.DependencyBytes; awaited > 0 && all > most/4 && (all > most/4+most/16 || !ad.usesLittle(t, f, need)) {
+		return ad.queueFull(limitAwaited, "", most/4/task.DependencyBytes)
+	}
+	used := m.total() + ad.core.outside.Bytes + need
+	if used <= most {
+		return nil
+	}
+	over := used - m.Attempts - ad.core.outside.Reserved - most
+	cools := t.Durable != nil && ad.core.Pager.enabled && f != nil && !willBePinned(t, f)
+	if cools && over <= most/16 || over <= most/8 && ad.usesLittle(t, f, need) {
+		return nil
+	}
+	if t.Overdraft && over <= overdraftBytes(t, most, need) {
+		return nil
+	}
+	return ad.queueFull(limitMemory, "", most)
+}
+
+// usesLittle reports whether the function, the owner or the key of a task is below its share of the
+// headroom. The last task may exceed the share, so that one of any size gets in.
+func (ad *admission) usesLittle(t *task.Task, f *function, need int) bool {
+	share := ad.core.opt.MaxMemory / 32
+	if f == nil || f.charged+f.queue.submittedBytes+f.queue.named*keyBytes < share {
+		return true
+	}
+	if t.Owner != "" && ad.core.Quotas.UsageOf(t.Owner).Bytes < share {
+		return true
+	}
+	return t.Durable != nil && ad.keyHasFew(t, f, share/need)
+}
+
+// hasRoomForNames reports whether the ledger of e may grow. Runs must go on to free their memory, so they
+// may use more of the headroom than a backlog, and small ones all of it; see admitMemory.
+func (ad *admission) hasRoomForNames(e *entry, names int) bool {
+	m, most := ad.core.Memory(), ad.core.opt.MaxMemory
+	over := m.total() - m.Attempts + ad.core.outside.Bytes - ad.core.outside.Reserved + names*ledger.NameBytes - most
+	return most == 0 || over <= most/12 || over <= most/8 && e.task.Run().Names+names < smallRun
+}
+
+// overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a
+// sixteenth, or by itself. It grows with the level, so that children can't block grandchildren.
+func overdraftBytes(t *task.Task, limit, size int) int {
+	level, most := max(int(t.Parent().Depth), 1), limit/16
+	return max(most-most>>level, level*size)
+}

@@ -1,0 +1,95 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// assign gives a queued task to a session with a free slot.
+func (s *State) assign(now time.Time, e *entry, ses *Session) {
+	k := e.key
+	e.fn.queue.charge(k, e)
+	s.passUrgentTurns(e, ses)
+	s.countAttempt(now, k, e)
+	s.leaveState(e)
+	s.startAttempt(now, e, ses)
+	e.current.key = k
+	s.KeepLatest.started(now, e)
+}
+
+// assignUnqueued gives a new task to a session with a free slot, without queueing it.
+func (s *State) assignUnqueued(now time.Time, e *entry, ses *Session) {
+	s.become(e, task.Queued)
+	k := e.fn.queue.findOrAddKey(e)
+	e.fn.queue.charge(k, e)
+	s.startAttempt(now, e, ses)
+	if e.foreign() {
+		e.fn.queue.dropIfIdle(k)
+		return
+	}
+	s.countAttempt(now, k, e)
+	e.current.key = k
+}
+
+// startAttempt assigns a task that is in no queue to a session with a free slot.
+func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
+	e.attempt++
+	if e.foreign() {
+		s.countForeign(e)
+	} else {
+		s.updateSubmitCredit(e.d != nil)
+		if e.attempt > 1 && !e.continues() {
+			e.fn.totals.Retried++
+			s.measures.All.Retried++
+		}
+		e.fn.measure.Dispatched(now, now.Sub(e.due))
+	}
+	a := s.assignments.add(ses, int(e.attempt), now, false)
+	s.assignments.giveToken(a, s.tasks.nextGeneration())
+	a.trial = e.suspect()
+	if e.d != nil {
+		e.d.unsent = true // until Posted
+		e.began(s.Clock.At(now), a)
+	}
+	s.run(e, a)
+	if a.trial {
+		ses.setTrial(a)
+	}
+	if ses.remote() {
+		s.Handovers.count(e)
+	}
+	ses.advanceTurn(e)
+	x := s.addEffect(Assign, e)
+	x.Ref, x.Session, x.Token, x.Attempt = e.ref, ses, a.token, int(a.attempt)
+	w := &x.Task
+	w.Function, w.Payload, w.Blob, w.Metadata = e.task.Function, e.task.Payload, e.task.Blob, e.task.Metadata
+	w.Key, w.Priority = e.task.Key, uint8(e.task.Priority)
+	w.Deadline, w.TakesBlob = e.task.Deadline, e.task.TakesBlob || e.d != nil
+	if limit := e.task.AttemptTimeout; limit > 0 {
+		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
+	}
+	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
+	w.After, w.HasSaves = e.task.After(), e.task.HasSaves && e.d != nil
+	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0
+	if e.d != nil && e.d.absent {
+		w.Absent, w.Size = true, e.size
+	}
+	if ses.remote() {
+		w.Origin = ses.originOf(e)
+	}
+}
+
+// run makes a the current assignment of e. Call leaveState before.
+func (s *State) run(e *entry, a *assignment) {
+	s.become(e, task.Running)
+	e.current = a
+	e.fn.running++
+	s.counts.running++
+	e.awaitedAttempt = 0
+	if e.d != nil {
+		s.counts.runningDurables++
+	}
+	a.entry = e
+	s.setTimer(e)
+}

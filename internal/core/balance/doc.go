@@ -1,0 +1,68 @@
+// Package balance decides which worker gets which task.
+//
+// State is a value: no goroutine, no lock, no clock. The caller reports facts, each with the time at which it
+// happened (Submit, Join, Result, Leave, Tick, …), then takes the effects that follow and carries them out in order:
+//
+//	ref, err := s.Submit(now, t)
+//	s.EndFacts(now)
+//	for _, e := range s.Take() {
+//		switch e.Kind { case balance.Assign: …; case balance.Finish: … }
+//	}
+//	wake, ok := s.NextDeadline() // and call Tick then
+//
+// A task that Submit has accepted gets exactly one Finish. Among the sessions that offer its function and have a
+// free slot, the next one in the ring gets the task at the head of the function's queue. No session ever holds more
+// assignments than it has slots. Check verifies these rules, and the invariants of all fields.
+//
+// # The life of a task
+//
+//  1. Submit asks admission, which looks at the limits, the owner's quota and the memory. The task becomes an entry.
+//  2. It is SCHEDULED while it has waits, such as a delay, dependencies or its turn in a line (waits.go).
+//  3. Without waits it is QUEUED in its function's fairQueue. Owners take turns there, then their keys, and the
+//     tasks of a key go by rank. A gate takes a key or the function out of the turns while it is at a limit.
+//  4. State.next finds the task whose turn it is, the ring finds a free session, and mayStart has the last word
+//     (assign.go). The task is RUNNING, with an assignment that occupies a slot.
+//  5. While it runs, its handler may save steps and start children through a Saver, which keeps a ledger.
+//  6. Result gives it an outcome (finish.go), or a wait: a backoff, a sleep, or its children. If its session ends
+//     first, it waits for its worker to come back, and then for a backoff (leave.go).
+//
+// Each change of a durable task goes through Writes. With a write, the Pager may move a waiting task out of memory,
+// unless it is pinned. Restore brings tasks back: from a shelf, at a start, or in an Adoption.
+//
+//	state      entry.waitsFor   where it is                         what ends that
+//	SCHEDULED  not empty        only in the tables, or on a shelf   endWait
+//	QUEUED     empty            in a queue, or on a shelf           assign; mayStart may give it a wait instead
+//	RUNNING    empty            in an assignment of a session       Result, Leave, its attempt's timeout
+//	finished   empty            in the tables until it is written   Writes.Written; a repeat may keep it longer
+//
+// Its deadline or Cancel end a task in any state. Explain reports why a task is not running.
+//
+// # Other balancers
+//
+// They take part as remote sessions, which get the tasks that no worker here takes in time (Handovers), and as
+// owners of foreign tasks, which run here at once or not at all (foreign.go). Bidding shares the slots between them.
+//
+// # Words
+//
+// The manual's glossary has the words that users see. These are the others:
+//
+//   - abridge: to drop from memory what the store has of a task's earlier attempts.
+//   - headroom: by how much functions, owners and keys with few tasks may exceed a limit that others have filled.
+//   - hold: task.WaitCancel, which keeps a task from starting until a bulk action has cancelled it.
+//   - leftover: a task that a write has stored, and that was refused all the same. The next write deletes it.
+//   - line: the tasks of one key under a key order, a debounce or keep-first. Only the first may run.
+//   - mark: a small stored fact that outlasts a task, such as an orphan or the newest start of a key.
+//   - orphan: an attempt that the balancer has ended, and whose handler may still run.
+//   - rank: the time from which a task may run, shifted by its priority. The lowest goes first.
+//   - rival: under keep-latest, one of the unfinished tasks of a key.
+//   - room: how much more fits below a limit.
+//   - shelf: cold tasks that are counted together.
+//   - standing: how sure a task is to run, and so which others it may replace.
+//   - suspect: a task whose worker was lost while it ran. It is on trial while it runs apart from other suspects.
+//   - unsettled: a durable task without an outcome on disk.
+//
+// # Cost
+//
+// Each call about one task or session costs at most O(log n) in tasks, keys and sessions, plus a step for each
+// function that the session offers. Only Join and new keys allocate once the tables have grown to size.
+package balance

@@ -1,0 +1,62 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/balance/measure"
+	"reparto/internal/core/balance/ring"
+	"reparto/internal/core/task"
+)
+
+// function holds the waiting tasks of one function and the sessions that offer it.
+type function struct {
+	name  string
+	queue fairQueue          // its QUEUED tasks, and its limits
+	ring  ring.Ring[Session] // the sessions that offer it
+
+	// These count its tasks, cold ones included.
+	tasks      int // without an outcome
+	running    int
+	waiting    int // SCHEDULED
+	dependents int // those of them with task.WaitDependencies
+	charged    int // the sum of the charges of its durable tasks in memory
+
+	// While either is set, none of its tasks is assigned.
+	paused  bool
+	loading bool // see State.SetLoading
+
+	// fitWaitEnds is until when a task that is too large for all sessions waits for one that accepts it.
+	fitWaitEnds time.Time
+	// handoverAt is when a task may go to a remote session. It is zero unless Handovers lists the function.
+	handoverAt time.Time
+
+	lines   *lineTable            // nil without a key order, a debounce or task.KeepFirst
+	rivals  *rivalTable           // nil without task.KeepLatest
+	shelves map[task.Shelf]*shelf // its cold tasks
+
+	submitted, finished measure.Rate
+	totals              measure.Totals   // since it came into use
+	measure             *measure.Measure // its own, or the common one
+}
+
+func (s *State) function(name string) *function {
+	f := s.functions[name]
+	if f == nil {
+		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys, allKeys: &s.counts.keys}}
+		f.measure = s.measures.For(name, s.opt.MaxMeasured, func(other string) bool { return s.functions[other] != nil })
+		s.functions[name] = f
+		s.functionsInOrder.Add(name)
+	}
+	return f
+}
+
+// dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
+// so that names use memory only while they are needed.
+func (s *State) dropIfUnused(f *function) {
+	if f.ring.Len() == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && !f.loading && f.queue.limits == nil && s.functions[f.name] == f {
+		delete(s.functions, f.name)
+		if f.measure != &s.measures.Common {
+			f.measure.Totals = f.measure.Totals.Plus(f.totals, 1)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package ledger
+
+import "reparto/internal/core/task"
+
+// OpenChildren returns the indices of the names that are Open, in ascending order.
+func (l *Ledger) OpenChildren() (indices []int) {
+	for i := range l.names {
+		if l.names[i].Open() {
+			indices = append(indices, i)
+		}
+	}
+	return indices
+}
+
+// EndChild saves the outcome of an open child. It reports whether that ends a wait of Await.
+func (l *Ledger) EndChild(index int, end *task.Ending) (waitIsOver bool) {
+	l.names[index].State = end.State
+	l.notes.add(task.Note{Name: task.OutcomeNote(index), Body: end.Note})
+	for _, needed := range l.awaited[index] {
+		*needed--
+		waitIsOver = waitIsOver || *needed == 0
+	}
+	delete(l.awaited, index)
+	return waitIsOver
+}
+
+// RestartChild saves that the handler must start an open child again. It reports whether Await had a wait
+// for it, which is then over.
+func (l *Ledger) RestartChild(index int) (waitIsOver bool) {
+	l.names[index].Restart = true
+	l.rewriteChild(index)
+	waitIsOver = len(l.awaited[index]) > 0
+	delete(l.awaited, index)
+	return waitIsOver
+}
+
+// RestartChildren is for a task that was retried by hand. Its handler starts all children again that may not
+// have succeeded, except those after whose failure it went on to save something. It returns the indices of the
+// children whose outcomes it has deleted.
+func (l *Ledger) RestartChildren() (forgotten []int) {
+	for i := range l.names {
+		n := &l.names[i]
+		if n.failed() && (n.Seen == 0 || int(n.Seen) == len(l.names)) {
+			n.State, n.Seen = task.None, 0
+			l.notes.add(task.Note{Name: task.OutcomeNote(i)})
+			forgotten = append(forgotten, i)
+		}
+		if n.Open() {
+			l.RestartChild(i)
+		}
+	}
+	return forgotten
+}
+
+// MarkSeen saves that a wait has returned the failure of a child to the handler. It reports whether that is
+// new; for a child that has not failed it is not.
+func (l *Ledger) MarkSeen(index int) (changed bool) {
+	n := &l.names[index]
+	if !n.failed() || n.Seen != 0 {
+		return false
+	}
+	n.Seen = int32(len(l.names))
+	l.rewriteChild(index)
+	return true
+}
+
+// rewriteChild writes the note of a child again.
+func (l *Ledger) rewriteChild(index int) {
+	step := l.names[index].Step
+	step.Value = []byte(l.names[index].ChildID)
+	l.notes.add(step.Note(index))
+}
+
+// Await begins waits for children, and saves them. It returns false instead if one of them is over, or needs
+// a child to be started again.
+func (l *Ledger) Await(waits []task.ChildWait) bool {
+	if !l.AwaitStored(waits) {
+		return false
+	}
+	if len(waits) > 0 {
+		l.notes.add(task.WaitsNote(waits))
+	}
+	return true
+}
+
+// AwaitStored is Await for waits that are saved already.
+func (l *Ledger) AwaitStored(waits []task.ChildWait) bool {
+	awaited := map[int][]*int{}
+	for _, w := range waits {
+		needed := new(int)
+		for _, i := range w.Children {
+			if n := &l.names[i]; n.Open() {
+				awaited[i] = append(awaited[i], needed)
+				*needed++
+			} else if w.Any || n.Restart {
+				return false
+			}
+		}
+		if *needed == 0 {
+			return false
+		}
+		if w.Any {
+			*needed = 1
+		}
+	}
+	l.awaited = awaited
+	return true
+}
+
+// EndAwait ends all waits of Await.
+func (l *Ledger) EndAwait() { l.awaited = nil }
+
+// Awaited returns for how many children there are waits.
+func (l *Ledger) Awaited() int { return len(l.awaited) }
+
+// AwaitedIDs returns the IDs of these children, in any order.
+func (l *Ledger) AwaitedIDs() (ids []string) {
+	for i := range l.awaited {
+		ids = append(ids, l.names[i].ChildID)
+	}
+	return ids
+}

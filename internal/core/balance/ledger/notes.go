@@ -1,0 +1,63 @@
+package ledger
+
+import "reparto/internal/core/task"
+
+// Notes holds the changed notes of a task until they are on disk. They are written with its record.
+type Notes struct {
+	notes   []task.Note // changed, and not known to be on disk
+	saving  int         // how many of them the last Take returned
+	written uint64      // counts those that were before them
+	// journalBytes is the memory of those notes that belong to the journal. The others are counted with
+	// their saves, but the record of a result has none.
+	journalBytes int
+}
+
+// queuedNoteBytes is the memory of a note beside its body.
+const queuedNoteBytes = 64
+
+// AddRecord queues the note of a record of the journal. An empty record deletes it.
+func (q *Notes) AddRecord(index int, record []byte) {
+	q.notes = append(q.notes, task.Note{Name: task.JournalNote(index), Body: record})
+	q.journalBytes += queuedNoteBytes + len(record)
+}
+
+// Take appends the notes that must be written. It does so again until Saved is called.
+func (q *Notes) Take(to []task.Note) []task.Note {
+	q.saving = len(q.notes)
+	return append(to, q.notes...)
+}
+
+// Saved records that the notes of the last Take are on disk, and reports whether there were any.
+func (q *Notes) Saved() bool {
+	if q.saving == 0 {
+		return false
+	}
+	for _, n := range q.notes[:q.saving] {
+		if n.InJournal() {
+			q.journalBytes -= queuedNoteBytes + len(n.Body)
+		}
+	}
+	q.written += uint64(q.saving)
+	q.notes = append([]task.Note(nil), q.notes[q.saving:]...)
+	q.saving = 0
+	return true
+}
+
+func (q *Notes) add(n task.Note) { q.notes = append(q.notes, n) }
+
+// Untaken reports whether notes were added since the last Take.
+func (q *Notes) Untaken() bool { return len(q.notes) > q.saving }
+
+// Written reports whether all notes before a Mark are on disk.
+func (q *Notes) Written(mark uint64) bool { return q.written >= mark }
+
+// Mark stands for all notes that were added so far.
+func (q *Notes) Mark() uint64 { return q.written + uint64(len(q.notes)) }
+
+// Memory returns what the queue adds to the charge of its task, in bytes. It accepts nil.
+func (q *Notes) Memory() int {
+	if q == nil {
+		return 0
+	}
+	return queuedNoteBytes + q.journalBytes
+}

@@ -1,0 +1,49 @@
+package measure
+
+import "reparto/internal/core/task"
+
+// Totals count what has happened to one function's tasks.
+type Totals struct {
+	Submitted, Succeeded, Failed, Cancelled, Expired, Retried int64
+	// Lost counts attempts that were lost with their worker, except those that end
+	// because the balancer stops.
+	Lost int64
+	// HandedOver counts assignments to other balancers, and Returned those of them for
+	// which there was no free slot.
+	HandedOver, Returned int64
+	// Foreign counts the tasks of other balancers that were assigned here. No other total
+	// includes them.
+	Foreign int64
+	// Superseded counts the cancelled tasks that a newer one of their key replaced.
+	Superseded int64
+}
+
+// Count counts an outcome.
+func (t *Totals) Count(state task.State) {
+	switch state {
+	case task.Succeeded:
+		t.Succeeded++
+	case task.Failed:
+		t.Failed++
+	case task.Cancelled:
+		t.Cancelled++
+	case task.Expired:
+		t.Expired++
+	}
+}
+
+// Plus adds the counts of o, multiplied by times.
+func (t Totals) Plus(o Totals, times int64) Totals {
+	t.Submitted += times * o.Submitted
+	t.Succeeded += times * o.Succeeded
+	t.Failed += times * o.Failed
+	t.Cancelled += times * o.Cancelled
+	t.Expired += times * o.Expired
+	t.Retried += times * o.Retried
+	t.Lost += times * o.Lost
+	t.HandedOver += times * o.HandedOver
+	t.Returned += times * o.Returned
+	t.Foreign += times * o.Foreign
+	t.Superseded += times * o.Superseded
+	return t
+}

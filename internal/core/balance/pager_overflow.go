@@ -1,0 +1,124 @@
+package balance
+
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Each key in use costs memory, even if its tasks are cold. When there is none left, further tasks
+// of an owner share one shelf for each priority, the overflow. They leave it in order of arrival,
+// as memory becomes free, and only then take part in the turns of their keys.
+//
+// The overflow is the queue of a key that never has a turn. While it exists, all later tasks of
+// the owner are parked there, so that none overtakes an earlier one of its key.
+
+// overflowKey is the name of that key. No task can have it.
+const overflowKey = "\x00"
+
+// parked reports whether e waits behind an overflow.
+func (e *entry) parked() bool { return e.state == task.Queued && e.key.name == overflowKey }
+
+func (e *entry) overflow() *shelf {
+	name := e.queueShelf()
+	name.Key = overflowKey
+	return e.fn.shelves[name]
+}
+
+// belongsInOverflow reports whether a queued task should leave the queue of its key for the overflow. That
+// costs fairness, so it does not happen if all tasks that may be accepted fit into memory.
+func (pg *Pager) belongsInOverflow(e *entry, pressure int) bool {
+	cameFromThere := e.d.cold != nil && e.d.cold.Shelf.Key == overflowKey
+	return pressure >= threeQuarters(pg.core.opt.MaxWarmTasks) && e.task.Key != "" && !cameFromThere &&
+		(e.d.offered || max(pg.core.admission.maxDurable(), pg.core.counts.durables) > pg.core.opt.MaxWarmTasks)
+}
+
+// openOverflow parks a task that the present write puts into an overflow.
+func (pg *Pager) openOverflow(e *entry, name task.Shelf) {
+	if !e.parked() {
+		sh := pg.openShelf(e.fn, name, pg.placeOf(e), nil)
+		e.fn.queue.remove(e)
+		sh.park(e)
+	}
+}
+
+// parkIfBehind puts a task that becomes QUEUED behind its overflow, and reports whether there is one.
+func (pg *Pager) parkIfBehind(e *entry) bool {
+	if len(pg.overflows) == 0 || e.d == nil || e.task.Key == "" || pg.loadingBytes > 0 || pinned(e).lasting() {
+		return false
+	}
+	sh := e.overflow()
+	if sh == nil || e.before(sh.placeholder) {
+		return false
+	}
+	sh.park(e)
+	return true
+}
+
+// park adds a task that is in no queue.
+func (sh *shelf) park(e *entry) {
+	k := sh.placeholder.key
+	was := k.occupied
+	k.pushBack(e)
+	sh.fn.queue.added(k, e, was)
+}
+
+// unpark moves the parked tasks before a place to the queues of their keys.
+func (pg *Pager) unpark(now time.Time, sh *shelf, before task.Place) {
+	var ready []*entry
+	for i, q := range sh.placeholder.key.each {
+		for e := q.head; e != nil && i%priorities == sh.name.Priority-task.Urgent; e = e.next {
+			if !e.isPlaceholder() && pg.placeOf(e).Compare(before) < 0 {
+				ready = append(ready, e)
+			}
+		}
+	}
+	slices.SortFunc(ready, func(a, b *entry) int { return pg.placeOf(a).Compare(pg.placeOf(b)) })
+	for _, e := range ready {
+		if !e.parked() {
+			continue // a newer task has replaced it
+		}
+		sh.fn.queue.remove(e)
+		sh.fn.queue.pushBack(e)
+		e.resort(nil)
+		if name, cold := pg.shelfFor(e, pg.pressure()); cold && name.Key != overflowKey {
+			pg.core.Writes.touch(e)
+		}
+		pg.core.assignDue(now, e)
+	}
+}
+
+func (pg *Pager) closeOverflow(now time.Time, sh *shelf) {
+	pg.overflows = slices.DeleteFunc(pg.overflows, func(o *shelf) bool { return o == sh })
+	pg.unpark(now, sh, afterAll)
+}
+
+// closeEmptyOverflows closes those that were opened for tasks which have not become cold after all.
+func (pg *Pager) closeEmptyOverflows(now time.Time) {
+	for _, sh := range slices.Backward(pg.overflows) {
+		if sh.tasks == 0 {
+			pg.closeShelf(now, sh)
+		}
+	}
+}
+
+// overflowPage returns how many tasks are read from an overflow at once.
+func (pg *Pager) overflowPage() int {
+	return min(max(pg.window()/16/max(len(pg.overflows), 1), minPage), maxPage)
+}
+
+// hasRoomForOverflow reports whether a page of an overflow may be read. An owner with few keys in
+// memory may use all of it, so that another one's backlog does not stop it, and one with no queued task always reads.
+func (pg *Pager) hasRoomForOverflow(sh *shelf, pressure int) bool {
+	k, page := sh.placeholder.key, pg.overflowPage()
+	return pressure+page*(1+shelfWeight) < threeQuarters(pg.core.opt.MaxWarmTasks) ||
+		len(k.owner.byKey) <= page && pressure < pg.core.opt.MaxWarmTasks ||
+		k.owner.len == k.len
+}
+
+func (pg *Pager) refillOverflow(sh *shelf) {
+	if sh.tasks > 0 && pg.hasRoomForOverflow(sh, pg.pressure()) {
+		pg.want(sh)
+	}
+}

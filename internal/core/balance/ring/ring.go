@@ -1,0 +1,271 @@
+// Package ring gives turns to the sessions that offer one function, and knows which tasks each accepts.
+package ring
+
+import (
+	"fmt"
+	"maps"
+
+	"reparto/internal/core/task"
+)
+
+// Ring holds sessions of type S. Each member keeps its position until it leaves. The turn goes round the
+// positions, and skips members that are not free. In one round each member that stays free gets exactly one
+// task, even if others join or leave meanwhile. The zero Ring is empty.
+//
+// Big tasks, suspects and remote members have turns of their own. With a common one, the members after one
+// that takes such tasks would get more of the other tasks than those before it.
+type Ring[S any] struct {
+	places []place[S] // by position
+	holes  []int      // the positions without a session
+
+	free         roundRobin // the members with a free slot that are not remote
+	withoutTrial roundRobin // those of them that have no suspect on trial
+	aboveLimit   roundRobin // those of them that may accept a big task; empty unless Selective
+	remote       roundRobin // the remote members with a free slot
+
+	counts  counts
+	byLimit map[int]int // the number of members with each limit of bytes; nil until one has a limit
+	// limit is the smallest limit of bytes that any member ever had; 0: none. It only decreases.
+	limit int
+	// inputs says that the function has had a task that needs inputs.
+	inputs bool
+}
+
+// Member is what a Ring must know of a session. It does not change.
+type Member struct {
+	Capacity Capacity
+	// Remote says that the session stands for another balancer.
+	Remote bool
+	// Text says that its worker speaks the text protocol.
+	Text bool
+}
+
+type place[S any] struct {
+	session *S // nil for a hole
+	Member
+	draining bool
+}
+
+// counts are sums over the members.
+type counts struct {
+	members       int
+	active        int // not draining
+	activeRemotes int
+	unlimited     int // without a limit of bytes
+	text          int
+}
+
+func (c *counts) add(m Member, draining bool, sign int) {
+	c.members += sign
+	if !draining {
+		c.active += sign
+	}
+	if !draining && m.Remote {
+		c.activeRemotes += sign
+	}
+	if m.Capacity.Bytes() == 0 {
+		c.unlimited += sign
+	}
+	if m.Text {
+		c.text += sign
+	}
+}
+
+// roundRobin is a set of positions with a cursor that goes round them.
+type roundRobin struct {
+	bitmap
+	cursor int // the position that is next
+}
+
+// Join gives a session a position, which is not free yet. That may lower Limit.
+func (r *Ring[S]) Join(session *S, m Member) (pos int) {
+	if n := len(r.holes); n > 0 {
+		pos = r.holes[n-1]
+		r.holes = r.holes[:n-1]
+	} else {
+		pos = len(r.places)
+		r.places = append(r.places, place[S]{})
+		r.free.grow(len(r.places))
+		r.withoutTrial.grow(len(r.places))
+	}
+	r.places[pos] = place[S]{session: session, Member: m}
+	r.counts.add(m, false, 1)
+	if m.Remote {
+		r.remote.grow(len(r.places))
+	}
+	if r.Selective() {
+		r.aboveLimit.grow(len(r.places))
+	}
+	r.addLimit(m.Capacity.Bytes())
+	return pos
+}
+
+// Drain records that a member takes no further tasks. It must not be free.
+func (r *Ring[S]) Drain(pos int) {
+	p := &r.places[pos]
+	r.counts.add(p.Member, p.draining, -1)
+	p.draining = true
+	r.counts.add(p.Member, p.draining, 1)
+}
+
+// Leave releases a position. If it had the turn, the next free one gets it.
+func (r *Ring[S]) Leave(pos int) {
+	p := &r.places[pos]
+	r.SetFree(pos, false, false)
+	r.counts.add(p.Member, p.draining, -1)
+	r.removeLimit(p.Capacity.Bytes())
+	*p = place[S]{}
+	r.holes = append(r.holes, pos)
+}
+
+// SetFree records whether a member may get a task, and whether it may get a suspect.
+func (r *Ring[S]) SetFree(pos int, free, withoutTrial bool) {
+	if r.places[pos].Remote {
+		r.remote.put(pos, free)
+		return
+	}
+	r.free.put(pos, free)
+	r.withoutTrial.put(pos, free && withoutTrial)
+	if r.Selective() {
+		r.aboveLimit.put(pos, free && r.TakesBig(r.places[pos].Capacity))
+	}
+}
+
+// Len returns the number of members, draining ones included.
+func (r *Ring[S]) Len() int { return r.counts.members }
+
+// Active returns the number of members that are not draining.
+func (r *Ring[S]) Active() int { return r.counts.active }
+
+// ActiveRemotes returns how many of the active members are remote.
+func (r *Ring[S]) ActiveRemotes() int { return r.counts.activeRemotes }
+
+// HasWorkers reports whether a member is active that is not remote.
+func (r *Ring[S]) HasWorkers() bool { return r.counts.active > r.counts.activeRemotes }
+
+// OnlyText reports whether all members speak the text protocol.
+func (r *Ring[S]) OnlyText() bool { return r.counts.text == r.counts.members }
+
+// Members yields each member with its position.
+func (r *Ring[S]) Members(yield func(int, *S) bool) {
+	for pos := range r.places {
+		if s := r.places[pos].session; s != nil && !yield(pos, s) {
+			return
+		}
+	}
+}
+
+// Kind says which turn a task takes.
+type Kind struct {
+	// Big is the result of Classify.
+	Big bool
+	// Suspect says that the task may have ended a worker, and must not run beside another such task.
+	Suspect bool
+}
+
+// Next returns the free member that has the turn, or nil. It is not remote. The turn moves only in Advance.
+func (r *Ring[S]) Next() *S { return r.inTurn(&r.free) }
+
+// NextWithoutTrial is Next among the members that have no suspect on trial.
+func (r *Ring[S]) NextWithoutTrial() *S { return r.inTurn(&r.withoutTrial) }
+
+// NextFor is Next for a task of this size that is big or a suspect.
+func (r *Ring[S]) NextFor(t *task.Task, size int32, k Kind) *S {
+	if !k.Big {
+		return r.NextWithoutTrial()
+	}
+	for pos := range r.aboveLimit.each {
+		if r.places[pos].Capacity.Accepts(t, size) && (!k.Suspect || r.withoutTrial.has(pos)) {
+			return r.places[pos].session
+		}
+	}
+	return nil
+}
+
+func (r *Ring[S]) inTurn(t *roundRobin) *S {
+	pos := t.next(t.cursor)
+	if pos < 0 {
+		pos = t.next(0)
+	}
+	if pos < 0 {
+		return nil
+	}
+	return r.places[pos].session
+}
+
+// EachAboveLimit yields the free members that may accept a big task, beginning with the one whose turn it
+// is. It may yield some of them twice.
+func (r *Ring[S]) EachAboveLimit(yield func(*S) bool) {
+	r.aboveLimit.each(func(pos int) bool { return yield(r.places[pos].session) })
+}
+
+// EachRemote is like EachAboveLimit for the remote members with a free slot.
+func (r *Ring[S]) EachRemote(yield func(*S) bool) {
+	r.remote.each(func(pos int) bool { return yield(r.places[pos].session) })
+}
+
+// each yields the positions from the cursor on, and then all of them.
+func (t *roundRobin) each(yield func(int) bool) {
+	for _, from := range [2]int{t.cursor, 0} {
+		for pos := t.next(from); pos >= 0; pos = t.next(pos + 1) {
+			if !yield(pos) {
+				return
+			}
+		}
+	}
+}
+
+// Advance moves the turn on after a member has got a task.
+func (r *Ring[S]) Advance(pos int, k Kind) {
+	t := &r.free
+	switch {
+	case r.places[pos].Remote:
+		r.remote.cursor = pos + 1
+		return
+	case k.Big:
+		t = &r.aboveLimit
+	case k.Suspect:
+		t = &r.withoutTrial
+	}
+	t.cursor = pos + 1
+	if t.cursor >= len(r.places) {
+		t.cursor = 0
+	}
+}
+
+// Status is what a Ring believes of a member, for the caller's checks.
+type Status struct {
+	Member
+	Draining, Free, TakesSuspects bool
+}
+
+// Status returns that of the member at a position.
+func (r *Ring[S]) Status(pos int) Status {
+	p := &r.places[pos]
+	return Status{p.Member, p.draining, r.free.has(pos) || r.remote.has(pos), r.withoutTrial.has(pos)}
+}
+
+// Check verifies the invariants of the fields.
+func (r *Ring[S]) Check() error {
+	var sums counts
+	byLimit := map[int]int{}
+	for pos, p := range r.places {
+		free, limit := r.free.has(pos), p.Capacity.Bytes()
+		switch {
+		case free && (p.session == nil || p.Remote), r.remote.has(pos) && !p.Remote, r.withoutTrial.has(pos) && !free:
+			return fmt.Errorf("position %d of the ring has a turn that is not for it", pos)
+		case r.aboveLimit.has(pos) != (free && r.TakesBig(p.Capacity)):
+			return fmt.Errorf("position %d, with the limit %d of at least %d, has the wrong turn for big tasks", pos, limit, r.limit)
+		case limit > 0 && (r.limit == 0 || r.limit > limit):
+			return fmt.Errorf("the ring's limit is %d, and that of position %d is %d", r.limit, pos, limit)
+		case p.session != nil:
+			sums.add(p.Member, p.draining, 1)
+			byLimit[limit]++
+		}
+	}
+	delete(byLimit, 0)
+	if sums != r.counts || !maps.Equal(byLimit, r.byLimit) {
+		return fmt.Errorf("the ring counts %+v and the limits %v; it holds %+v and %v", r.counts, r.byLimit, sums, byLimit)
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/balance/clock"
+	"reparto/internal/core/task"
+)
+
+// NextDeadline returns when to call Tick next, or false if nothing is pending. Tick may
+// then find nothing to do.
+func (s *State) NextDeadline() (time.Time, bool) {
+	wake := s.tasks.timers.Next()
+	if oldest := s.tasks.kept.head; oldest != nil {
+		wake = clock.Sooner(wake, oldest.keptUntil())
+	}
+	if len(s.Handovers.functions) > 0 {
+		wake = clock.Sooner(wake, s.Handovers.next)
+	}
+	if expected := &s.sessions.expected; len(expected.tasks) > 0 {
+		wake = clock.Sooner(wake, expected.until)
+	}
+	wake = clock.Sooner(wake, s.gateTimers.Next())
+	wake = clock.Sooner(wake, s.Orphans.nextExpiry)
+	wake = clock.Sooner(wake, s.Pager.nextDeadline())
+	wake = s.Bidding.nextExpiry(wake)
+	return wake, !wake.IsZero()
+}
+
+// Tick handles everything that is due: tasks expire, attempts time out, retries are
+// queued, and kept outcomes are dropped.
+func (s *State) Tick(now time.Time) {
+	s.deferAssigning()
+	for index, due := s.tasks.timers.Due(now); due; index, due = s.tasks.timers.Due(now) {
+		e := s.tasks.entries[index]
+		switch {
+		case !e.task.Deadline.After(now) && e.foreign():
+			s.stopOverdue(now, e, task.CancelDeadline)
+		case !e.task.Deadline.After(now):
+			s.expire(now, e)
+		case e.state == task.Scheduled:
+			s.waitIsUp(now, e)
+		case e.state == task.Running && e.attemptEnds(now):
+			s.timeOut(now, e)
+		case s.Orphans.needsMark(e) && !e.markAt().After(now):
+			s.Orphans.markRunning(now, e)
+		case e.state == task.Running:
+			s.endTrial(e)
+		default:
+			s.dueWhileQueued(now, e)
+		}
+	}
+	s.Orphans.expire(now)
+	s.endExpecting(now)
+	s.wakeGates(now)
+	s.Handovers.tick(now)
+	s.assignDeferred(now)
+	s.Bidding.expireReservations(now)
+	for _, ses := range s.sessions.trialsEnded {
+		if ses.trial != nil && !ses.trial.trial {
+			ses.setTrial(ses.otherSuspect())
+			s.fillFreeSlots(now, ses)
+		}
+	}
+	clear(s.sessions.trialsEnded)
+	s.sessions.trialsEnded = s.sessions.trialsEnded[:0]
+	s.tasks.expireKept(now)
+	s.Pager.tick(now)
+	s.sessions.disconnected.expire(now)
+}
+
+// attemptEnds reports whether the running attempt has timed out.
+func (e *entry) attemptEnds(now time.Time) bool {
+	return e.task.AttemptTimeout > 0 && !e.current.started().Add(e.task.AttemptTimeout).After(now)
+}
+
+// setTimer computes when Tick must next handle e.
+func (s *State) setTimer(e *entry) {
+	wake := e.task.Deadline
+	switch {
+	case e.waitsFor.Has(task.TimedWaits) && e.due.Before(wake):
+		wake = e.due
+	case e.state == task.Running && (e.task.AttemptTimeout > 0 || e.current.trial) && !e.unsent():
+		began := e.current.started()
+		if end := began.Add(e.task.AttemptTimeout); e.task.AttemptTimeout > 0 && end.Before(wake) {
+			wake = end
+		}
+		if e.current.trial {
+			if end := began.Add(e.history.trialTime); end.Before(wake) {
+				wake = end
+			}
+		}
+	case e.tooLarge() && e.failsAt().Before(wake):
+		wake = e.failsAt()
+	}
+	if s.Orphans.needsMark(e) && e.markAt().Before(wake) {
+		wake = e.markAt()
+	}
+	s.tasks.timers.Set(e.ref.Index, wake)
+}

@@ -30,7 +30,8 @@ func (ws *Writes) abridge(e *entry) {
 	if short && !open && e.awaitedAttempt == 0 && len(e.late()) == 0 {
 		attempts = attempts[len(attempts)-1:]
 		if h := e.history; h != nil {
-			h.past = append([]pastAttempt(nil), slices.DeleteFunc(h.past, func(p pastAttempt) bool { return p.attempt < attempts[0].Number })...)
+			kept := slices.DeleteFunc(h.past, func(p pastAttempt) bool { return p.attempt < attempts[0].Number })
+			h.past = append([]pastAttempt(nil), kept...) // without the memory of the others
 		}
 	}
 	e.d.attempts = append(task.AbridgeAttempts(attempts, short), e.d.attempts[stored:]...)

@@ -105,7 +105,8 @@ func (ad *admission) ownerFull(limit, owner string, most int) error {
 
 // admitDependencies returns an error if a new task has more dependencies than there is room for.
 func (ad *admission) admitDependencies(t *task.Task) error {
-	if most := max(dependenciesPerTask*ad.core.opt.MaxDurableTasks, task.MaxDependencies); t.Open() > 0 && ad.core.Dependencies.open+t.Open() > most {
+	most := max(dependenciesPerTask*ad.core.opt.MaxDurableTasks, task.MaxDependencies)
+	if t.Open() > 0 && ad.core.Dependencies.open+t.Open() > most {
 		return ad.queueFull("open dependencies of waiting tasks", "", most)
 	}
 	return nil

@@ -67,7 +67,9 @@ func (ad *admission) lacksShelf(t *task.Task, f *function) bool {
 	}
 	name := task.Shelf{Function: f.name, Owner: t.Owner}
 	if !ad.waitsOutsideQueue(t) {
-		if name.Key, name.Priority = t.Key, cmp.Or(t.Priority, task.DefaultPriority); t.Key != "" && f.shelves[name] == nil {
+		name.Key = t.Key
+		name.Priority = cmp.Or(t.Priority, task.DefaultPriority)
+		if t.Key != "" && f.shelves[name] == nil {
 			name.Key = overflowKey
 		}
 	}

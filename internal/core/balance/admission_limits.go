@@ -37,7 +37,8 @@ func (ad *admission) admit(now time.Time, t *task.Task, f *function, free *Sessi
 		if !t.Deadline.After(now) {
 			return nil // it expires at once
 		}
-		if at := t.Durable.RunAt.Add(-ad.core.Clock.Ahead()); at.After(now) || f.debounces(t) || t.Open() > 0 || t.Manual() {
+		at := t.Durable.RunAt.Add(-ad.core.Clock.Ahead())
+		if at.After(now) || f.debounces(t) || t.Open() > 0 || t.Manual() {
 			return ad.admitDelayed(max(at.Sub(now), 0), t, f)
 		}
 	}
@@ -85,7 +86,8 @@ func (ad *admission) admitKey(owner string, f *function) error {
 		return nil
 	}
 	return &LimitError{Reason: TooManyKeys, Message: fmt.Sprintf(
-		"function %s has too many keys in use: at most %d, the last for principals with few; try again later", f.name, ad.core.opt.MaxKeys)}
+		"function %s has too many keys in use: at most %d, the last for principals with few; try again later",
+		f.name, ad.core.opt.MaxKeys)}
 }
 
 // refuseAtLimit returns an error if a limit would make the task wait. Queued tasks count as
@@ -102,13 +104,15 @@ func (f *function) refuseAtLimit(now time.Time, t *task.Task, k *keyQueue) error
 	case token > 0:
 		message = fmt.Sprintf("function %s is at its rate of %v", f.name, l.Rate)
 	case k.Excess(k.rule, ofKey) > 0:
-		message = fmt.Sprintf("key %q of function %s is at its limit of tasks at a time, %d", t.Key, f.name, k.rule.MaxRunning)
+		message = fmt.Sprintf("key %q of function %s is at its limit of tasks at a time, %d",
+			t.Key, f.name, k.rule.MaxRunning)
 	case q.gate.Excess(&l.whole, q.len) > 0:
 		message = fmt.Sprintf("function %s is at its limit of tasks at a time, %d", f.name, l.MaxRunning)
 	default:
 		return nil
 	}
-	return &LimitError{RateLimited, message, max(l.wait(now, &k.Gate, k.rule, ofKey), l.wait(now, &q.gate, &l.whole, q.len))}
+	retryAfter := max(l.wait(now, &k.Gate, k.rule, ofKey), l.wait(now, &q.gate, &l.whole, q.len))
+	return &LimitError{RateLimited, message, retryAfter}
 }
 
 // wait predicts how long a gate holds a task back that has others ahead of it.
@@ -137,7 +141,8 @@ func (ad *admission) refuseIfLate(now time.Time, t *task.Task, f *function, k *k
 		return nil
 	}
 	return &LimitError{WouldMissDeadline, fmt.Sprintf(
-		"the task would wait about %v and run about %v, more than four fifths of its time limit of %v; try again later, or allow more time",
+		"the task would wait about %v and run about %v, more than four fifths of its time limit of %v; "+
+			"try again later, or allow more time",
 		wait.Round(time.Millisecond), run.Round(time.Millisecond), left.Round(time.Millisecond)), min(wait, late)}
 }
 
@@ -170,7 +175,8 @@ func (s *fairQueue) position(k *keyQueue, ofKey int) int {
 	if h := k.owner; h != nil {
 		otherWeights := h.turns.weights - btoi(k.classes != 0)*int(k.weight)
 		ofOwner += int(min(int64(h.len-k.len), int64(ofKey+1)*int64(otherWeights)/int64(k.weight)))
-		otherOwners, otherTasks = s.owners-btoi(h.ready()), s.len-h.len
+		otherOwners = s.owners - btoi(h.ready())
+		otherTasks = s.len - h.len
 	}
 	return ofOwner + int(min(int64(otherTasks), int64(ofOwner+1)*int64(otherOwners)))
 }

@@ -21,8 +21,11 @@ func (ad *admission) admitMemory(t *task.Task, f *function) error {
 		need = costOf(t, f).total() + awaited
 	}
 	// The rest of the memory is for the tasks themselves, which must get there to end a wait.
-	if all := awaited + ad.core.outside.Awaited*task.DependencyBytes; awaited > 0 && all > most/4 && (all > most/4+most/16 || !ad.usesLittle(t, f, need)) {
-		return ad.queueFull(limitAwaited, "", most/4/task.DependencyBytes)
+	if allAwaited := awaited + ad.core.outside.Awaited*task.DependencyBytes; awaited > 0 && allAwaited > most/4 {
+		fitsHeadroom := allAwaited <= most/4+most/16 && ad.usesLittle(t, f, need)
+		if !fitsHeadroom {
+			return ad.queueFull(limitAwaited, "", most/4/task.DependencyBytes)
+		}
 	}
 	used := m.total() + ad.core.outside.Bytes + need
 	if used <= most {

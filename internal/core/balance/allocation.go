@@ -42,7 +42,8 @@ func (s *State) AllocationFor(n int) (size AllocationSize) {
 	if n <= 0 || has+n <= min(capacity, cap(s.tasks.entries)) {
 		return size
 	}
-	if size.Tasks = 2*has + n + n/8; len(s.tasks.byID) <= maxMovedIDs {
+	size.Tasks = 2*has + n + n/8
+	if len(s.tasks.byID) <= maxMovedIDs {
 		size.IDs = len(s.tasks.byID) + n
 	}
 	return size

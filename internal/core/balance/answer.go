@@ -14,7 +14,8 @@ import (
 // finished, or is not the one that the answer describes.
 func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
 	e := s.tasks.get(ref)
-	if e == nil || e.state.Terminal() || !e.task.Manual() || e.task.Function != a.Function || int(e.attempt)+1 != a.Attempt {
+	if e == nil || e.state.Terminal() || !e.task.Manual() || e.task.Function != a.Function ||
+		int(e.attempt)+1 != a.Attempt {
 		return nil
 	}
 	defer s.assignReopened(now)
@@ -31,7 +32,9 @@ func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
 	s.KeepLatest.join(now, e)
 	s.KeepLatest.started(now, e)
 	e.attempt++
-	e.d.addAttempt(task.Attempt{Number: a.Attempt, Principal: a.Principal, Started: s.Clock.At(now), Ended: s.Clock.At(now), Failure: a.Failure})
+	e.d.addAttempt(task.Attempt{
+		Number: a.Attempt, Principal: a.Principal, Started: s.Clock.At(now), Ended: s.Clock.At(now), Failure: a.Failure,
+	})
 	o := task.Outcome{State: task.Succeeded, Attempt: a.Attempt, Result: a.Result, Failure: a.Failure}
 	if a.Failure != nil {
 		o.State = task.Failed

@@ -24,7 +24,8 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 			if f.ring.ActiveRemotes() == 0 {
 				return
 			}
-			if e, ses = s.Handovers.matchRemote(now, f); e == nil {
+			e, ses = s.Handovers.matchRemote(now, f)
+			if e == nil {
 				s.Bidding.tasksWait(f)
 				return
 			}
@@ -81,7 +82,10 @@ func (s *State) fillFreeSlots(now time.Time, ses *Session) {
 func (s *State) assignTo(now time.Time, ses *Session) {
 	for ses.free() > 0 && !ses.draining {
 		oldest := s.nextFor(now, ses)
-		if oldest != nil && !s.mayStart(now, oldest) || len(s.Bidding.bidders) > 0 && s.Bidding.reserve(now, ses, oldest) {
+		if oldest != nil && !s.mayStart(now, oldest) {
+			continue
+		}
+		if len(s.Bidding.bidders) > 0 && s.Bidding.reserve(now, ses, oldest) { // another balancer gets the slot
 			continue
 		}
 		if oldest == nil {
@@ -117,7 +121,8 @@ func (s *State) next(f *function, of queueSet, limit ring.Capacity) *entry {
 		return nil
 	}
 	if limit != 0 && !f.ring.TakesBig(limit) {
-		of, limit = of&^bigQueues, 0 // none of them is accepted: this saves a search through all keys
+		of = of &^ bigQueues
+		limit = 0 // none of them is accepted: this saves a search through all keys
 	}
 	if s.Writes.storeDown {
 		of &^= durableQueues

@@ -45,7 +45,9 @@ func (a *assignment) ensureExtra() *assignmentExtra {
 func (a *assignment) detach() {
 	if e := a.entry; e != nil {
 		r := a.ensureExtra()
-		r.taskID, r.function, r.durable = e.task.ID, e.fn.name, e.d != nil
+		r.taskID = e.task.ID
+		r.function = e.fn.name
+		r.durable = e.d != nil
 		a.entry = nil
 	}
 }

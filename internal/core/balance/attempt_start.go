@@ -61,16 +61,25 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	}
 	ses.advanceTurn(e)
 	x := s.addEffect(Assign, e)
-	x.Ref, x.Session, x.Token, x.Attempt = e.ref, ses, a.token, int(a.attempt)
+	x.Ref = e.ref
+	x.Session = ses
+	x.Token = a.token
+	x.Attempt = int(a.attempt)
 	w := &x.Task
-	w.Function, w.Payload, w.Blob, w.Metadata = e.task.Function, e.task.Payload, e.task.Blob, e.task.Metadata
-	w.Key, w.Priority = e.task.Key, uint8(e.task.Priority)
-	w.Deadline, w.TakesBlob = e.task.Deadline, e.task.TakesBlob || e.d != nil
+	w.Function = e.task.Function
+	w.Payload = e.task.Payload
+	w.Blob = e.task.Blob
+	w.Metadata = e.task.Metadata
+	w.Key = e.task.Key
+	w.Priority = uint8(e.task.Priority)
+	w.Deadline = e.task.Deadline
+	w.TakesBlob = e.task.TakesBlob || e.d != nil
 	if limit := e.task.AttemptTimeout; limit > 0 {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
 	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
-	w.After, w.HasSaves = e.task.After(), e.task.HasSaves && e.d != nil
+	w.After = e.task.After()
+	w.HasSaves = e.task.HasSaves && e.d != nil
 	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size

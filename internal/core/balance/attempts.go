@@ -54,7 +54,8 @@ func (s *State) putBack(now time.Time, e *entry, pause time.Duration) {
 // the list where necessary, because Changes may have returned it.
 func (e *entry) began(wall time.Time, a *assignment) {
 	e.d.addAttempt(task.Attempt{
-		Number: int(a.attempt), Token: a.token, WorkerID: a.session.WorkerID, Principal: a.session.Principal, Started: wall,
+		Number: int(a.attempt), Token: a.token, WorkerID: a.session.WorkerID, Principal: a.session.Principal,
+		Started: wall,
 	})
 }
 
@@ -64,7 +65,8 @@ func (d *durable) addAttempt(a task.Attempt) {
 		list = list[over:]
 	}
 	d.unsaved.add(attemptRange{from: int32(a.Number)})
-	d.attempts, d.graced = append(slices.Clip(list), a), false
+	d.attempts = append(slices.Clip(list), a)
+	d.graced = false
 }
 
 func (e *entry) ended(wall time.Time, token uint64, f *task.Failure) {

@@ -47,12 +47,14 @@ func (bd *Bidding) Bids(now time.Time, ses *Session) (bids []Bid) {
 			queues &^= durableQueues
 		}
 		next := bd.core.next(o.fn, queues, ses.capacity())
-		if next == nil || !bd.core.Handovers.mayHandOver(now, next) { // older tasks wait behind it, so a slot would stay unused
+		if next == nil || !bd.core.Handovers.mayHandOver(now, next) {
+			// older tasks wait behind it, so a slot would stay unused
 			continue
 		}
 		for _, k := range o.fn.queue.readyKeys(next.key) {
 			for i, q := range k.each {
-				if queues&(1<<i) != 0 && ses.capacity().Accepts(&q.head.task, q.head.size) && bd.core.Handovers.mayHandOver(now, q.head) {
+				if queues&(1<<i) != 0 && ses.capacity().Accepts(&q.head.task, q.head.size) &&
+					bd.core.Handovers.mayHandOver(now, q.head) {
 					bids = append(bids, bd.bidOf(now, q))
 				}
 			}
@@ -115,5 +117,6 @@ func (bd *Bidding) Changed() bool {
 
 // valid reports whether a bid of another balancer can be compared with the tasks here.
 func (b *Bid) valid() bool {
-	return b.Tasks > 0 && b.Priority >= task.Urgent && b.Priority <= task.Idle && b.Shortest >= 0 && b.Longest >= b.Shortest
+	return b.Tasks > 0 && b.Priority >= task.Urgent && b.Priority <= task.Idle && b.Shortest >= 0 &&
+		b.Longest >= b.Shortest
 }

@@ -16,7 +16,8 @@ func (bd *Bidding) winner(ses *Session, own *entry) (best *bidder, bestBid *open
 	if own == nil && len(bd.bidders) < 2 {
 		return nil, nil
 	}
-	if best, bestBid = bd.urgentBid(ses, own); best != nil {
+	best, bestBid = bd.urgentBid(ses, own)
+	if best != nil {
 		return best, bestBid
 	}
 	byTurn := false

@@ -34,7 +34,10 @@ type openBid struct {
 	step int64 // from the rank of one task to that of the next, if they came at a steady rate
 }
 
-func (b *openBid) take() { b.Tasks, b.rank = b.Tasks-1, clock.Plus(b.rank, b.step) }
+func (b *openBid) take() {
+	b.Tasks--
+	b.rank = clock.Plus(b.rank, b.step)
+}
 
 // reservation is a slot that only a task of one bidder may take.
 type reservation struct {
@@ -93,7 +96,8 @@ func (bd *Bidding) releaseSlots(now time.Time, b *bidder, which func(*reservatio
 		return release
 	})
 	for _, ses := range sessions {
-		if ses.reserved--; ses.index >= 0 {
+		ses.reserved--
+		if ses.index >= 0 {
 			bd.core.fillFreeSlots(now, ses)
 		}
 	}
@@ -148,7 +152,8 @@ func (bd *Bidding) reserve(now time.Time, ses *Session, own *entry) bool {
 	ses.urgent.pass(bid.Priority, bid.class(), bd.core.submittedFirst() && !bid.Durable)
 	bd.core.updateSubmitCredit(bid.Durable)
 	b.reservations = append(b.reservations, reservation{ses, bid.fn, now.Add(ReservationTime)})
-	if ses.reserved++; ses.free() == 0 {
+	ses.reserved++
+	if ses.free() == 0 {
 		ses.setAvailable(false)
 	}
 	i := slices.Index(bd.bidders, b)
@@ -162,7 +167,9 @@ func (bd *Bidding) reserve(now time.Time, ses *Session, own *entry) bool {
 func (bd *Bidding) SubmitReserved(now time.Time, t *task.Task, id Bidder) (Ref, error) {
 	b, f, i := bd.find(id), bd.core.functions[t.Function], -1
 	if b != nil {
-		i = slices.IndexFunc(b.reservations, func(r reservation) bool { return r.ses.mayRun(f, sizeOf(t)) && r.ses.capacity().Knows(t) })
+		i = slices.IndexFunc(b.reservations, func(r reservation) bool {
+			return r.ses.mayRun(f, sizeOf(t)) && r.ses.capacity().Knows(t)
+		})
 	}
 	if i < 0 {
 		return bd.core.Submit(now, t)
@@ -208,7 +215,8 @@ func (bd *Bidding) check() error {
 	}
 	for _, ses := range bd.core.sessions.all {
 		if ses != nil && (ses.reserved != reserved[ses] || ses.reserved > 0 && ses.free() < 0) {
-			return fmt.Errorf("%s counts %d reserved and %d free slots; bidders have %d", ses.WorkerID, ses.reserved, ses.free(), reserved[ses])
+			return fmt.Errorf("%s counts %d reserved and %d free slots; bidders have %d",
+				ses.WorkerID, ses.reserved, ses.free(), reserved[ses])
 		}
 	}
 	return nil

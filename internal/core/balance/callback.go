@@ -45,7 +45,8 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 		return false
 	}
 	r := *stored
-	if r.Due = s.Clock.At(now); r.Payload == nil {
+	r.Due = s.Clock.At(now)
+	if r.Payload == nil {
 		r.Payload = []byte{} // nil would mean that it must be read from the store
 	}
 	e := s.restore(now, &r, now)

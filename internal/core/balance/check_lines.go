@@ -15,8 +15,10 @@ func (ck *checker) checkLines(f *function) error {
 		if k.line == nil {
 			continue
 		}
-		if members += len(k.line.members); len(k.line.members) == 0 || !f.lined() {
-			return fmt.Errorf("key %q has a line of %d tasks; the function has lines: %v", k.name, len(k.line.members), f.lined())
+		members += len(k.line.members)
+		if len(k.line.members) == 0 || !f.lined() {
+			return fmt.Errorf("key %q has a line of %d tasks; the function has lines: %v",
+				k.name, len(k.line.members), f.lined())
 		}
 		for i, m := range k.line.members {
 			if err := ck.checkMember(k, i, m); err != nil {

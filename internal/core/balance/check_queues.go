@@ -14,7 +14,9 @@ func (f *function) checkOwnerQueues() error {
 	q := &f.queue
 	turns := 0
 	for h := q.first; h != nil; h = h.next {
-		if turns++; !h.ready() || h.next != nil && h.next.tag < h.tag || q.byOwner[h.name] != h || h.next != nil && h.next.prev != h || h.next == nil && q.last != h {
+		turns++
+		linked := h.next == nil && q.last == h || h.next != nil && h.next.prev == h && h.next.tag >= h.tag
+		if !linked || !h.ready() || q.byOwner[h.name] != h {
 			return fmt.Errorf("owner %q does not belong where its turn is", h.name)
 		}
 	}
@@ -28,21 +30,27 @@ func (f *function) checkOwnerQueues() error {
 				return fmt.Errorf("key %q of owner %q: %w", k.name, h.name, err)
 			}
 			weights += btoi(k.classes != 0) * int(k.weight)
-			waiting, surplus = waiting+btoi(k.len > 0), surplus+btoi(k.surplus)
+			waiting += btoi(k.len > 0)
+			surplus += btoi(k.surplus)
 		}
 		if own != h.backlog || weights != h.turns.weights {
-			return fmt.Errorf("owner %q counts %+v waiting and the weight %d; its queues hold %+v and %d", h.name, h.backlog, h.turns.weights, own, weights)
+			return fmt.Errorf("owner %q counts %+v waiting and the weight %d; its queues hold %+v and %d",
+				h.name, h.backlog, h.turns.weights, own, weights)
 		}
 		if err := h.turns.check(); err != nil {
 			return err
 		}
-		ready, named = ready+btoi(h.ready()), named+len(h.byKey)
+		ready += btoi(h.ready())
+		named += len(h.byKey)
 	}
 	if all != q.backlog || turns != ready || turns != q.owners {
-		return fmt.Errorf("counts %+v waiting, its queues hold %+v; %d owners are ready, %d have a turn, %d are counted", q.backlog, all, ready, turns, q.owners)
+		return fmt.Errorf(
+			"counts %+v waiting, its queues hold %+v; %d owners are ready, %d have a turn, %d are counted",
+			q.backlog, all, ready, turns, q.owners)
 	}
 	if named != q.named || surplus != q.surplus || waiting != len(q.waiting) {
-		return fmt.Errorf("counts %d keys, %d surplus ones and %d queues with tasks; there are %d, %d and %d", q.named, q.surplus, len(q.waiting), named, surplus, waiting)
+		return fmt.Errorf("counts %d keys, %d surplus ones and %d queues with tasks; there are %d, %d and %d",
+			q.named, q.surplus, len(q.waiting), named, surplus, waiting)
 	}
 	return nil
 }
@@ -80,12 +88,14 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 	case k.len > 0 && (int(k.waiting) >= len(q.waiting) || q.waiting[k.waiting] != k):
 		return errors.New("has tasks and is not listed as waiting")
 	case k.classes != classesOf(k.occupied)*classSet(btoi(!q.keyClosed(k))):
-		return fmt.Errorf("has turns in the classes %b, with tasks in %b; at its limit: %v", k.classes, classesOf(k.occupied), q.keyClosed(k))
+		return fmt.Errorf("has turns in the classes %b, with tasks in %b; at its limit: %v",
+			k.classes, classesOf(k.occupied), q.keyClosed(k))
 	case k.name != "" && k.idle():
 		return errors.New("is idle and was not dropped")
 	}
 	for c := range classes {
-		if keys := k.owner.turns.heaps[c].keys; k.classes>>c&1 == 1 && (int(k.places[c]) >= len(keys) || keys[k.places[c]] != k) {
+		keys := k.owner.turns.heaps[c].keys
+		if k.classes>>c&1 == 1 && (int(k.places[c]) >= len(keys) || keys[k.places[c]] != k) {
 			return fmt.Errorf("is not at its place in heap %d", c)
 		}
 	}
@@ -116,7 +126,8 @@ func (ck *checker) checkGates() error {
 		sum := 0
 		for k := range f.queue.keys {
 			if k.Running() != running[k] {
-				return fmt.Errorf("key %q of function %s counts %d attempts, and has %d", k.name, f.name, k.Running(), running[k])
+				return fmt.Errorf("key %q of function %s counts %d attempts, and has %d",
+					k.name, f.name, k.Running(), running[k])
 			}
 			sum += k.Running()
 			gates = append(gates, &k.Gate)
@@ -141,15 +152,18 @@ func (ck *checker) countRunning() (map[*keyQueue]int, error) {
 	for _, ses := range ck.core.sessions.byWorker {
 		for _, list := range [...][]*assignment{ses.assignments, ses.pendingResults} {
 			for _, a := range list {
-				if running[a.key]++; a.entry != nil && !countsFor(a.entry, a.key) {
-					return nil, fmt.Errorf("attempt %d of task %s does not count for its key", a.attempt, a.entry.task.ID)
+				running[a.key]++
+				if a.entry != nil && !countsFor(a.entry, a.key) {
+					return nil, fmt.Errorf("attempt %d of task %s does not count for its key",
+						a.attempt, a.entry.task.ID)
 				}
 			}
 		}
 	}
 	for _, e := range ck.core.tasks.entries {
 		if e != nil && e.awaitedAttempt > 0 {
-			if running[e.key]++; !countsFor(e, e.key) {
+			running[e.key]++
+			if !countsFor(e, e.key) {
 				return nil, fmt.Errorf("the awaited attempt of task %s does not count for its key", e.task.ID)
 			}
 		}

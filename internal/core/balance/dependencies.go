@@ -82,26 +82,21 @@ func (ds *Dependencies) Resolve(now time.Time, ref Ref, index int, end *task.End
 	if _, had := w.resolved[index]; had {
 		return
 	}
-	switch size := int(e.size) - e.task.InputBytes(); {
-	case end.Cause != nil && !a.Always:
+	if end.Cause != nil && !a.Always {
 		a.Cause = end.Cause
 		e.task.SetAfter(a)
-		ds.core.finish(now, e, task.Outcome{State: task.Cancelled, Failure: dependencyFailed(end)}, string(reason.DependencyFailed))
+		cancelled := task.Outcome{State: task.Cancelled, Failure: dependencyFailed(end)}
+		ds.core.finish(now, e, cancelled, string(reason.DependencyFailed))
 		ds.keepWithFailure(now, e, end)
 		return
-	case a.Pipe:
-		a.Bytes = min(end.ResultBytes, maxSize)
-	default:
-		if e.task.Blob != nil { // it is not part of the message
-			size = 0
-		}
-		if a.Bytes += end.Bytes; !a.OmitResults && size+a.Bytes > ds.core.opt.MaxInputBytes {
-			ds.core.finish(now, e, task.Outcome{State: task.Failed, Failure: notesTooLarge(end, size+a.Bytes, ds.core.opt.MaxInputBytes)}, string(reason.NotesTooLarge))
-			return
-		}
 	}
-	if quota, over := ds.copyExceedsQuota(e, end); over {
-		ds.core.finish(now, e, task.Outcome{State: task.Failed, Failure: copyOverQuota(end, e.task.Owner, quota)}, string(reason.NotesTooLarge))
+	if a.Pipe {
+		a.Bytes = min(end.ResultBytes, maxSize)
+	} else {
+		a.Bytes += end.Bytes
+	}
+	if f := ds.copyRefused(e, &a, end); f != nil {
+		ds.core.finish(now, e, task.Outcome{State: task.Failed, Failure: f}, f.Reason)
 		return
 	}
 	if w.resolved == nil {
@@ -143,18 +138,28 @@ func (ds *Dependencies) copiedBytes(a *task.After) int {
 	return a.Bytes
 }
 
-// copyExceedsQuota reports whether the owner of e has no room for the copy of an outcome. A small one
-// takes the place of the open dependency.
-func (ds *Dependencies) copyExceedsQuota(e *entry, end *task.Ending) (quota int, exceeds bool) {
-	if len(end.Note) <= task.DependencyBytes || end.Cause != nil {
-		return 0, false
+// copyRefused returns why e has no room for the copy of an outcome, or nil. a is its After with that copy.
+func (ds *Dependencies) copyRefused(e *entry, a *task.After, end *task.Ending) *task.Failure {
+	size := a.Bytes
+	if e.task.Blob == nil { // else the payload is not part of the message
+		size += int(e.size) - e.task.InputBytes()
 	}
-	return ds.core.Quotas.NotesExceed(e.task.Owner, end.Bytes-task.DependencyBytes)
+	if limit := ds.core.opt.MaxInputBytes; !a.Pipe && !a.OmitResults && size > limit {
+		return notesTooLarge(end, size, limit)
+	}
+	if len(end.Note) <= task.DependencyBytes || end.Cause != nil { // it takes the place of the open dependency
+		return nil
+	}
+	if quota, over := ds.core.Quotas.NotesExceed(e.task.Owner, end.Bytes-task.DependencyBytes); over {
+		return copyOverQuota(end, e.task.Owner, quota)
+	}
+	return nil
 }
 
 func copyOverQuota(end *task.Ending, owner string, quota int) *task.Failure {
 	return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
-		"its copy of the result of %s has %d bytes, and the tasks of principal %s may have %d in all: %sset omit_results, or raise queued_bytes or --principal-bytes",
+		"its copy of the result of %s has %d bytes, and the tasks of principal %s may have %d in all: "+
+			"%sset omit_results, or raise queued_bytes or --principal-bytes",
 		end.TaskID, end.Bytes, owner, quota, adviseWaiting(end.Bytes, quota))}
 }
 
@@ -170,7 +175,8 @@ func dependencyFailed(end *task.Ending) *task.Failure {
 	c := end.Cause
 	message := fmt.Sprintf("its dependency %s is %v: %s", c.TaskID, c.State, c.Reason)
 	if c.TaskID != end.TaskID {
-		message = fmt.Sprintf("its dependency %s did not run, because task %s is %v: %s", end.TaskID, c.TaskID, c.State, c.Reason)
+		message = fmt.Sprintf("its dependency %s did not run, because task %s is %v: %s",
+			end.TaskID, c.TaskID, c.State, c.Reason)
 	}
 	if c.Message != "" {
 		message += ": " + c.Message
@@ -180,7 +186,8 @@ func dependencyFailed(end *task.Ending) *task.Failure {
 
 func notesTooLarge(end *task.Ending, size, limit int) *task.Failure {
 	return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
-		"with the outcome of %s, its payload and inputs have %d bytes; at most %d are allowed: set omit_results, join in several steps, or raise --max-payload",
+		"with the outcome of %s, its payload and inputs have %d bytes; at most %d are allowed: set omit_results, "+
+			"join in several steps, or raise --max-payload",
 		end.TaskID, size, limit)}
 }
 
@@ -222,7 +229,8 @@ func (ds *Dependencies) saved(e *entry) {
 	if w == nil {
 		return
 	}
-	w.notes, w.saving = append([]task.Note(nil), w.notes[w.saving:]...), 0
+	w.notes = append([]task.Note(nil), w.notes[w.saving:]...)
+	w.saving = 0
 	if len(w.notes) == 0 && !e.waitsForTasks() {
 		ds.drop(e)
 	}
@@ -233,7 +241,8 @@ func (ds *Dependencies) drop(e *entry) {
 	if ds.of(e) == nil {
 		return
 	}
-	if delete(ds.byEntry, e); len(ds.byEntry) == 0 {
+	delete(ds.byEntry, e)
+	if len(ds.byEntry) == 0 {
 		ds.byEntry = nil // so that memory shrinks again
 	}
 }
@@ -268,12 +277,15 @@ func (ds *Dependencies) check() error {
 		}
 	}
 	if open != ds.open || known != len(ds.byEntry) {
-		return fmt.Errorf("%d open dependencies and %d waits are counted; the tables hold %d and %d", ds.open, len(ds.byEntry), open, known)
+		return fmt.Errorf("%d open dependencies and %d waits are counted; the tables hold %d and %d",
+			ds.open, len(ds.byEntry), open, known)
 	}
 	tasks := 0
 	for _, f := range ds.core.functions {
-		if tasks += f.dependents; f.dependents != dependents[f] {
-			return fmt.Errorf("function %s counts %d tasks with open dependencies; the tables hold %d", f.name, f.dependents, dependents[f])
+		tasks += f.dependents
+		if f.dependents != dependents[f] {
+			return fmt.Errorf("function %s counts %d tasks with open dependencies; the tables hold %d",
+				f.name, f.dependents, dependents[f])
 		}
 	}
 	if tasks != ds.tasks {

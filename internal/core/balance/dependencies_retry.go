@@ -14,7 +14,8 @@ func (ds *Dependencies) keepWithFailure(now time.Time, e *entry, end *task.Endin
 	if end.Cause.State == task.Cancelled {
 		return
 	}
-	e.completion.keptFor = max(e.task.Durable.KeptFor(task.Failed, ds.core.opt.FailedRetention), end.KeptUntil.Sub(ds.core.Clock.At(now)))
+	asOwnFailure := e.task.Durable.KeptFor(task.Failed, ds.core.opt.FailedRetention)
+	e.completion.keptFor = max(asOwnFailure, end.KeptUntil.Sub(ds.core.Clock.At(now)))
 }
 
 // OutdatedInput is a dependency that was retried after its failure was copied.
@@ -35,13 +36,15 @@ func (ds *Dependencies) AwaitAgain(now time.Time, ref Ref, outdated []OutdatedIn
 		w = old
 	}
 	for _, in := range outdated {
-		w.notes, a.Bytes = append(w.notes, task.OpenNote(in.Index, in.TaskID)), max(a.Bytes-in.Bytes, 0)
+		w.notes = append(w.notes, task.OpenNote(in.Index, in.TaskID))
+		a.Bytes = max(a.Bytes-in.Bytes, 0)
 	}
 	a.Open = len(outdated)
 	ds.setAfter(e, a)
 	ds.add(e, w)
 	ds.core.waitFor(e, task.WaitDependencies, now)
-	ds.core.effects = append(ds.core.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID, Durable: true}) // the notes must be on disk
+	// the notes must be on disk
+	ds.core.effects = append(ds.core.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID, Durable: true})
 }
 
 // Overtakes reports whether a task that waits for others is first in a line with a task that is not

@@ -110,7 +110,10 @@ func (ses *Session) originOf(e *entry) *Origin {
 func (s *State) addEffect(kind Kind, e *entry) *Effect {
 	s.effects = append(s.effects, Effect{})
 	x := &s.effects[len(s.effects)-1]
-	x.Kind, x.TaskID, x.Durable, x.Foreign = kind, e.task.ID, e.d != nil, e.foreign()
+	x.Kind = kind
+	x.TaskID = e.task.ID
+	x.Durable = e.d != nil
+	x.Foreign = e.foreign()
 	return x
 }
 

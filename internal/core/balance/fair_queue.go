@@ -100,7 +100,8 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 	if h == nil {
 		h = s.addOwner(e)
 	}
-	if s.recent = h; e.task.Key == "" {
+	s.recent = h
+	if e.task.Key == "" {
 		return &h.keyless
 	}
 	k := h.byKey[e.task.Key]
@@ -109,10 +110,13 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 			h.byKey, h.usesKeys = map[string]*keyQueue{}, true
 		}
 		// The name is copied, because that of the task shares its memory with a whole frame.
-		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key), rule: s.limits.ruleOf(e.task.Key)}
+		k = &keyQueue{
+			owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key), rule: s.limits.ruleOf(e.task.Key),
+		}
 		k.surplus = !s.hasRoomForKey(h.name)
 		h.byKey[k.name] = k
-		s.named, s.surplus = s.named+1, s.surplus+btoi(k.surplus)
+		s.named++
+		s.surplus += btoi(k.surplus)
 		*s.allKeys++
 	}
 	return k
@@ -136,7 +140,9 @@ func (s *fairQueue) addOwner(e *entry) *ownerQueue {
 		s.dropIdle()
 	}
 	h := &ownerQueue{name: e.task.Owner, fn: e.fn}
-	h.keyless.owner, h.keyless.weight, h.keyless.rule = h, s.weight(""), s.limits.ruleOf("")
+	h.keyless.owner = h
+	h.keyless.weight = s.weight("")
+	h.keyless.rule = s.limits.ruleOf("")
 	s.byOwner[h.name] = h
 	return h
 }
@@ -152,7 +158,8 @@ func (s *fairQueue) weight(key string) int16 {
 func (s *fairQueue) dropIfIdle(k *keyQueue) {
 	if k.name != "" && k.idle() {
 		delete(k.owner.byKey, k.name)
-		s.named, s.surplus = s.named-1, s.surplus-btoi(k.surplus)
+		s.named--
+		s.surplus -= btoi(k.surplus)
 		*s.allKeys--
 	}
 }

@@ -94,7 +94,8 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 		e.history.ledger, e.history.runNotes, e.history.trace = nil, nil, nil
 	}
 	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
-	if e.bytes = o.Bytes(); e.d != nil {
+	e.bytes = o.Bytes()
+	if e.d != nil {
 		e.bytes += failuresBytes(e.d.attempts)
 	}
 	s.tasks.kept.pushBack(e)

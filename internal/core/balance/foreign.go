@@ -39,7 +39,8 @@ func (s *State) stopForeign(now time.Time, e *entry, reason string) {
 // stopOverdue stops a foreign task that has run out of time.
 func (s *State) stopOverdue(now time.Time, e *entry, reason string) {
 	s.stopForeign(now, e, reason)
-	e.task.AttemptTimeout, e.task.Deadline = 0, now.Add(time.Hour) // each unfinished task has a timer
+	e.task.AttemptTimeout = 0
+	e.task.Deadline = now.Add(time.Hour) // each unfinished task has a timer
 	s.setTimer(e)
 }
 
@@ -68,6 +69,8 @@ func (s *State) countForeign(e *entry) {
 func (s *State) loseForeign(now time.Time, e *entry, p *pastAttempt) {
 	s.finish(now, e, task.Outcome{
 		State: task.Failed, Attempt: p.attempt, WorkerID: p.worker, LossCounted: !p.notBlamed && s.countsAsLoss(e, p),
-		Failure: &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true},
+		Failure: &task.Failure{
+			Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true,
+		},
 	}, task.CancelSuperseded)
 }

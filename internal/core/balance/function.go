@@ -43,7 +43,8 @@ func (s *State) function(name string) *function {
 	f := s.functions[name]
 	if f == nil {
 		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys, allKeys: &s.counts.keys}}
-		f.measure = s.measures.For(name, s.opt.MaxMeasured, func(other string) bool { return s.functions[other] != nil })
+		inUse := func(other string) bool { return s.functions[other] != nil }
+		f.measure = s.measures.For(name, s.opt.MaxMeasured, inUse)
 		s.functions[name] = f
 		s.functionsInOrder.Add(name)
 	}
@@ -53,7 +54,9 @@ func (s *State) function(name string) *function {
 // dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
 // so that names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	if f.ring.Len() == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && !f.loading && f.queue.limits == nil && s.functions[f.name] == f {
+	inUse := f.ring.Len() > 0 || f.tasks > 0 || len(f.shelves) > 0
+	hasSettings := f.paused || f.loading || f.queue.limits != nil
+	if !inUse && !hasSettings && s.functions[f.name] == f {
 		delete(s.functions, f.name)
 		if f.measure != &s.measures.Common {
 			f.measure.Totals = f.measure.Totals.Plus(f.totals, 1)

@@ -55,7 +55,8 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 	}
 	to := &functionLimits{l, gate.NewRule(l.MaxRunning, l.Rate), gate.NewRule(l.KeyMaxRunning, l.KeyRate), from.service}
 	to.perKey.Alone = l.Lined()
-	if q.limits = to; l.IsZero() {
+	q.limits = to
+	if l.IsZero() {
 		q.limits = nil
 	}
 	q.gate.Convert(now, &from.whole, &to.whole)
@@ -69,7 +70,8 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		r := to.ruleOf(k.name)
 		k.Convert(now, cmp.Or(k.rule, &from.perKey), r)
 		s.gateTimers.Update(now, &k.Gate, r, k.gateOwner())
-		if k.rule = r; q.limits == nil {
+		k.rule = r
+		if q.limits == nil {
 			k.rule = nil
 		}
 		q.dropIfIdle(k)

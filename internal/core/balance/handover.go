@@ -73,7 +73,8 @@ func (ho *Handovers) add(f *function, at time.Time) {
 	} else if !at.Before(f.handoverAt) {
 		return
 	}
-	if f.handoverAt = at; len(ho.functions) == 1 || at.Before(ho.next) {
+	f.handoverAt = at
+	if len(ho.functions) == 1 || at.Before(ho.next) {
 		ho.next = at
 	}
 }
@@ -87,7 +88,8 @@ func (ho *Handovers) tick(now time.Time) {
 	ho.functions, ho.next = all[:0], time.Time{}
 	for _, f := range all {
 		at := f.handoverAt
-		if f.handoverAt = (time.Time{}); at.After(now) {
+		f.handoverAt = (time.Time{})
+		if at.After(now) {
 			ho.add(f, at)
 		} else {
 			ho.core.assignWaiting(now, f)
@@ -225,7 +227,10 @@ func (ho *Handovers) takeFromSiblings(now time.Time, ses *Session) {
 // loseAtPeer ends an assignment of a remote session. Its task goes back to its place.
 func (ho *Handovers) loseAtPeer(now time.Time, a *assignment) {
 	e, ses := a.entry, a.session
-	p := pastAttempt{token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal, began: a.started(), lossNoticed: now}
+	p := pastAttempt{
+		token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal, began: a.started(),
+		lossNoticed: now,
+	}
 	current := e != nil && e.current == a
 	a.answeredByPeer()
 	ho.core.release(a)
@@ -245,6 +250,7 @@ func (ho *Handovers) losePeer(now time.Time, e *entry, p pastAttempt, node strin
 	e.current = nil
 	ho.core.recordPast(e, p).lost = true
 	e.ended(ho.core.Clock.At(now), p.token, &task.Failure{
-		Reason: task.ReasonPeerLost, Message: "the link to balancer " + node + " was lost while that one ran it", Retry: true,
+		Reason: task.ReasonPeerLost, Message: "the link to balancer " + node + " was lost while that one ran it",
+		Retry: true,
 	})
 }

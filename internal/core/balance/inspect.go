@@ -179,7 +179,8 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	if e.state.Terminal() {
 		return x, true
 	}
-	x.Paused, x.Line = e.fn.paused, s.linePlace(e)
+	x.Paused = e.fn.paused
+	x.Line = s.linePlace(e)
 	for _, ses := range e.fn.ring.Members {
 		switch {
 		case ses.draining:
@@ -205,7 +206,9 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, e.key)
 	}
 	if e.current != nil {
-		x.Session, x.Started, x.Unsent = e.current.session, e.current.started(), e.unsent()
+		x.Session = e.current.session
+		x.Started = e.current.started()
+		x.Unsent = e.unsent()
 		if e.current.extra != nil {
 			x.PeerWorker = e.current.extra.progress.WorkerID
 		}

@@ -32,7 +32,7 @@ func (kl *KeepLatest) join(now time.Time, e *entry) *rival {
 	if !e.mayJoinRivals() {
 		return e.rival()
 	}
-	if e.d != nil && e.state == task.Scheduled && e.attempt == 0 && e.task.Durable.RunAt.Add(-kl.core.Clock.Ahead()).After(now) {
+	if e.waitsFor.Has(task.WaitDelay) && e.task.Durable.RunAt.Add(-kl.core.Clock.Ahead()).After(now) {
 		return nil
 	}
 	r := e.fn.rivals.add(e)
@@ -120,7 +120,8 @@ func (kl *KeepLatest) started(now time.Time, e *entry) {
 			kl.leave(old)
 		}
 	}
-	if kl.core.pending.deferring = was; !was { // the caller is in the middle of assigning
+	kl.core.pending.deferring = was
+	if !was { // the caller is in the middle of assigning
 		clear(kl.core.pending.deferred[before:])
 		kl.core.pending.deferred = kl.core.pending.deferred[:before]
 		kl.core.pending.reopen(e.fn)
@@ -137,7 +138,8 @@ func (kl *KeepLatest) mustQueue(f *function, t *task.Task) bool {
 		return false
 	}
 	oldest := of.lists[attended].oldest
-	return of.lists[acknowledged].oldest != nil || of.lists[reporting].oldest != nil || of.lists[asking].oldest != nil ||
+	return of.lists[acknowledged].oldest != nil || of.lists[reporting].oldest != nil ||
+		of.lists[asking].oldest != nil ||
 		oldest != nil && oldest.entry.d != nil
 }
 
@@ -172,7 +174,8 @@ func (kl *KeepLatest) check(f *function) error {
 			continue
 		}
 		r := e.rival()
-		switch rivals += btoi(r != nil); {
+		rivals += btoi(r != nil)
+		switch {
 		case r == nil && (e.state != task.Scheduled || e.attempt > 0):
 			return fmt.Errorf("task %s is %v, and no rival of its key", e.task.ID, e.state)
 		case r == nil:

@@ -40,7 +40,8 @@ func (kl *KeepLatest) WatchArrivals(t *task.Task) *ArrivalWatch {
 
 // EndWatch ends a watch of WatchArrivals.
 func (kl *KeepLatest) EndWatch(w *ArrivalWatch) {
-	if rest := slices.DeleteFunc(kl.arrivals[w.key], func(other *ArrivalWatch) bool { return other == w }); len(rest) > 0 {
+	rest := slices.DeleteFunc(kl.arrivals[w.key], func(other *ArrivalWatch) bool { return other == w })
+	if len(rest) > 0 {
 		kl.arrivals[w.key] = rest
 	} else {
 		delete(kl.arrivals, w.key)

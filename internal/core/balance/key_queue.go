@@ -67,7 +67,8 @@ func (t *keyTurns) place(k *keyQueue, in classSet) {
 	if k.classes == 0 {
 		t.weights += int(k.weight)
 		t.arrivals++
-		k.tag, k.arrival = max(k.tag, t.virtualTime), t.arrivals // an idle key accrues no credit
+		k.tag = max(k.tag, t.virtualTime)
+		k.arrival = t.arrivals // an idle key accrues no credit
 	}
 	if in == 0 {
 		t.weights -= int(k.weight)
@@ -95,7 +96,8 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 	t.virtualTime = max(k.tag, t.virtualTime+0.5/float64(max(t.weights, int(k.weight))))
 	t.arrivals++
 	// A key whose tasks no session could take keeps at most one round of credit.
-	k.tag, k.arrival = max(k.tag, t.virtualTime-1)+float64(turns)/float64(k.weight), t.arrivals
+	k.tag = max(k.tag, t.virtualTime-1) + float64(turns)/float64(k.weight)
+	k.arrival = t.arrivals
 	for m := k.classes; m != 0; m &= m - 1 {
 		c := bits.TrailingZeros8(uint8(m))
 		heap.Fix(&t.heaps[c], int(k.places[c]))

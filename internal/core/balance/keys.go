@@ -23,10 +23,13 @@ func (u Use) Limited() bool { return u.Full() || u.NextToken > 0 }
 
 // uses returns the Use of the function and of one of its keys.
 func (s *fairQueue) uses(now time.Time, k *keyQueue) (whole, key Use) {
-	whole.Running, key.Running = s.gate.Running(), k.Running()
+	whole.Running = s.gate.Running()
+	key.Running = k.Running()
 	if l := s.limits; l != nil {
-		whole.MaxRunning, whole.NextToken = l.MaxRunning, s.gate.TokenIn(now, &l.whole, 0)
-		key.MaxRunning, key.NextToken = k.rule.MaxRunning, k.TokenIn(now, k.rule, 0)
+		whole.MaxRunning = l.MaxRunning
+		whole.NextToken = s.gate.TokenIn(now, &l.whole, 0)
+		key.MaxRunning = k.rule.MaxRunning
+		key.NextToken = k.TokenIn(now, k.rule, 0)
 		if k.rule.Alone {
 			key.MaxRunning = 1
 		}
@@ -56,7 +59,8 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 		if k.idle() || k.name == overflowKey || !strings.HasPrefix(k.name, prefix) {
 			continue
 		}
-		if total++; len(top) < limit || limit > 0 && busier(k, top[limit-1]) < 0 {
+		total++
+		if len(top) < limit || limit > 0 && busier(k, top[limit-1]) < 0 {
 			i, _ := slices.BinarySearchFunc(top, k, busier)
 			top = slices.Insert(top[:min(len(top), limit-1)], i, k)
 		}

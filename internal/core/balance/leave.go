@@ -57,7 +57,10 @@ func (s *State) remove(now time.Time, l Leaving) {
 	s.Orphans.leave(now, l)
 	held := append(ses.assignments, ses.pendingResults...)
 	trial := slices.ContainsFunc(held, (*assignment).onTrial)
-	ses.assignments, ses.pendingResults, ses.adopted, ses.trial = nil, nil, nil, nil
+	ses.assignments = nil
+	ses.pendingResults = nil
+	ses.adopted = nil
+	ses.trial = nil
 	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.seq(), b.seq()) })
 	var back []*entry // they go back to their places in the queue
 	for _, a := range held {
@@ -127,7 +130,8 @@ func (s *State) recordPast(e *entry, p pastAttempt) *pastAttempt {
 // pastIndex returns the place of p among the past attempts, from 1.
 func (e *entry) pastIndex(p *pastAttempt) int32 {
 	past := e.past()
-	return int32(slices.IndexFunc(past, func(q pastAttempt) bool { return q.token == p.token && q.attempt == p.attempt }) + 1)
+	same := func(q pastAttempt) bool { return q.token == p.token && q.attempt == p.attempt }
+	return int32(slices.IndexFunc(past, same) + 1)
 }
 
 // resume makes a lost attempt the current one again, after its worker has reclaimed it.
@@ -201,7 +205,9 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		s.loseOnlyAttempt(now, e, p.attempt, p.worker)
 		return
 	}
-	f := &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true}
+	f := &task.Failure{
+		Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true,
+	}
 	if restarted {
 		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
 	}
@@ -217,7 +223,8 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(1)))
 		return
 	}
-	if p.counted = s.countsAsLoss(e, p); p.counted {
+	p.counted = s.countsAsLoss(e, p)
+	if p.counted {
 		e.lost++
 	}
 	if p.counted || !e.suspect() {
@@ -230,8 +237,9 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		s.finish(now, e, task.Outcome{
 			State: task.Failed, Attempt: p.attempt, WorkerID: p.worker,
 			Failure: &task.Failure{
-				Reason:  task.ReasonWorkerLost,
-				Message: fmt.Sprintf("%d workers were lost while they ran it, the last was %s; not tried again", e.lost, p.worker),
+				Reason: task.ReasonWorkerLost,
+				Message: fmt.Sprintf("%d workers were lost while they ran it, the last was %s; not tried again",
+					e.lost, p.worker),
 			},
 		}, task.CancelSuperseded)
 		return
@@ -248,7 +256,10 @@ func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker str
 	}
 	s.finish(now, e, task.Outcome{
 		State: task.Failed, Attempt: attempt, WorkerID: worker,
-		Failure: &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; the call may have run, and is not repeated"},
+		Failure: &task.Failure{
+			Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; " +
+				"the call may have run, and is not repeated",
+		},
 	}, task.CancelSuperseded)
 }
 

@@ -8,7 +8,8 @@ func (s *State) SetLimits(o Options) {
 	o = o.withDefaults()
 	o.Aging, o.TokenKey, o.ReconnectWindow = s.opt.Aging, s.opt.TokenKey, s.opt.ReconnectWindow
 	lowered := o.MaxWarmTasks < s.opt.MaxWarmTasks
-	if s.opt = o; lowered {
+	s.opt = o
+	if lowered {
 		s.admission.surplus = s.admission.beyondWarm()
 	}
 }

@@ -67,7 +67,8 @@ func (o *offers) join(ses *Session) {
 
 func (o *offers) leave(ses *Session) {
 	g := ses.group
-	if g.sessions--; g.sessions == 0 {
+	g.sessions--
+	if g.sessions == 0 {
 		delete(o.groups, g.key)
 		o.changed = true
 	}
@@ -110,17 +111,18 @@ func (s *State) Offers() []Offer {
 			ses.group.free += ses.free()
 		}
 	}
+	isPaused := func(name string) bool { return s.functions[name].paused }
 	var all []Offer
 	places := map[string]int{} // by offerKey
 	for _, key := range slices.Sorted(maps.Keys(s.sessions.offers.groups)) {
 		g := s.sessions.offers.groups[key]
-		functions := slices.DeleteFunc(slices.Clone(g.functions), func(name string) bool { return s.functions[name].paused })
+		functions := slices.DeleteFunc(slices.Clone(g.functions), isPaused)
 		if g.active == 0 || len(functions) == 0 {
 			continue
 		}
 		repeatable := g.repeatable
 		if len(functions) < len(g.functions) {
-			repeatable = slices.DeleteFunc(slices.Clone(repeatable), func(name string) bool { return s.functions[name].paused })
+			repeatable = slices.DeleteFunc(slices.Clone(repeatable), isPaused)
 			key = offerKey(functions, repeatable, g.capacity)
 		}
 		g.offeredAs = key
@@ -129,7 +131,10 @@ func (s *State) Offers() []Offer {
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable, Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Key: key})
+		all = append(all, Offer{
+			Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
+			Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Key: key,
+		})
 	}
 	s.Bidding.addReservations(all, places)
 	return all

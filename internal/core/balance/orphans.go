@@ -50,11 +50,14 @@ func (ot *Orphans) of(worker string) []*orphan {
 	if ot.byWorker[worker] == nil {
 		return nil
 	}
-	return slices.SortedFunc(maps.Values(ot.byWorker[worker]), func(a, b *orphan) int { return cmp.Compare(a.Token, b.Token) })
+	return slices.SortedFunc(maps.Values(ot.byWorker[worker]), func(a, b *orphan) int {
+		return cmp.Compare(a.Token, b.Token)
+	})
 }
 
 func (ot *Orphans) await(o *orphan, until time.Time) {
-	if o.assignment, o.asked, o.until = nil, nil, until; ot.nextExpiry.IsZero() || until.Before(ot.nextExpiry) {
+	o.assignment, o.asked, o.until = nil, nil, until
+	if ot.nextExpiry.IsZero() || until.Before(ot.nextExpiry) {
 		ot.nextExpiry = until
 	}
 }
@@ -66,7 +69,8 @@ func (ot *Orphans) create(now time.Time, e *entry, p *pastAttempt, reason string
 	}
 	o := &orphan{Orphan: ot.describe(now, e, p, reason), durable: e.d != nil}
 	o.stored = o.durable || e.fn.limitsRunning() && ot.core.Marks.HasRoom()
-	if ot.add(o); o.stored {
+	ot.add(o)
+	if o.stored {
 		ot.core.Marks.Set(o.Mark())
 	}
 	return o
@@ -75,7 +79,8 @@ func (ot *Orphans) create(now time.Time, e *entry, p *pastAttempt, reason string
 func (ot *Orphans) describe(now time.Time, e *entry, p *pastAttempt, reason string) task.Orphan {
 	o := task.Orphan{
 		TaskID: e.task.ID, Function: e.fn.name, Owner: e.task.Owner, Key: e.task.Key, Journal: ot.core.Marks.Journal(),
-		Token: p.token, WorkerID: p.worker, Principal: p.principal, Reason: reason, Ended: task.ListTime(ot.core.Clock.At(now)),
+		Token: p.token, WorkerID: p.worker, Principal: p.principal, Reason: reason,
+		Ended: task.ListTime(ot.core.Clock.At(now)),
 	}
 	if e.d != nil {
 		o.Journal = cmp.Or(e.d.journal.ID, o.Journal)
@@ -160,7 +165,8 @@ func (ot *Orphans) reach(o *orphan, ses *Session) bool {
 	case ses.StopsElsewhere && !o.Running: // its balancer may be alive, and only cut off from the store
 		o.asked = ses
 		ot.core.effects = append(ot.core.effects, Effect{
-			Kind: CancelAssignment, Session: ses, Token: o.Token, Reason: o.Reason, TaskID: o.TaskID, Durable: o.durable, Elsewhere: true,
+			Kind: CancelAssignment, Session: ses, Token: o.Token, Reason: o.Reason, TaskID: o.TaskID,
+			Durable: o.durable, Elsewhere: true,
 		})
 	default:
 		return false
@@ -239,10 +245,12 @@ func (ot *Orphans) unplace(f *function) {
 func (ot *Orphans) end(o *orphan) {
 	all := ot.byWorker
 	ot.len--
-	if delete(all[o.WorkerID], o.Token); len(all[o.WorkerID]) == 0 {
+	delete(all[o.WorkerID], o.Token)
+	if len(all[o.WorkerID]) == 0 {
 		delete(all, o.WorkerID)
 	}
-	if ot.core.uncount(o.key); o.stored {
+	ot.core.uncount(o.key)
+	if o.stored {
 		ot.core.Marks.Unset(o.Mark())
 	}
 }

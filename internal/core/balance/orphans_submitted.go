@@ -31,7 +31,8 @@ func (ot *Orphans) needsMark(e *entry) bool {
 func (e *entry) markAt() time.Time { return e.current.started().Add(markAfter) }
 
 func (ot *Orphans) markRunning(now time.Time, e *entry) {
-	if e.marked = true; ot.core.Marks.HasRoom() {
+	e.marked = true
+	if ot.core.Marks.HasRoom() {
 		o := ot.describe(now, e, e.current.asPast(), task.CancelShutdown)
 		o.Running, e.ensureHistory().mark = true, &o
 		ot.core.Marks.Set(o.Mark())
@@ -41,7 +42,8 @@ func (ot *Orphans) markRunning(now time.Time, e *entry) {
 
 // unmarkRunning is for an attempt that is over for its task. If it is an orphan now, the mark is that one's.
 func (ot *Orphans) unmarkRunning(e *entry) {
-	if e.marked = false; e.history == nil || e.history.mark == nil {
+	e.marked = false
+	if e.history == nil || e.history.mark == nil {
 		return
 	}
 	mark := e.history.mark

@@ -22,7 +22,9 @@ func (s *State) AcceptOutput(ses *Session, token uint64) (OutputSource, bool) {
 	if e == nil || e.d == nil || e.d.unsent {
 		return OutputSource{}, false
 	}
-	from := OutputSource{TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput, HasSaves: e.task.HasSaves}
+	from := OutputSource{
+		TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput, HasSaves: e.task.HasSaves,
+	}
 	if from.First {
 		e.task.HasOutput = true
 		s.Writes.touch(e)

@@ -94,7 +94,8 @@ func (pg *Pager) SetShelves(now time.Time, stored []task.ShelfCount) {
 	current := make(map[*shelf]bool, len(stored))
 	for _, c := range stored {
 		pg.core.tasks.lastSeq = max(pg.core.tasks.lastSeq, c.LastSeq)
-		if c.Tasks -= inMemory[c.Shelf].Tasks; c.Tasks <= 0 {
+		c.Tasks -= inMemory[c.Shelf].Tasks
+		if c.Tasks <= 0 {
 			continue
 		}
 		sh := pg.openShelf(pg.core.function(c.Shelf.Function), c.Shelf, task.Place{}, nil)
@@ -122,7 +123,8 @@ func (pg *Pager) indexedInMemory() map[task.Shelf]task.ShelfCount {
 	for _, e := range pg.core.tasks.entries {
 		if e.isUnsettled() && e.d.cold != nil {
 			c := counts[e.d.cold.Shelf]
-			c.Tasks, c.Bytes = c.Tasks+1, c.Bytes+e.d.cold.Bytes
+			c.Tasks++
+			c.Bytes += e.d.cold.Bytes
 			counts[e.d.cold.Shelf] = c
 		}
 	}

@@ -20,11 +20,14 @@ func (pg *Pager) check() error {
 		if err := pg.checkShelf(sh); err != nil {
 			return fmt.Errorf("shelf %+v: %w", sh.name, err)
 		}
-		tasks, shelves = tasks+sh.tasks, shelves+1
-		keyShelves, overflows = keyShelves+btoi(ofKey(sh.name)), overflows+btoi(sh.name.Key == overflowKey)
+		tasks += sh.tasks
+		shelves++
+		keyShelves += btoi(ofKey(sh.name))
+		overflows += btoi(sh.name.Key == overflowKey)
 	}
 	if tasks != pg.tasks || shelves != pg.shelves || keyShelves != pg.keyShelves || overflows != len(pg.overflows) {
-		return fmt.Errorf("%d cold tasks on %d shelves, %d of keys and %d overflows are counted; there are %d, %d, %d and %d",
+		return fmt.Errorf(
+			"%d cold tasks on %d shelves, %d of keys and %d overflows are counted; there are %d, %d, %d and %d",
 			pg.tasks, pg.shelves, pg.keyShelves, len(pg.overflows), tasks, shelves, keyShelves, overflows)
 	}
 	return nil
@@ -34,7 +37,8 @@ func (pg *Pager) checkShelf(sh *shelf) error {
 	switch {
 	case sh.tasks < 0 || sh.bytes < 0 || sh.tasks == 0 && sh.name.Key != overflowKey:
 		return fmt.Errorf("it has %d tasks with %d bytes", sh.tasks, sh.bytes)
-	case (sh.placeholder == nil) != (sh.name.Delayed() || sh.name.OfLine()) || sh.placeholder != nil && sh.placeholder.key == nil:
+	case (sh.placeholder == nil) != (sh.name.Delayed() || sh.name.OfLine()) ||
+		sh.placeholder != nil && sh.placeholder.key == nil:
 		return errors.New("only queued tasks have a placeholder, and that is in a queue")
 	case sh.name.OfLine() && !sh.wanted && !sh.paused && !sh.hasLead(1):
 		return errors.New("its first task is next, and will not be read")
@@ -60,7 +64,11 @@ func (e *entry) gaveUpID() bool { return e.d == nil && e.task.FreshID && !e.task
 
 // standsForShelf reports whether e is the placeholder of an open shelf.
 func (e *entry) standsForShelf() bool {
-	return e.isPlaceholder() && e.fn != nil && e.fn.shelves[e.queueShelf()] != nil && e.fn.shelves[e.queueShelf()].placeholder == e
+	if !e.isPlaceholder() || e.fn == nil {
+		return false
+	}
+	sh := e.fn.shelves[e.queueShelf()]
+	return sh != nil && sh.placeholder == e
 }
 
 // addCold adds the cold tasks that e stands for, beyond itself.

@@ -81,7 +81,8 @@ func (pg *Pager) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 		return name, false
 	}
 	// A backlog that fails quickly would fill the memory with short backoffs.
-	anyTime := e.d.offered || e.state == task.Scheduled && e.attempt > 0 && pressure >= threeQuarters(pg.core.opt.MaxWarmTasks)
+	anyTime := e.d.offered ||
+		e.state == task.Scheduled && e.attempt > 0 && pressure >= threeQuarters(pg.core.opt.MaxWarmTasks)
 	if !anyTime && pg.wakeOf(e).Sub(pg.now) <= lookahead {
 		return name, false
 	}
@@ -92,7 +93,8 @@ func (pg *Pager) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 		name = task.Shelf{Function: e.fn.name, Owner: e.task.Owner}
 		return name, pressure > pg.window() && pg.mayUseShelf(e, name)
 	}
-	if name = e.queueShelf(); e.parked() {
+	name = e.queueShelf()
+	if e.parked() {
 		name.Key = overflowKey
 		return name, true
 	}
@@ -137,7 +139,8 @@ func (pg *Pager) Offer(ref Ref) { pg.offer(pg.core.tasks.get(ref)) }
 
 // indexChanges gives index entries to the changes of the present write whose tasks should leave memory.
 func (pg *Pager) indexChanges(changes []task.Change) {
-	if clear(pg.planned); !pg.enabled {
+	clear(pg.planned)
+	if !pg.enabled {
 		return
 	}
 	pressure := pg.pressure() // without those that are yet to be decided
@@ -173,7 +176,8 @@ func (pg *Pager) indexChanges(changes []task.Change) {
 // evictWritten removes the tasks from memory that the present write has made cold.
 func (pg *Pager) evictWritten(now time.Time) {
 	pg.now, pg.unsure = now, false
-	if clear(pg.planned); pg.writeHasIndexEntries {
+	clear(pg.planned)
+	if pg.writeHasIndexEntries {
 		pg.writeHasIndexEntries = false
 		pg.core.deferAssigning()
 		for i, e := range pg.core.Writes.writing {
@@ -236,7 +240,8 @@ func (pg *Pager) evict(now time.Time, e *entry) {
 	pg.core.leaveRun(e)
 	sh := pg.openShelf(f, cold.Shelf, place, e)
 	pg.count(sh, 1, cold.Bytes)
-	sh.lastSeq, sh.added = max(sh.lastSeq, e.seq), minPlace(sh.added, place)
+	sh.lastSeq = max(sh.lastSeq, e.seq)
+	sh.added = minPlace(sh.added, place)
 	if sh.placeholder != nil && place.Compare(sh.from) < 0 {
 		pg.movePlaceholder(sh, place, e)
 	}

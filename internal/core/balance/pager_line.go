@@ -93,7 +93,8 @@ func (pg *Pager) refillLine(sh *shelf) {
 	switch {
 	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(pg.pageOf(sh), lineLead)):
 	case pg.isHeld(sh):
-		sh.paused, pg.paused = true, append(pg.paused, sh)
+		sh.paused = true
+		pg.paused = append(pg.paused, sh)
 	default:
 		pg.want(sh)
 	}
@@ -103,7 +104,8 @@ func (pg *Pager) refillLine(sh *shelf) {
 func (sh *shelf) hasLead(n int) bool {
 	if l := sh.fn.lineOf(sh.name.Owner, sh.name.Key); l != nil {
 		for range l.before(sh.from) {
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				return true
 			}
 		}
@@ -116,7 +118,8 @@ func (pg *Pager) resumeLines() {
 	paused := pg.paused
 	pg.paused = nil
 	for _, sh := range paused {
-		if sh.paused = false; !sh.closed() {
+		sh.paused = false
+		if !sh.closed() {
 			pg.refillLine(sh)
 		}
 	}

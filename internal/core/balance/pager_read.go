@@ -56,7 +56,8 @@ func (pg *Pager) pageOf(sh *shelf) int {
 // leftQueue asks for more tasks if the queue that a durable task has left is running low.
 func (pg *Pager) leftQueue(e *entry) {
 	if sh := e.fn.shelves[e.queueShelf()]; sh != nil && !sh.wanted {
-		if sh.ahead--; sh.ahead <= pg.pageOf(sh)/2 {
+		sh.ahead--
+		if sh.ahead <= pg.pageOf(sh)/2 {
 			pg.refill(sh)
 		}
 	}
@@ -116,10 +117,12 @@ func (pg *Pager) Query(ids []string) *task.ColdQuery {
 		case sh.name.OfLine() && sh.fn.lined():
 			page = min(page, maxLinePage)
 		}
-		sh.added, tasks = afterAll, tasks+page
+		sh.added = afterAll
+		tasks += page
 		rd.shelves = append(rd.shelves, sh)
 		// The last task of a full range only shows where the next one begins.
-		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: task.ColdRange{From: sh.from, Limit: page + 1}})
+		tasksOfPage := task.ColdRange{From: sh.from, Limit: page + 1}
+		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: tasksOfPage})
 	}
 	if w := &pg.byWake; w.due {
 		w.added, rd.query.ByWake = afterAll, task.ColdRange{From: w.from, Limit: max(w.page, minPage) + 1}
@@ -187,7 +190,8 @@ func (pg *Pager) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 // loadShelf adds a page of a shelf, and moves the placeholder behind it.
 func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limit int) {
 	rd, from := pg.read, afterAll
-	if sh.wanted = false; sh.closed() {
+	sh.wanted = false
+	if sh.closed() {
 		return
 	}
 	if pg.isHeld(sh) {
@@ -204,12 +208,14 @@ func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, lim
 			break
 		}
 	}
-	if from = minPlace(from, sh.added); from == afterAll || sh.tasks == 0 {
+	from = minPlace(from, sh.added)
+	if from == afterAll || sh.tasks == 0 {
 		pg.closeShelf(now, sh)
 		return
 	}
 	if sh.name.OfLine() {
-		sh.from, rd.pause = from, rd.pause || !sh.fn.lined()
+		sh.from = from
+		rd.pause = rd.pause || !sh.fn.lined()
 		pg.reviewShelf(now, sh)
 		return
 	}
@@ -249,7 +255,8 @@ func (pg *Pager) followBig(sh *shelf) {
 	big := bigOnes != nil && bigOnes.len-btoi(h.big) > pg.pageOf(sh)
 	if big != h.big {
 		k.remove(h)
-		h.big, h.size = big, int32(btoi(big)*(sh.fn.ring.Limit()+1))
+		h.big = big
+		h.size = int32(btoi(big) * (sh.fn.ring.Limit() + 1))
 		k.insert(h, k.at(h.queueIndex()).tail)
 		sh.fn.queue.refresh(k)
 	}
@@ -274,7 +281,8 @@ func (pg *Pager) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool)
 	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
 		r.Due = time.Unix(0, r.Cold.At).Add(pg.core.Clock.Ahead())
 	}
-	pg.loadingBytes, pg.loadingLine = max(r.Cold.Bytes, 1), r.Cold.Shelf.OfLine()
+	pg.loadingBytes = max(r.Cold.Bytes, 1)
+	pg.loadingLine = r.Cold.Shelf.OfLine()
 	e = pg.core.tasks.get(pg.core.Restore(now, &r.Record, now))
 	pg.loadingBytes = 0
 	pg.setIndexEntry(e, new(r.Cold))
@@ -298,7 +306,8 @@ func (s *State) giveUpID(e *entry) {
 }
 
 func (pg *Pager) uncount(sh *shelf, bytes int) {
-	if bytes = min(bytes, sh.bytes); sh.tasks == 1 {
+	bytes = min(bytes, sh.bytes)
+	if sh.tasks == 1 {
 		bytes = sh.bytes
 		pg.read.emptied = append(pg.read.emptied, sh)
 	}

@@ -90,7 +90,11 @@ func (pg *Pager) openShelf(f *function, name task.Shelf, from task.Place, near *
 	if name.Delayed() || name.OfLine() {
 		return sh
 	}
-	sh.placeholder = &entry{fn: f, d: &durable{}, task: task.Task{Function: f.name, Owner: name.Owner, Key: name.Key, Priority: name.Priority}}
+	sh.placeholder = &entry{
+		fn: f, d: &durable{}, task: task.Task{
+			Function: f.name, Owner: name.Owner, Key: name.Key, Priority: name.Priority,
+		},
+	}
 	pg.rankPlaceholder(sh)
 	if near != nil && !near.sharesQueue(sh.placeholder) {
 		near = nil
@@ -132,7 +136,8 @@ func (sh *shelf) beyondPlaceholder() int { return max(sh.tasks-1, 0) }
 // count adds tasks to a shelf and to all counts that include it.
 func (pg *Pager) count(sh *shelf, tasks, bytes int) {
 	before := sh.beyondPlaceholder()
-	sh.tasks, sh.bytes = sh.tasks+tasks, sh.bytes+bytes
+	sh.tasks += tasks
+	sh.bytes += bytes
 	pg.tasks += tasks
 	pg.core.counts.durables += tasks
 	sh.fn.tasks += tasks
@@ -152,7 +157,9 @@ func (pg *Pager) count(sh *shelf, tasks, bytes int) {
 
 func (pg *Pager) rankPlaceholder(sh *shelf) {
 	h, since := sh.placeholder, time.Unix(0, sh.from.At)
-	h.rank, h.seq, h.accepted = pg.core.rankOf(&h.task, since), sh.from.Seq, since
+	h.rank = pg.core.rankOf(&h.task, since)
+	h.seq = sh.from.Seq
+	h.accepted = since
 	if sh.from.At == 0 { // nothing was read yet
 		h.accepted = pg.now
 	}
@@ -175,7 +182,8 @@ func (e *entry) sharesQueue(other *entry) bool {
 // that is in the same queue.
 func (e *entry) resort(near *entry) {
 	if near == nil || near == e || !near.sharesQueue(e) {
-		if near = e.prev; near == nil {
+		near = e.prev
+		if near == nil {
 			near = e.next
 		}
 	}
@@ -203,7 +211,9 @@ func (k *keyQueue) coldBehind(index int) int {
 		return 0
 	}
 	f := k.owner.fn
-	sh := f.shelves[task.Shelf{Function: f.name, Owner: k.owner.name, Key: k.name, Priority: task.Urgent + index%priorities}]
+	sh := f.shelves[task.Shelf{
+		Function: f.name, Owner: k.owner.name, Key: k.name, Priority: task.Urgent + index%priorities,
+	}]
 	if sh == nil || sh.placeholder.queueIndex() != index {
 		return 0
 	}

@@ -19,7 +19,9 @@ type wakeIndex struct {
 
 // add notes an evicted task; first says that there is no other.
 func (w *wakeIndex) add(p task.Place, first bool) {
-	if w.added, w.from = minPlace(w.added, p), minPlace(w.from, p); first {
+	w.added = minPlace(w.added, p)
+	w.from = minPlace(w.from, p)
+	if first {
 		w.from = p
 	}
 }
@@ -68,7 +70,9 @@ func (pg *Pager) loadByWake(now time.Time, page []task.ColdRecord) {
 	if used < len(page) {
 		from = page[used].ByWake()
 	}
-	w.due, w.from, w.page = false, minPlace(from, w.added), min(4*used, pg.window()/4, maxPage)
+	w.due = false
+	w.from = minPlace(from, w.added)
+	w.page = min(4*used, pg.window()/4, maxPage)
 	if w.from == afterAll && pg.tasks > 0 { // the store has lost writes
 		for sh := range pg.eachShelf {
 			pg.closeShelf(now, sh)

@@ -60,7 +60,8 @@ func (s *State) match(f *function) (*entry, *Session) {
 	if f.ring.NextWithoutTrial() == nil {
 		queues &^= suspectQueues
 	}
-	if e = s.next(f, queues, 0); e != nil && e.suspect() {
+	e = s.next(f, queues, 0)
+	if e != nil && e.suspect() {
 		ses = f.ring.NextWithoutTrial()
 	}
 	return e, ses
@@ -184,13 +185,15 @@ func (s *State) dueWhileQueued(now time.Time, e *entry) {
 	most, _ := e.fn.ring.MaxPayload()
 	f := &task.Failure{
 		Reason: task.ReasonPayloadTooLargeForWorker,
-		Message: fmt.Sprintf("the payload has %d bytes, and every worker that offers %s accepts at most %d; start one that accepts more",
+		Message: fmt.Sprintf("the payload has %d bytes, and every worker that offers %s accepts at most %d; "+
+			"start one that accepts more",
 			e.size, e.fn.name, most),
 	}
 	if e.fn.ring.OnlyText() {
 		f.Reason = task.ReasonPayloadTooLargeForText
-		f.Message = fmt.Sprintf("the payload has %d bytes, and the text workers, the only ones that offer %s, accept at most %d; "+
-			"start a gRPC worker, or raise --legacy-worker-max-message if they read more", e.size, e.fn.name, most)
+		f.Message = fmt.Sprintf(
+			"the payload has %d bytes, and the text workers, the only ones that offer %s, accept at most %d; "+
+				"start a gRPC worker, or raise --legacy-worker-max-message if they read more", e.size, e.fn.name, most)
 	}
 	s.finish(now, e, task.Outcome{State: task.Failed, Attempt: int(e.attempt), Failure: f}, task.CancelSuperseded)
 }

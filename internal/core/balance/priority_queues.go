@@ -47,10 +47,13 @@ type queueSet uint64
 const (
 	priorities = task.Idle - task.Urgent + 1
 
-	allQueues     queueSet = 1<<(8*priorities) - 1
-	durableQueues queueSet = (1<<priorities - 1) << priorities * (1 + 1<<(2*priorities) + 1<<(4*priorities) + 1<<(6*priorities))
-	bigQueues     queueSet = (1<<(2*priorities) - 1) << (2 * priorities) * (1 + 1<<(4*priorities))
-	suspectQueues queueSet = (1<<(4*priorities) - 1) << (4 * priorities)
+	// The queues of a class are adjacent, and the bits of its number say durable, big and suspect.
+	allQueues     queueSet = 1<<(classes*priorities) - 1
+	durableQueues          = classQueues<<(1*priorities) | classQueues<<(3*priorities) |
+		classQueues<<(5*priorities) | classQueues<<(7*priorities)
+	bigQueues = classQueues<<(2*priorities) | classQueues<<(3*priorities) |
+		classQueues<<(6*priorities) | classQueues<<(7*priorities)
+	suspectQueues = allQueues &^ (1<<(4*priorities) - 1)
 )
 
 // queueIndex returns the index of the queue that e belongs in.

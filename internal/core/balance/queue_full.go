@@ -53,7 +53,8 @@ var limitSettings = []struct{ limit, setting string }{
 // if that says the same, so that a client that is refused all the time costs little.
 func (ad *admission) queueFull(limit, name string, most int) *QueueFullError {
 	e := ad.lastFull
-	if e == nil || e.Max != most || len(e.Limit) != len(limit)+len(name) || e.Limit[:len(limit)] != limit || e.Limit[len(limit):] != name {
+	same := e != nil && e.Max == most && strings.HasPrefix(e.Limit, limit) && e.Limit[len(limit):] == name
+	if !same {
 		e = &QueueFullError{Limit: limit + name, Max: most}
 		ad.lastFull = e
 	}

@@ -57,10 +57,12 @@ func (s *State) checkReschedulable(e *entry, state task.State) error {
 func (s *State) setOwnTime(e *entry, at time.Time, to task.NewTime) {
 	d := *e.task.Durable // the original is shared
 	if e.attempt == 0 {
-		d.RunAt, d.Delayed = at.Add(s.Clock.Ahead()), to.At.IsZero()
+		d.RunAt = at.Add(s.Clock.Ahead())
+		d.Delayed = to.At.IsZero()
 	}
 	if to.TTL > 0 {
-		d.TTL, e.task.Deadline = to.TTL, at.Add(to.TTL)
+		d.TTL = to.TTL
+		e.task.Deadline = at.Add(to.TTL)
 	}
 	e.task.Durable = &d
 }

@@ -42,7 +42,9 @@ func (e *entry) lacksWorker() bool {
 }
 
 func noWorker() task.Outcome {
-	return task.Outcome{State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelNoWorker, Message: ErrNoWorker.Error()}}
+	return task.Outcome{
+		State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelNoWorker, Message: ErrNoWorker.Error()},
+	}
 }
 
 // expire ends a task at its deadline.

@@ -60,7 +60,8 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	}
 	if a.timedOut && r.Failure != nil { // the owner may not have noticed the timeout yet
 		r = &Result{TaskID: r.TaskID, Token: r.Token, Failure: &task.Failure{
-			Reason: task.ReasonAttemptTimeout, Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
+			Reason:  task.ReasonAttemptTimeout,
+			Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
 		}}
 	}
 	if a.key != nil && a.key.owner.fn.queue.limits != nil {
@@ -87,7 +88,10 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 // Unknown reports whether the session claimed the assignment under this token, and its
 // task is not in the tables. Then another balancer may hold the task.
 func (s *State) Unknown(ses *Session, r *Result) bool {
-	return ses.adopted[r.Token] != nil && (s.tasks.named(r.TaskID, r.Token) == nil || s.tasks.foreign[r.Token] == nil && s.MayHide(r.TaskID))
+	if ses.adopted[r.Token] == nil {
+		return false
+	}
+	return s.tasks.named(r.TaskID, r.Token) == nil || s.tasks.foreign[r.Token] == nil && s.MayHide(r.TaskID)
 }
 
 // isUnsettled reports whether e is a durable task without an outcome on disk.
@@ -145,7 +149,8 @@ func (e *entry) wasLost(token uint64) bool {
 
 func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r *Result) {
 	s.finish(now, e, task.Outcome{
-		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Metadata: r.Metadata, Attempt: attempt, WorkerID: workerID,
+		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Metadata: r.Metadata, Attempt: attempt,
+		WorkerID: workerID,
 	}, task.CancelSuperseded)
 }
 
@@ -316,7 +321,9 @@ func (s *State) timeOut(now time.Time, e *entry) {
 		return
 	}
 	worker, attempt := a.worker(), int(a.attempt)
-	s.recordPast(e, pastAttempt{token: a.token, attempt: attempt, worker: a.session.WorkerID, principal: a.session.Principal})
+	s.recordPast(e, pastAttempt{
+		token: a.token, attempt: attempt, worker: a.session.WorkerID, principal: a.session.Principal,
+	})
 	e.addLate(a)
 	e.current = nil
 	s.sendCancel(now, a, task.CancelAttemptTimeout)

@@ -70,7 +70,8 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 
 func (e *entry) checkSaves(saves *task.Saves) error {
 	if want := e.task.Run().Names; len(saves.Steps) != want {
-		return fmt.Errorf("%w: the store has %d of its %d steps and children", task.ErrDamagedNotes, len(saves.Steps), want)
+		return fmt.Errorf("%w: the store has %d of its %d steps and children",
+			task.ErrDamagedNotes, len(saves.Steps), want)
 	}
 	return nil
 }

@@ -37,8 +37,10 @@ func (s *State) Saver(now time.Time, ses *Session, token uint64) (Saver, error) 
 func (e *entry) maySave() bool { return e.d != nil && !e.task.Durable.Submitted }
 
 var (
-	errStale      = task.StepErrorf(reason.StaleAssignment, "this attempt has ended, so it can't save: stop its handler")
-	errNotDurable = task.StepErrorf(reason.NotDurable, "the task was submitted, so it can't save steps or start children: enqueue it")
+	errStale = task.StepErrorf(reason.StaleAssignment,
+		"this attempt has ended, so it can't save: stop its handler")
+	errNotDurable = task.StepErrorf(reason.NotDurable,
+		"the task was submitted, so it can't save steps or start children: enqueue it")
 )
 
 // Ref identifies the task.
@@ -70,9 +72,11 @@ func (v Saver) Save(number uint32, steps []task.Step) error {
 		return err
 	}
 	for _, step := range steps {
-		step.Number, step.Ended = number, v.s.Clock.At(v.now)
+		step.Number = number
+		step.Ended = v.s.Clock.At(v.now)
 		old, _ := v.e.ledger().Find(step.Name, step.Kind)
-		if old == nil || old.Kind == task.Checkpoint && (old.Attempt != v.e.attempt || old.Number < number) { // else it is a repeat
+		repeat := old != nil && (old.Kind != task.Checkpoint || old.Attempt == v.e.attempt && old.Number >= number)
+		if !repeat {
 			v.put(step)
 		}
 	}
@@ -88,9 +92,12 @@ func (v Saver) Admit(steps []task.Step) error {
 	s, e := v.s, v.e
 	switch size := e.messageBytes() + bytes; {
 	case e.task.Run().Names+names > task.MaxSteps:
-		return task.StepErrorf(reason.TooManySteps, "with %q, the task has more than %d steps, sleeps and children: start a detached child to continue", steps[0].Name, task.MaxSteps)
+		return task.StepErrorf(reason.TooManySteps,
+			"with %q, the task has more than %d steps, sleeps and children: start a detached child to continue",
+			steps[0].Name, task.MaxSteps)
 	case size > s.opt.MaxInputBytes:
-		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
+		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s",
+			steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
 	case names > 0 && !s.admission.hasRoomForNames(e, names):
 		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
@@ -108,7 +115,8 @@ func (v Saver) put(step task.Step) int {
 	if index == run.Names || step.Kind != task.Checkpoint {
 		e.failed, e.returned = 0, 0
 	}
-	e.lost, e.lossesSinceFailure = 0, min(e.lossesSinceFailure, 1)
+	e.lost = 0
+	e.lossesSinceFailure = min(e.lossesSinceFailure, 1)
 	run.Names = l.Len()
 	run.Bytes += more
 	run.Open += btoi(step.Kind == task.ChildStep)

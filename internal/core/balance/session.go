@@ -1,60 +1,10 @@
 package balance
 
 import (
-	"fmt"
 	"time"
 
 	"reparto/internal/core/task"
 )
-
-// Registration is the data that a worker sends when it joins.
-type Registration struct {
-	WorkerID  string
-	SessionID string
-	Functions []string
-	Slots     int
-	Labels    map[string]string
-	Build     string
-	Address   string
-	// Principal is the authenticated identity of the worker; empty without
-	// authentication.
-	Principal string
-	// Running lists the assignments of earlier sessions that the worker still has.
-	Running []Claim
-	// MaxPayload is the largest payload that the worker accepts, in bytes; 0: any.
-	MaxPayload int
-	// Text says that the worker uses the text protocol.
-	Text bool
-	// InProcess says that the worker ends with the balancer's process.
-	InProcess bool
-	// Blobs says that the worker can get payloads from the blob store, of up to MaxBlob
-	// bytes; 0: any. State considers only MaxPayload.
-	Blobs   bool
-	MaxBlob int
-	// Notes says that the worker takes inputs; see task.Task.NeedsInputs.
-	Notes bool
-	// Saves says that the worker can run a task with task.Task.HasSaves. It needs Notes.
-	Saves bool
-	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
-	StopsElsewhere bool
-	// Node is the name of the balancer that offers these slots, for a remote session;
-	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
-	Node string
-	// Repeatable lists those of Functions that are gRPC methods and may run again after a loss.
-	Repeatable []string
-}
-
-// Claim is an assignment of an earlier session.
-type Claim struct {
-	TaskID  string
-	Attempt int
-	Token   uint64
-	// Finished says that the task has finished and its result follows; it takes no slot.
-	Finished bool
-	// Unwanted says that the worker must not continue the task: the claim is cancelled,
-	// and an output that still arrives is treated as a late one.
-	Unwanted bool
-}
 
 // Session is a worker's connection to the balancer, from Join to Leave.
 type Session struct {
@@ -203,60 +153,6 @@ func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 	return ses
 }
 
-// maxClaims is how many assignments of earlier sessions a worker may claim.
-const maxClaims = 2 * task.MaxSlots
-
-// Check returns a *task.InvalidError unless Join can accept the registration.
-func (r *Registration) Check() error {
-	if err := task.CheckWorkerID(r.WorkerID); err != nil {
-		return err
-	}
-	if n := len(r.Functions); n == 0 || n > task.MaxWorkerFuncs {
-		return &task.InvalidError{Field: "functions", Problem: fmt.Sprintf("has %d names; offer 1 to %d functions", n, task.MaxWorkerFuncs)}
-	}
-	seen := make(map[string]bool, len(r.Functions))
-	for _, name := range r.Functions {
-		if err := task.CheckFunction(name); err != nil {
-			return &task.InvalidError{Field: "functions", Problem: err.Error()}
-		}
-		if seen[name] {
-			return &task.InvalidError{Field: "functions", Problem: fmt.Sprintf("names %q twice", name)}
-		}
-		seen[name] = true
-	}
-	for _, name := range r.Repeatable {
-		if !seen[name] {
-			return &task.InvalidError{Field: "repeatable_functions", Problem: fmt.Sprintf("names %.128q, which is not in functions, or names it twice", name)}
-		}
-		delete(seen, name)
-	}
-	if r.Node == "" && (r.Slots < 1 || r.Slots > task.MaxSlots) || r.Slots < 0 {
-		return &task.InvalidError{Field: "slots", Problem: fmt.Sprintf("is %d; offer 1 to %d slots", r.Slots, task.MaxSlots)}
-	}
-	if r.Node == "" && len(r.Running) > maxClaims {
-		return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("lists %d tasks; at most %d are allowed", len(r.Running), maxClaims)}
-	}
-	if r.MaxPayload < 0 {
-		return &task.InvalidError{Field: "max_payload_bytes", Problem: fmt.Sprintf("is %d; give a number of bytes, or 0 for the balancer's limit", r.MaxPayload)}
-	}
-	running := 0
-	for i := range r.Running {
-		if err := task.CheckID(r.Running[i].TaskID); err != nil {
-			return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("entry %d: %v", i, err)}
-		}
-		if !r.Running[i].Finished {
-			running++
-		}
-	}
-	if running > r.Slots && r.Node == "" {
-		return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("lists %d tasks that run, more than the %d slots", running, r.Slots)}
-	}
-	if err := task.CheckText("build", r.Build, task.MaxBuild); err != nil {
-		return err
-	}
-	return task.CheckMetadata("labels", r.Labels)
-}
-
 // claim handles the assignments of earlier sessions that the worker claims.
 func (s *State) claim(now time.Time, ses *Session) {
 	if ses.remote() {
@@ -280,20 +176,22 @@ func (s *State) claim(now time.Time, ses *Session) {
 		switch {
 		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
 			s.sendCancel(now, a, task.CancelSuperseded)
-		case past.lost && !c.Unwanted && !e.awaitsOtherThan(past) && !e.waitsForTasks() && (e.state == task.Queued || e.state == task.Scheduled):
+		case !c.Unwanted && e.mayResume(past):
 			a.key = e.countEarlier()
 			s.resume(now, e, a, past)
 		default: // a later attempt waits or runs; this one may still finish first
-			a.entry, a.key = e, e.countEarlier()
+			a.entry = e
+			a.key = e.countEarlier()
 			e.addLate(a)
 			s.sendCancel(now, a, task.CancelSuperseded)
 		}
 	}
 }
 
-// awaitsOtherThan reports whether e waits for the worker of another attempt, which may still run.
-func (e *entry) awaitsOtherThan(p *pastAttempt) bool {
-	return e.awaitedAttempt != 0 && e.awaitedAttempt != e.pastIndex(p)
+// mayResume reports whether a past attempt of an unfinished task may become the current one again.
+func (e *entry) mayResume(p *pastAttempt) bool {
+	awaitsAnother := e.awaitedAttempt != 0 && e.awaitedAttempt != e.pastIndex(p) // that one may still run
+	return p.lost && e.state != task.Running && !awaitsAnother && !e.waitsFor.Has(task.WaitDependencies)
 }
 
 // findPast returns the past attempt of e with this token and number, or nil.

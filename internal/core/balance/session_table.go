@@ -87,7 +87,10 @@ func (t *assignmentTable) add(ses *Session, attempt int, now time.Time, resultPe
 		a = &assignment{index: uint32(len(t.all))}
 		t.all = append(t.all, a)
 	}
-	a.session, a.attempt, a.began, a.resultPending = ses, int32(attempt), now.Sub(ses.joined), resultPending
+	a.session = ses
+	a.attempt = int32(attempt)
+	a.began = now.Sub(ses.joined)
+	a.resultPending = resultPending
 	list := ses.listOf(a)
 	a.pos = uint32(len(*list))
 	*list = append(*list, a)

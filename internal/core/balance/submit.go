@@ -58,7 +58,10 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 		e.task.Overdraft = false
 		s.admission.surplus++
 	}
-	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
+	e.fn = f
+	e.bytes = bytes
+	e.size = size
+	e.accepted = now
 	e.task.Function = f.name // one string for all
 	if t.Priority == 0 {
 		e.task.Priority = task.DefaultPriority
@@ -115,13 +118,16 @@ func (s *State) Fits(t *task.Task) bool {
 // freeSession returns a session that can take a new task of f at once, or nil.
 func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.limitsDelay(t) || s.KeepLatest.mustQueue(f, t)):
+	case f == nil || f.paused || f.loading:
+		return nil
+	case f.queue.limits != nil && (f.queue.limitsDelay(t) || s.KeepLatest.mustQueue(f, t)):
 		return nil
 	case f.ring.Selective() || t.ForeignInputs > 0 || t.HasSaves:
 		return s.freeSessionFor(f, t, size)
 	}
 	ses := f.ring.Next()
-	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil { // suspects don't block other tasks
+	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil {
+		// suspects don't block other tasks
 		return nil
 	}
 	return ses
@@ -170,7 +176,9 @@ func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
 		s.acknowledge(e)
 	}
 	if e.state.Terminal() && !e.keptUntil().IsZero() {
-		s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: e.completion.outcome})
+		s.effects = append(s.effects, Effect{
+			Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: e.completion.outcome,
+		})
 	}
 	return e.ref, nil
 }

@@ -60,7 +60,8 @@ func (ws *Writes) beginWrite() {
 	clear(ws.writing)
 	ws.writing = ws.writing[:0]
 	clear(ws.records)
-	if ws.records = ws.records[:0]; cap(ws.records) < len(ws.changed) {
+	ws.records = ws.records[:0]
+	if cap(ws.records) < len(ws.changed) {
 		ws.records = make([]task.Record, 0, len(ws.changed)+len(ws.changed)/4)
 	}
 	for _, e := range ws.changed {
@@ -72,7 +73,8 @@ func (ws *Writes) beginWrite() {
 		ws.writing = append(ws.writing, e)
 	}
 	ws.truncate(0)
-	if ws.postponed = 0; cap(ws.changed) > maxPooledEntries {
+	ws.postponed = 0
+	if cap(ws.changed) > maxPooledEntries {
 		ws.changed = nil
 	}
 }
@@ -88,11 +90,15 @@ func (ws *Writes) Changes(changes []task.Change) []task.Change {
 		r := &ws.records[i]
 		ws.core.record(e, r)
 		e.d.saving, e.d.unsaved = e.d.unsaved, attemptRange{}
-		c := task.Change{Record: r, New: e.d.stored == task.None, Was: e.d.stored, FromAttempt: int(e.d.saving.from), Resumed: e.d.saving.resumed}
+		c := task.Change{
+			Record: r, New: e.d.stored == task.None, Was: e.d.stored, FromAttempt: int(e.d.saving.from),
+			Resumed: e.d.saving.resumed,
+		}
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
-		c.Callback, c.Notes = ws.callbackOf(r), ws.core.Dependencies.take(e)
+		c.Callback = ws.callbackOf(r)
+		c.Notes = ws.core.Dependencies.take(e)
 		if q := e.queuedRunNotes(); q != nil {
 			c.Notes = q.Take(c.Notes)
 		}
@@ -118,7 +124,8 @@ func (ws *Writes) Written(now time.Time) {
 			continue // refused: the store still has the earlier state
 		}
 		isNew, revived := e.d.stored == task.None, e.reviving()
-		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
+		e.d.stored = r.State
+		e.d.wasCold = e.d.cold != nil
 		ws.core.Dependencies.saved(e)
 		if q := e.queuedRunNotes(); q != nil && q.Saved() {
 			ws.core.tasks.recharge(e)

@@ -45,17 +45,22 @@ func (ws *Writes) Refused(now time.Time, i int, reason string) Refusal {
 	}
 	o := task.Outcome{
 		State: task.Failed, Attempt: int(e.attempt),
-		Failure: &task.Failure{Reason: task.ReasonStoreRefused, Message: "the store refuses to keep what has become of it: " + reason},
+		Failure: &task.Failure{
+			Reason: task.ReasonStoreRefused, Message: "the store refuses to keep what has become of it: " + reason,
+		},
 	}
 	if !e.state.Terminal() {
 		ws.core.finish(now, e, o, task.ReasonStoreRefused)
 		ws.core.assignReopened(now)
 	} else {
-		o.Attempt, o.WorkerID, o.WasRunning = e.completion.outcome.Attempt, e.completion.outcome.WorkerID, e.completion.outcome.WasRunning
+		was := &e.completion.outcome
+		o.Attempt, o.WorkerID, o.WasRunning = was.Attempt, was.WorkerID, was.WasRunning
 		e.completion.outcome = o
 		e.state = task.Failed
 		if !e.d.refused {
-			ws.core.effects = append(ws.core.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: o, Durable: true})
+			ws.core.effects = append(ws.core.effects, Effect{
+				Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: o, Durable: true,
+			})
 			ws.touch(e)
 		}
 	}
@@ -63,7 +68,9 @@ func (ws *Writes) Refused(now time.Time, i int, reason string) Refusal {
 		e.d.refused = true
 		return WillFail
 	}
-	ws.core.effects = append(ws.core.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: o})
+	ws.core.effects = append(ws.core.effects, Effect{
+		Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: o,
+	})
 	ws.core.counts.unsettled--
 	ws.core.uncountDurable(e)
 	ws.core.leaveLine(now, e)
@@ -155,9 +162,12 @@ func (s *State) revoke(now time.Time, e *entry) {
 	s.tasks.timers.Remove(e.ref.Index)
 	s.uncountDurable(e)
 	e.state = task.None
-	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: task.Outcome{
-		State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelStore, Message: "it could not be written to disk"},
-	}})
+	s.effects = append(s.effects,
+		Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: task.Outcome{
+			State: task.Cancelled, Failure: &task.Failure{
+				Reason: task.CancelStore, Message: "it could not be written to disk",
+			},
+		}})
 	if wasQueued {
 		s.assignBehind(now, e)
 	}

@@ -85,7 +85,8 @@ func (w *Wall) span() (least, most time.Duration) {
 		if i == 0 {
 			least, most = s.ahead, s.ahead
 		}
-		least, most = min(least, s.ahead), max(most, s.ahead)
+		least = min(least, s.ahead)
+		most = max(most, s.ahead)
 	}
 	return least, most
 }

@@ -107,7 +107,8 @@ func (h *timerHeap[Owner]) Less(i, j int) bool { return (*h)[i].wake.Before((*h)
 func (h *timerHeap[Owner]) Swap(i, j int) {
 	all := *h
 	all[i], all[j] = all[j], all[i]
-	all[i].gate.timer, all[j].gate.timer = int32(i+1), int32(j+1)
+	all[i].gate.timer = int32(i + 1)
+	all[j].gate.timer = int32(j + 1)
 }
 
 func (h *timerHeap[Owner]) Push(x any) {

@@ -64,9 +64,11 @@ func bucketOf(d time.Duration) int {
 func (h *Histogram) Add(now time.Time, d time.Duration) {
 	h.advance(now)
 	if d != h.last {
-		h.last, h.bucket = d, bucketOf(d)
+		h.last = d
+		h.bucket = bucketOf(d)
 	}
-	if h.Counts[h.bucket]++; d > 0 {
+	h.Counts[h.bucket]++
+	if d > 0 {
 		h.Sum += seconds(d)
 	}
 }
@@ -106,14 +108,16 @@ func (h *Histogram) Recent(now time.Time) (l Latency) {
 	at := func(q float64) time.Duration {
 		rank := int64(math.Ceil(q * float64(l.Count)))
 		for i, n := range counts {
-			if rank -= int64(n); rank <= 0 {
+			rank -= int64(n)
+			if rank <= 0 {
 				return time.Duration(Bound(i) * float64(time.Second))
 			}
 		}
 		return 0
 	}
 	if l.Count > 0 {
-		l.P50, l.P99 = at(0.50), at(0.99)
+		l.P50 = at(0.50)
+		l.P99 = at(0.99)
 	}
 	return l
 }

@@ -49,7 +49,8 @@ func (m *Measure) Answered(now time.Time, took time.Duration, foreign bool) {
 // Snapshot returns a copy that shares no memory with m. Its Demand is the recent use of slots.
 func (m *Measure) Snapshot(now time.Time) Measure {
 	c := *m
-	c.Dispatch, c.Run = m.Dispatch.copied(), m.Run.copied()
+	c.Dispatch = m.Dispatch.copied()
+	c.Run = m.Run.copied()
 	c.Demand = c.busy.slots(now)
 	return c
 }

@@ -255,7 +255,8 @@ func (r *Ring[S]) Check() error {
 		case free && (p.session == nil || p.Remote), r.remote.has(pos) && !p.Remote, r.withoutTrial.has(pos) && !free:
 			return fmt.Errorf("position %d of the ring has a turn that is not for it", pos)
 		case r.aboveLimit.has(pos) != (free && r.TakesBig(p.Capacity)):
-			return fmt.Errorf("position %d, with the limit %d of at least %d, has the wrong turn for big tasks", pos, limit, r.limit)
+			return fmt.Errorf("position %d, with the limit %d of at least %d, has the wrong turn for big tasks",
+				pos, limit, r.limit)
 		case limit > 0 && (r.limit == 0 || r.limit > limit):
 			return fmt.Errorf("the ring's limit is %d, and that of position %d is %d", r.limit, pos, limit)
 		case p.session != nil:
@@ -265,7 +266,8 @@ func (r *Ring[S]) Check() error {
 	}
 	delete(byLimit, 0)
 	if sums != r.counts || !maps.Equal(byLimit, r.byLimit) {
-		return fmt.Errorf("the ring counts %+v and the limits %v; it holds %+v and %v", r.counts, r.byLimit, sums, byLimit)
+		return fmt.Errorf("the ring counts %+v and the limits %v; it holds %+v and %v",
+			r.counts, r.byLimit, sums, byLimit)
 	}
 	return nil
 }

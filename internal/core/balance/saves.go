@@ -13,7 +13,7 @@ import (
 //	v, err := s.Saver(now, ses, token)
 //	if !v.Open() { … }   // read the notes, call LoadSaves, and begin again
 //	err = v.Save(number, steps)
-//	mark := v.Mark()     // answer once Written(mark); ask again at each RunChanged
+//	at := v.Position()   // answer once Written(at); ask again at each RunChanged
 type Saver struct {
 	s   *State
 	e   *entry
@@ -61,10 +61,10 @@ func (v Saver) Open() bool {
 }
 
 // Position stands for all that was saved so far.
-func (v Saver) Position() uint64 { return v.e.runNotes().Mark() }
+func (v Saver) Position() uint64 { return v.e.runNotes().Position() }
 
-// Written reports whether all before a Mark is on disk.
-func (v Saver) Written(mark uint64) bool { return v.e.runNotes().Written(mark) }
+// Written reports whether all before a Position is on disk.
+func (v Saver) Written(position uint64) bool { return v.e.runNotes().Written(position) }
 
 // Save saves all steps of a request, or none. The error is a *task.StepError or a *QueueFullError.
 func (v Saver) Save(number uint32, steps []task.Step) error {

@@ -31,7 +31,23 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.tx
 //	slots w1 3 · return t1 … from=w1 · lost t1 from=w1 worker=NAME [counted]   of another balancer
 //	leave w1 · drain w1 · cancel t1 · stop t1 · tick 5s · expect-workers 5s · shutdown
 func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
+	matchTranscripts(t, "testdata/*.txt", func(t *testing.T) player {
+		return &transcript{
+			t: t, s: New(Options{}), now: start,
+			sessions: map[string]*Session{}, refs: map[string]Ref{}, tokens: map[string]uint64{}, last: map[string]int{},
+		}
+	})
+}
+
+// player carries out the facts of one transcript.
+type player interface {
+	play(fact []string)
+	// report prints what has followed from the facts since the last report, and how things stand.
+	report(out *strings.Builder)
+}
+
+func matchTranscripts(t *testing.T, pattern string, newPlayer func(*testing.T) player) {
+	files, err := filepath.Glob(pattern)
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts", err)
 	}
@@ -41,7 +57,7 @@ func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := play(t, string(text))
+			got := replay(newPlayer(t), string(text))
 			if *rewrite {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
@@ -63,43 +79,48 @@ type transcript struct {
 	tokens   map[string]uint64 // by task/attempt
 	last     map[string]int    // the last attempt of each task
 	output   strings.Builder   // effects since the last "----"
-	out      strings.Builder
 }
 
-func play(t *testing.T, text string) string {
-	p := &transcript{
-		t: t, s: New(Options{}), now: start,
-		sessions: map[string]*Session{}, refs: map[string]Ref{}, tokens: map[string]uint64{}, last: map[string]int{},
-	}
+// replay returns the text of a transcript with what happens now.
+func replay(p player, text string) string {
+	var out strings.Builder
 	facts := true
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
 		switch {
 		case strings.HasPrefix(line, "#"):
-			fmt.Fprintln(&p.out, line)
+			fmt.Fprintln(&out, line)
 		case line == "":
-			if !facts || p.out.Len() == 0 || strings.HasSuffix(p.out.String(), "\n\n") {
+			if !facts || out.Len() == 0 || strings.HasSuffix(out.String(), "\n\n") {
 				facts = true
 				continue
 			}
-			fmt.Fprintln(&p.out)
+			fmt.Fprintln(&out)
 		case line == "----":
 			facts = false
-			fmt.Fprintln(&p.out, line)
-			p.out.WriteString(p.output.String())
-			p.output.Reset()
-			p.printState()
-			fmt.Fprintln(&p.out)
+			fmt.Fprintln(&out, line)
+			p.report(&out)
+			fmt.Fprintln(&out)
 		case facts:
-			fmt.Fprintln(&p.out, line)
-			p.fact(strings.Fields(line))
-			p.effects()
-			if err := p.s.Check(); err != nil {
-				t.Fatalf("after %q: %v", line, err)
-			}
+			fmt.Fprintln(&out, line)
+			p.play(strings.Fields(line))
 		}
 	}
-	return strings.TrimRight(p.out.String(), "\n") + "\n"
+	return strings.TrimRight(out.String(), "\n") + "\n"
+}
+
+func (p *transcript) play(fact []string) {
+	p.fact(fact)
+	p.effects()
+	if err := p.s.Check(); err != nil {
+		p.t.Fatalf("after %q: %v", fact, err)
+	}
+}
+
+func (p *transcript) report(out *strings.Builder) {
+	out.WriteString(p.output.String())
+	p.output.Reset()
+	p.printState(out)
 }
 
 // words splits the arguments of a fact into names and settings.
@@ -306,24 +327,24 @@ func ending(o *task.Outcome) string {
 }
 
 // printState prints the queues, the assignments of each worker, and the next deadline.
-func (p *transcript) printState() {
+func (p *transcript) printState(out *strings.Builder) {
 	for _, name := range slices.Sorted(maps.Keys(p.s.functions)) {
 		f := p.s.functions[name]
 		if f.queue.len == 0 {
 			continue
 		}
-		fmt.Fprintf(&p.out, "queue %s:", name)
+		fmt.Fprintf(out, "queue %s:", name)
 		for h := f.queue.first; h != nil; h = h.next {
 			if h.name != "" {
-				fmt.Fprintf(&p.out, " [%s]", h.name)
+				fmt.Fprintf(out, " [%s]", h.name)
 			}
 			for _, q := range h.keyless.each {
 				for e := q.head; e != nil; e = e.next {
-					fmt.Fprintf(&p.out, " %s", e.task.ID)
+					fmt.Fprintf(out, " %s", e.task.ID)
 				}
 			}
 		}
-		fmt.Fprintln(&p.out)
+		fmt.Fprintln(out)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.s.sessions.byWorker)) {
 		ses := p.s.sessions.byWorker[name]
@@ -341,12 +362,12 @@ func (p *transcript) printState() {
 		if ses.draining {
 			drains = " draining"
 		}
-		fmt.Fprintf(&p.out, "%s: %d of %d slots%s\n", name, len(held), ses.Slots, drains+strings.Join(append([]string{""}, held...), " "))
+		fmt.Fprintf(out, "%s: %d of %d slots%s\n", name, len(held), ses.Slots, drains+strings.Join(append([]string{""}, held...), " "))
 	}
 	if p.s.counts.scheduled > 0 {
-		fmt.Fprintf(&p.out, "scheduled: %d\n", p.s.counts.scheduled)
+		fmt.Fprintf(out, "scheduled: %d\n", p.s.counts.scheduled)
 	}
 	if wake, ok := p.s.NextDeadline(); ok {
-		fmt.Fprintf(&p.out, "wake in %v\n", wake.Sub(p.now))
+		fmt.Fprintf(out, "wake in %v\n", wake.Sub(p.now))
 	}
 }

@@ -102,14 +102,14 @@ func TestReplay_HidesWhatTheHandlerMustDoAgain(t *testing.T) {
 func TestNotes_WriteFails_AreTakenAgain(t *testing.T) {
 	l, notes := withChildren()
 	l.EndChild(0, ending(task.Succeeded))
-	mark := notes.Mark()
+	position := notes.Position()
 	notes.Take(nil)
 	l.EndChild(1, ending(task.Succeeded))
-	if taken := notes.Take(nil); len(taken) != 2 || notes.Written(mark) {
+	if taken := notes.Take(nil); len(taken) != 2 || notes.Written(position) {
 		t.Errorf("after a failed write, %d notes are taken", len(taken))
 	}
 	l.EndChild(2, ending(task.Succeeded))
-	if !notes.Saved() || !notes.Written(mark) || notes.Written(notes.Mark()) || !notes.Untaken() {
+	if !notes.Saved() || !notes.Written(position) || notes.Written(notes.Position()) || !notes.Untaken() {
 		t.Errorf("after a write, the notes are %+v", notes)
 	}
 }

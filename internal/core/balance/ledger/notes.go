@@ -48,11 +48,11 @@ func (q *Notes) add(n task.Note) { q.notes = append(q.notes, n) }
 // Untaken reports whether notes were added since the last Take.
 func (q *Notes) Untaken() bool { return len(q.notes) > q.saving }
 
-// Written reports whether all notes before a Mark are on disk.
-func (q *Notes) Written(mark uint64) bool { return q.written >= mark }
+// Written reports whether all notes before a Position are on disk.
+func (q *Notes) Written(position uint64) bool { return q.written >= position }
 
-// Mark stands for all notes that were added so far.
-func (q *Notes) Mark() uint64 { return q.written + uint64(len(q.notes)) }
+// Position stands for all notes that were added so far.
+func (q *Notes) Position() uint64 { return q.written + uint64(len(q.notes)) }
 
 // Memory returns what the queue adds to the charge of its task, in bytes. It accepts nil.
 func (q *Notes) Memory() int {

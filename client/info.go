@@ -260,6 +260,6 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
 		Waiting: waitingOf(x.GetWaiting()), Cause: causeOf(x.GetCause()), WorkersWithoutInputs: int(x.GetWorkersWithoutInputs()),
 		WaitsFor: x.GetWaitsFor(),
-		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
+		Attempt:  int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
 	}
 }

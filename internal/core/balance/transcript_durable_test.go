@@ -17,7 +17,7 @@ import (
 //	options window=2                                       first, for New
 //	enqueue t1 … [key=K] [delay=1m]                        durable tasks of one function
 //	keep-latest                                            for that function
-//	join [slots=1] · result t1 · tick 5s
+//	join [slots=1] · result t1 [retry=1m] · tick 5s
 //	write · read                                           what the State asks of the store
 //	adopt                                                  an empty State takes the store over
 func TestTranscripts_WithAStore_MatchFiles(t *testing.T) {
@@ -52,7 +52,7 @@ func (p *durableTranscript) play(line []string) {
 	case "join":
 		r.join("f", p.int(set, "slots", 1), 0)
 	case "result":
-		r.answer(slices.IndexFunc(r.running, func(e Effect) bool { return e.TaskID == names[0] }), nil)
+		p.result(names[0], set)
 	case "tick":
 		r.now = r.now.Add(p.span(map[string]string{"": names[0]}, "", 0))
 		r.s.Tick(r.now)
@@ -82,6 +82,18 @@ func (p *durableTranscript) enqueue(name string, set map[string]string) {
 		p.t.Fatal(err)
 	}
 	r.now = r.now.Add(time.Microsecond)
+}
+
+func (p *durableTranscript) result(name string, set map[string]string) {
+	i := slices.IndexFunc(p.rig.running, func(e Effect) bool { return e.TaskID == name })
+	if i < 0 {
+		p.t.Fatalf("no worker has %s", name)
+	}
+	var failure *task.Failure
+	if after := p.span(set, "retry", 0); after > 0 {
+		failure = &task.Failure{Retry: true, RetryAfter: after}
+	}
+	p.rig.answer(i, failure)
 }
 
 // report prints the starts and outcomes that are on disk since the last report, and then where the tasks are.

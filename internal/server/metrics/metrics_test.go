@@ -33,7 +33,7 @@ type all struct{}
 func (all) Info() dispatch.Info { return dispatch.Info{} }
 
 func (all) Measures() dispatch.Measures {
-	return dispatch.Measures{SessionsEnded: map[dispatch.EndReason]int64{dispatch.EndLeft: 1}, Functions: []dispatch.Measure{{Function: "f", Dispatch: &balance.Histogram{}, Run: &balance.Histogram{}}}}
+	return dispatch.Measures{SessionsEnded: map[dispatch.EndReason]int64{dispatch.EndLeft: 1}, Functions: []dispatch.Measure{{Function: "f", Dispatch: &dispatch.Histogram{}, Run: &dispatch.Histogram{}}}}
 }
 
 func (all) RefusalCounts() (calls, tasks map[api.Refused]uint64) {
@@ -90,7 +90,7 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 // TestHistogram_ClassicBuckets_MatchNativeOnes: the classic buckets are cumulative and match the native ones to
 // within one native bucket.
 func TestHistogram_ClassicBuckets_MatchNativeOnes(t *testing.T) {
-	h := &balance.Histogram{Sum: 7}
+	h := &dispatch.Histogram{Sum: 7}
 	for i := range h.Counts {
 		h.Counts[i] = uint64(i % 3)
 	}

@@ -66,6 +66,6 @@ func (ad *admission) hasRoomForNames(e *entry, names int) bool {
 // overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a
 // sixteenth, or by itself. It grows with the level, so that children can't block grandchildren.
 func overdraftBytes(t *task.Task, limit, size int) int {
-	level, most := max(int(t.Parent().Depth), 1), limit/16
+	level, most := max(t.Parent().Depth, 1), limit/16
 	return max(most-most>>level, level*size)
 }

@@ -48,6 +48,7 @@ func (c *recount) addEntry(e *entry) {
 		c.running++
 		c.runningDurables += btoi(e.d != nil)
 		c.of(e.fn).running++
+	default: // a finished task is in none of these counts
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 // Busy reports whether an attempt of a function counts against its limits.
 func (s *State) Busy(name string) bool {
 	f := s.functions[name]
-	return f != nil && (f.running > 0 || f.queue.gate.running > 0)
+	return f != nil && (f.running > 0 || f.queue.gate.Running() > 0)
 }
 
 // Disown removes the waiting durable tasks of functions that the store has given to another balancer. Their

@@ -24,13 +24,6 @@ func minPlace(a, b task.Place) task.Place {
 	return a
 }
 
-func maxPlace(a, b task.Place) task.Place {
-	if b.Compare(a) > 0 {
-		return b
-	}
-	return a
-}
-
 // shelf counts the tasks of a task.Shelf that are not in memory. It exists while there are any.
 type shelf struct {
 	name         task.Shelf

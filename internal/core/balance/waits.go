@@ -250,5 +250,6 @@ func (s *State) leaveState(e *entry) {
 		if e.inRun() {
 			s.runEffect(RunChanged, e)
 		}
+	default: // a new or finished task is in no queue or count
 	}
 }

@@ -53,6 +53,7 @@ func OvertakingNames(r *Record) []string {
 		kinds = append(kinds, callbackStarter)
 	case manualStarter:
 		kinds = append(kinds, callbackStarter, manualStarter)
+	case callbackStarter: // only ordinary tasks overtake it
 	}
 	var names []string
 	for _, kind := range kinds {

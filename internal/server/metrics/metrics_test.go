@@ -15,7 +15,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/border/textport"
-	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
@@ -105,7 +105,7 @@ func TestHistogram_ClassicBuckets_MatchNativeOnes(t *testing.T) {
 	for k, b := range got.GetBucket() {
 		want := uint64(0)
 		for i, n := range h.Counts {
-			if balance.Bound(i) <= classic[k] {
+			if measure.Bound(i) <= classic[k] {
 				want += n
 			}
 		}

@@ -29,6 +29,7 @@ func (t *Totals) Count(state task.State) {
 		t.Cancelled++
 	case task.Expired:
 		t.Expired++
+	default: // no outcome
 	}
 }
 

@@ -63,6 +63,10 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 	for _, i := range l.OpenChildren() {
 		open = append(open, OpenChild{i, l.At(i).ChildID})
 	}
+	if run := e.task.Run(); run.Open != len(open) { // the store has lost an outcome, which is found again
+		run.Open = len(open)
+		s.setRun(e, run)
+	}
 	s.tasks.recharge(e)
 	s.runEffect(RunChanged, e)
 	return open, nil

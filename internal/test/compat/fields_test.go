@@ -23,10 +23,10 @@ import (
 var notStored = []string{
 	"TakesBlob", "AtMostOnce", "Foreign", "ForeignInputs", "Outcome.LossCounted", // only of submitted tasks
 	"Outcome.Metadata", "Outcome.Failure.Status", "Attempts.Failure.Status", // only for a caller that waits
-	"Outcome.Failure.Stack", // its attempt has it
-	"ListedAttempt",         // only in listings
-	"Journal",               // a shared store sets it
-	"Graced", "Abandoned",   // only on the way from a store to the state
+	"Outcome.Failure.Stack",         // its attempt has it
+	"ListedAttempt",                 // only in listings
+	"Journal",                       // a shared store sets it
+	"Graced", "Abandoned", "Damage", // only on the way from a store to the state
 	"Durable.FixedDeadline", // only until the task is accepted
 }
 

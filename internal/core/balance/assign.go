@@ -163,3 +163,44 @@ func (s *State) nextFor(now time.Time, ses *Session) *entry {
 	}
 	return oldest
 }
+
+// match returns a waiting task of f and a free session that may get it; either is nil
+// if there is no such pair.
+func (s *State) match(f *function) (*entry, *Session) {
+	ses := f.ring.Next()
+	if ses == nil {
+		return nil, nil
+	}
+	e := s.next(f, allQueues, 0)
+	if e == nil || !e.big && !e.suspect() {
+		return e, ses
+	}
+	if large := f.ring.NextFor(&e.task, e.size, e.kind()); large != nil {
+		return e, large
+	}
+	// This task waits for a session that may get it; the tasks behind it need not.
+	for ses := range f.ring.EachAboveLimit {
+		if e := s.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && e.big {
+			return e, ses
+		} else if e != nil { // an ordinary task has its turn before the big ones
+			break
+		}
+	}
+	queues := allQueues &^ bigQueues
+	if f.ring.NextWithoutTrial() == nil {
+		queues &^= suspectQueues
+	}
+	e = s.next(f, queues, 0)
+	if e != nil && e.suspect() {
+		ses = f.ring.NextWithoutTrial()
+	}
+	return e, ses
+}
+
+// assignBehind assigns the tasks behind a big task that has left its queue: a session
+// that did not accept that one may accept the next.
+func (s *State) assignBehind(now time.Time, e *entry) {
+	if e.big {
+		s.assignWaiting(now, e.fn)
+	}
+}

@@ -12,7 +12,7 @@ type assignment struct {
 	began         time.Duration    // when it began, after session.joined
 	extra         *assignmentExtra // nil while empty
 	index         uint32           // in assignmentTable.all
-	pos           uint32           // in session.held or session.pendingResults
+	pos           uint32           // in session.assignments or session.pendingResults
 	attempt       int32
 	cancelSent    bool // the worker was asked to stop
 	timedOut      bool // the attempt of a foreign task has run out of time

@@ -66,7 +66,7 @@ func (bd *Bidding) Bids(now time.Time, ses *Session) (bids []Bid) {
 // readyKeys returns first and some other keys with tasks that no limit holds back, by owner.
 func (s *fairQueue) readyKeys(first *keyQueue) []*keyQueue {
 	keys := []*keyQueue{first}
-	for _, k := range s.waiting[:min(len(s.waiting), maxSearchedKeys)] {
+	for _, k := range s.activeKeys[:min(len(s.activeKeys), maxSearchedKeys)] {
 		if k != first && k.classes != 0 && len(keys) < maxBidKeys {
 			keys = append(keys, k)
 		}

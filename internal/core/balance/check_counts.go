@@ -43,7 +43,7 @@ func (c *recount) addEntry(e *entry) {
 		c.addQueued(e, 1)
 	case task.Scheduled:
 		c.scheduled++
-		c.of(e.fn).waiting++
+		c.of(e.fn).scheduled++
 	case task.Running:
 		c.running++
 		c.runningDurables += btoi(e.d != nil)
@@ -60,7 +60,7 @@ func (c *recount) addShelf(sh *shelf) {
 		c.queued += sh.tasks
 	} else {
 		c.scheduled += sh.tasks
-		c.of(sh.fn).waiting += sh.tasks
+		c.of(sh.fn).scheduled += sh.tasks
 	}
 }
 
@@ -78,9 +78,9 @@ func (ck *checker) checkCounts() error {
 	}
 	for _, f := range s.functions {
 		c.keys += f.queue.named
-		if want := c.of(f); f.tasks != want.tasks || f.running != want.running || f.waiting != want.waiting {
+		if want := c.of(f); f.tasks != want.tasks || f.running != want.running || f.scheduled != want.scheduled {
 			return fmt.Errorf("function %s counts %d tasks, %d running, %d scheduled; the tables hold %d, %d, %d",
-				f.name, f.tasks, f.running, f.waiting, want.tasks, want.running, want.waiting)
+				f.name, f.tasks, f.running, f.scheduled, want.tasks, want.running, want.scheduled)
 		}
 	}
 	if s.counts != c.taskCounts {

@@ -48,9 +48,9 @@ func (f *function) checkOwnerQueues() error {
 			"counts %+v waiting, its queues hold %+v; %d owners are ready, %d have a turn, %d are counted",
 			q.backlog, all, ready, turns, q.owners)
 	}
-	if named != q.named || surplus != q.surplus || waiting != len(q.waiting) {
+	if named != q.named || surplus != q.surplus || waiting != len(q.activeKeys) {
 		return fmt.Errorf("counts %d keys, %d surplus ones and %d queues with tasks; there are %d, %d and %d",
-			q.named, q.surplus, len(q.waiting), named, surplus, waiting)
+			q.named, q.surplus, len(q.activeKeys), named, surplus, waiting)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 		return fmt.Errorf("counts %+v waiting; its queues hold %+v", k.backlog, own)
 	case (k.rule == nil) != (q.limits == nil):
 		return errors.New("has a rule without limits, or limits without a rule")
-	case k.len > 0 && (int(k.waiting) >= len(q.waiting) || q.waiting[k.waiting] != k):
+	case k.len > 0 && (int(k.activeIndex) >= len(q.activeKeys) || q.activeKeys[k.activeIndex] != k):
 		return errors.New("has tasks and is not listed as waiting")
 	case k.classes != classesOf(k.occupied)*classSet(btoi(!q.keyClosed(k))):
 		return fmt.Errorf("has turns in the classes %b, with tasks in %b; at its limit: %v",

@@ -22,7 +22,7 @@ func (s *State) demand(now time.Time, f *function) int {
 		return q.gate.Running() + assignable(&q.backlog)
 	}
 	more := 0
-	for _, k := range q.waiting {
+	for _, k := range q.activeKeys {
 		more += min(assignable(&k.backlog), k.Room(now, k.rule, l.service.Mean))
 	}
 	return q.gate.Running() + min(more, q.gate.Room(now, &l.whole, l.service.Mean))

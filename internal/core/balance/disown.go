@@ -11,8 +11,8 @@ func (s *State) Busy(name string) bool {
 	return f != nil && (f.running > 0 || f.queue.gate.Running() > 0)
 }
 
-// Disown removes the waiting durable tasks of functions that the store has given to another balancer. Their
-// waiters get an outcome that is Revoked. Call SetShelves before, for the cold ones.
+// Disown removes the unfinished durable tasks of functions that are not Busy, and that the store has given to
+// another balancer. Their waiters get an outcome that is Revoked. Call SetShelves before, for the cold ones.
 func (s *State) Disown(now time.Time, functions []string) {
 	for _, e := range s.tasks.entries {
 		if e.isUnsettled() && !e.state.Terminal() && slices.Contains(functions, e.fn.name) {

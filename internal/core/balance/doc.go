@@ -35,7 +35,8 @@
 //	RUNNING    empty            in an assignment of a session       Result, Leave, its attempt's timeout
 //	finished   empty            in the tables until it is written   Writes.Written; a repeat may keep it longer
 //
-// Its deadline or Cancel end a task in any state. Explain reports why a task is not running.
+// Its deadline or Cancel end a task in any state. Callers see two waits as other states; see Where. The comment at
+// the top of waits.go lists every reason why a task is not running.
 //
 // # Other balancers
 //

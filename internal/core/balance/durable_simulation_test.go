@@ -284,7 +284,7 @@ func (k *durableSimulation) kill() {
 			k.fail("%s was %v and is %v after a restart", id, r.State, k.s.Record(ref).State)
 		}
 	}
-	for _, h := range k.s.function("f").queue.waiting {
+	for _, h := range k.s.function("f").queue.activeKeys {
 		for _, q := range h.each {
 			var last *entry
 			for e := q.head; e != nil; e = e.next {

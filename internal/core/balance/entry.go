@@ -108,7 +108,7 @@ type pastAttempt struct {
 	blamed      bool      // counted in entry.lossesSinceFailure
 	notBlamed   bool      // not blamed for the loss: its worker was draining, or had a suspect on trial
 	began       time.Time // when it was assigned
-	lastHeard   time.Time // when its worker was last heard; zero if unknown
+	lastHeard   time.Time // when its worker was last heard; zero if the attempt was restored from the store
 	lossNoticed time.Time // when its loss was noticed
 }
 

@@ -24,14 +24,14 @@ type fairQueue struct {
 	virtualTime int64 // the tag of the owner that had the last turn
 	dropAt      int   // how many owners make it worthwhile to call dropIdle
 	backlog
-	limits  *functionLimits // nil if there are none
-	gate    gate.Gate       // of the function as a whole
-	owners  int             // from first to last
-	named   int             // keys in all ownerQueue.byKey
-	surplus int             // those of them with keyQueue.surplus
-	maxKeys *int            // Options.MaxKeys, which may change
-	allKeys *int            // taskCounts.keys
-	waiting []*keyQueue     // all that have tasks, ready or not
+	limits     *functionLimits // nil if there are none
+	gate       gate.Gate       // of the function as a whole
+	owners     int             // from first to last
+	named      int             // keys in all ownerQueue.byKey
+	surplus    int             // those of them with keyQueue.surplus
+	maxKeys    *int            // Options.MaxKeys, which may change
+	allKeys    *int            // taskCounts.keys
+	activeKeys []*keyQueue     // all that have tasks, ready or not
 }
 
 // ownerQueue holds the waiting tasks of one owner. It may be empty and only keep the
@@ -216,8 +216,8 @@ func (s *fairQueue) added(k *keyQueue, e *entry, was queueSet) {
 	s.add(e, 1)
 	k.owner.add(e, 1)
 	if was == 0 {
-		k.waiting = int32(len(s.waiting))
-		s.waiting = append(s.waiting, k)
+		k.activeIndex = int32(len(s.activeKeys))
+		s.activeKeys = append(s.activeKeys, k)
 	}
 	if was != k.occupied {
 		s.refresh(k)
@@ -235,10 +235,10 @@ func (s *fairQueue) remove(e *entry) {
 		s.refresh(k)
 	}
 	if k.len == 0 {
-		last := len(s.waiting) - 1
-		s.waiting[k.waiting] = s.waiting[last]
-		s.waiting[last].waiting = k.waiting
-		s.waiting[last], s.waiting = nil, s.waiting[:last]
+		last := len(s.activeKeys) - 1
+		s.activeKeys[k.activeIndex] = s.activeKeys[last]
+		s.activeKeys[last].activeIndex = k.activeIndex
+		s.activeKeys[last], s.activeKeys = nil, s.activeKeys[:last]
 		s.dropIfIdle(k)
 	}
 }
@@ -342,7 +342,7 @@ func (s *fairQueue) charge(k *keyQueue, e *entry) {
 // oldest returns the waiting task with the lowest rank, or nil.
 func (s *fairQueue) oldest() *entry {
 	var best *entry
-	for _, k := range s.waiting {
+	for _, k := range s.activeKeys {
 		if e := k.head(allQueues, 0); best == nil || e.before(best) {
 			best = e
 		}
@@ -352,7 +352,7 @@ func (s *fairQueue) oldest() *entry {
 
 // sort sorts the queues of each key.
 func (s *fairQueue) sort(compare func(a, b *entry) int) {
-	for _, k := range s.waiting {
+	for _, k := range s.activeKeys {
 		for _, q := range k.each {
 			q.sort(compare)
 		}

@@ -103,3 +103,12 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 		s.tasks.dropKept(s.tasks.kept.head)
 	}
 }
+
+// expire ends a task at its deadline.
+func (s *State) expire(now time.Time, e *entry) {
+	o := task.Outcome{State: task.Expired, Attempt: int(e.attempt)}
+	if len(s.sessions.expected.tasks) > 0 && e.lacksWorker() {
+		o = noWorker()
+	}
+	s.finish(now, e, o, task.CancelDeadline)
+}

@@ -17,7 +17,7 @@ type function struct {
 	// These count its tasks, cold ones included.
 	tasks      int // without an outcome
 	running    int
-	waiting    int // SCHEDULED
+	scheduled  int
 	dependents int // those of them with task.WaitDependencies
 	charged    int // the sum of the charges of its durable tasks in memory
 
@@ -62,4 +62,41 @@ func (s *State) dropIfUnused(f *function) {
 			f.measure.Totals = f.measure.Totals.Plus(f.totals, 1)
 		}
 	}
+}
+
+// Pause stops assigning the tasks of a function, or resumes it if paused is false. It
+// returns whether the function was paused before.
+func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
+	f := s.functions[name]
+	if f == nil && !paused {
+		return false
+	}
+	f = s.function(name)
+	was, f.paused = f.paused, paused
+	s.sessions.offers.changed = s.sessions.offers.changed || was != paused
+	s.assignWaiting(now, f)
+	s.dropIfUnused(f)
+	return was
+}
+
+// Paused returns the names of the paused functions in ascending order.
+func (s *State) Paused() (names []string) {
+	for name, f := range s.functionsInOrder.After("") {
+		if f.paused {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// SetLoading stops assigning the tasks of a function while some of them are still being loaded, or
+// ends that. It is independent of Pause.
+func (s *State) SetLoading(now time.Time, name string, loading bool) {
+	if s.functions[name] == nil && !loading {
+		return
+	}
+	f := s.function(name)
+	f.loading = loading
+	s.assignWaiting(now, f)
+	s.dropIfUnused(f)
 }

@@ -76,7 +76,7 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		}
 		q.dropIfIdle(k)
 	}
-	for _, k := range q.waiting { // not in the order of a map: the same facts must give the same turns
+	for _, k := range q.activeKeys { // not in the order of a map: the same facts must give the same turns
 		q.refresh(k)
 	}
 	s.deferAssigning()

@@ -6,18 +6,6 @@ import (
 	"reparto/internal/core/task"
 )
 
-// SetLoading stops assigning the tasks of a function while some of them are still being loaded, or
-// ends that. It is independent of Pause.
-func (s *State) SetLoading(now time.Time, name string, loading bool) {
-	if s.functions[name] == nil && !loading {
-		return
-	}
-	f := s.function(name)
-	f.loading = loading
-	s.assignWaiting(now, f)
-	s.dropIfUnused(f)
-}
-
 // Presence returns how many unfinished tasks a function has, and how many sessions offer it.
 func (s *State) Presence(name string) (tasks, sessions int) {
 	if f := s.functions[name]; f != nil {

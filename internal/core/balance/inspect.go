@@ -41,8 +41,8 @@ func (s *State) Live(ref Ref) bool { return s.tasks.get(ref) != nil }
 // Knows reports whether any task of that id is in the tables.
 func (s *State) Knows(id string) bool { return s.tasks.byID[id] != nil }
 
-// Where returns the state of a task in the tables, and when it may run if it is
-// SCHEDULED.
+// Where returns the state of a task in the tables as callers see it, and when it may run if it is SCHEDULED.
+// A task with task.WaitWorker counts as RUNNING here, and one with task.WaitOlderTask as QUEUED.
 func (s *State) Where(ref Ref) (state task.State, due time.Time) {
 	e := s.tasks.get(ref)
 	switch {
@@ -104,35 +104,11 @@ func (s *State) MayForget(id string) bool {
 	return true
 }
 
-// Pause stops assigning the tasks of a function, or resumes it if paused is false. It
-// returns whether the function was paused before.
-func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
-	f := s.functions[name]
-	if f == nil && !paused {
-		return false
-	}
-	f = s.function(name)
-	was, f.paused = f.paused, paused
-	s.sessions.offers.changed = s.sessions.offers.changed || was != paused
-	s.assignWaiting(now, f)
-	s.dropIfUnused(f)
-	return was
-}
-
-// Paused returns the names of the paused functions in ascending order.
-func (s *State) Paused() (names []string) {
-	for name, f := range s.functionsInOrder.After("") {
-		if f.paused {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // FindSession returns the live session of a worker, or nil.
 func (s *State) FindSession(workerID string) *Session { return s.sessions.byWorker[workerID] }
 
-// Explanation says why a durable task waits, or where it runs.
+// Explanation says why a durable task in memory waits, or where it runs. It leaves out what passes with the next
+// read of the store: a function that is loading, and cold tasks that have their turn first.
 type Explanation struct {
 	Record                    *task.Record
 	Workers, Slots, FreeSlots int // of the sessions that accept it

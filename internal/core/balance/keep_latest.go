@@ -93,7 +93,7 @@ func (kl *KeepLatest) replaceRivals(now time.Time, r *rival) {
 		defer kl.core.assignDeferred(now)
 	}
 	for _, old := range r.covered() {
-		if old.waiting() && !r.retried && e.mayReplace(old, false) {
+		if old.unassigned() && !r.retried && e.mayReplace(old, false) {
 			kl.core.cancelReplaced(now, old, e.task.ID)
 		}
 	}
@@ -112,7 +112,7 @@ func (kl *KeepLatest) started(now time.Time, e *entry) {
 	was, before := kl.core.pending.deferring, len(kl.core.pending.deferred)
 	kl.core.deferAssigning()
 	for _, old := range r.covered() {
-		if old.waiting() {
+		if old.unassigned() {
 			kl.core.cancelReplaced(now, old, e.task.ID)
 		} else {
 			old.replaced = true
@@ -149,7 +149,7 @@ func (kl *KeepLatest) mustWait(r *rival) bool {
 	return r.blocker() != nil || e.d != nil && !e.confirmed() && kl.mayHaveStoredRivals(e.fn)
 }
 
-// releaseIfFree queues a held task again, unless it must still wait.
+// releaseIfFree queues a task with task.WaitOlderTask again, unless it must still wait.
 func (kl *KeepLatest) releaseIfFree(r *rival) {
 	if r.entry.waitsFor.Has(task.WaitOlderTask) && !kl.mustWait(r) {
 		kl.requeue(r.entry)

@@ -73,7 +73,7 @@ func (kl *KeepLatest) cancelIfOvertaken(now time.Time, e *entry, r *task.Record)
 	by := kl.core.Marks.Overtaker(r)
 	switch {
 	case by == "":
-	case e.waiting():
+	case e.unassigned():
 		kl.core.cancelReplaced(now, e, by)
 	default:
 		e.replaced = true

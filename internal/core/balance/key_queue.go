@@ -14,13 +14,13 @@ import (
 type keyQueue struct {
 	owner *ownerQueue
 	gate.Gate
-	urgent  urgentTurn
-	classes classSet // the heaps of keyTurns that it is in
-	surplus bool     // there was no room for the key, but its task had been accepted earlier
-	weight  int16
-	waiting int32 // its place in fairQueue.waiting, while it has tasks
-	tag     float64
-	arrival uint64 // orders keys with equal tags
+	urgent      urgentTurn
+	classes     classSet // the heaps of keyTurns that it is in
+	surplus     bool     // there was no room for the key, but its task had been accepted earlier
+	weight      int16
+	activeIndex int32 // its place in fairQueue.activeKeys, while it has tasks
+	tag         float64
+	arrival     uint64 // orders keys with equal tags
 	priorityQueues
 	places [classes]int32 // in those heaps
 	name   string

@@ -91,7 +91,7 @@ func (s *fairQueue) limited() (n int) {
 	case s.closed():
 		return s.len
 	}
-	for _, k := range s.waiting {
+	for _, k := range s.activeKeys {
 		if k.classes == 0 && k.name != overflowKey {
 			n += k.len
 		}

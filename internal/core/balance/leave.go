@@ -191,7 +191,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		s.loseForeign(now, e, p)
 		return
 	}
-	restarted := p.lastHeard.IsZero() // the balancer was restarted, not the worker
+	restarted := p.lastHeard.IsZero() // the task was restored: its balancer was lost, not the worker
 	e.awaitedAttempt = 0
 	if s.draining && e.d != nil { // after the next start it waits for its worker again
 		e.awaitedAttempt = e.pastIndex(p)
@@ -209,7 +209,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true,
 	}
 	if restarted {
-		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
+		f.Message = "the balancer was restarted or replaced, and worker " + p.worker + " did not come back for it"
 	}
 	e.ended(s.Clock.At(now), p.token, f)
 	e.keepsPlace = true

@@ -23,7 +23,7 @@ func (s *State) Measures(now time.Time) []measure.Measure {
 		m := own.Snapshot(now)
 		if f := s.functions[m.Function]; f != nil && f.measure == own {
 			m.Queued = f.queue.len
-			m.Scheduled = f.waiting - f.dependents
+			m.Scheduled = f.scheduled - f.dependents
 			m.Waiting = f.dependents
 			m.Running = f.running
 			m.Demand = max(m.Demand, s.demand(now, f))

@@ -6,7 +6,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Pager moves waiting tasks out of memory, and back. It is the only way for an unfinished task to leave memory.
+// Pager moves waiting tasks out of memory, and back. It is the only way for a task to leave memory
+// while this balancer is still responsible for it.
 //
 // A cold task is only in the store, where it has an index entry that puts it on a shelf. The Pager has the
 // counts of the shelves. The caller writes the index entries with the changes, and reads what the Pager asks for:

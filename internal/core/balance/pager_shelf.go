@@ -137,7 +137,7 @@ func (pg *Pager) count(sh *shelf, tasks, bytes int) {
 	pg.core.Quotas.Add(sh.name.Owner, tasks, bytes)
 	if sh.placeholder == nil {
 		pg.core.counts.scheduled += tasks
-		sh.fn.waiting += tasks
+		sh.fn.scheduled += tasks
 		return
 	}
 	pg.core.counts.queued += tasks

@@ -34,47 +34,6 @@ func (ses *Session) member() ring.Member {
 // kind returns which of the turns of a ring e takes.
 func (e *entry) kind() ring.Kind { return ring.Kind{Big: e.big, Suspect: e.suspect()} }
 
-// match returns a waiting task of f and a free session that may get it; either is nil
-// if there is no such pair.
-func (s *State) match(f *function) (*entry, *Session) {
-	ses := f.ring.Next()
-	if ses == nil {
-		return nil, nil
-	}
-	e := s.next(f, allQueues, 0)
-	if e == nil || !e.big && !e.suspect() {
-		return e, ses
-	}
-	if large := f.ring.NextFor(&e.task, e.size, e.kind()); large != nil {
-		return e, large
-	}
-	// This task waits for a session that may get it; the tasks behind it need not.
-	for ses := range f.ring.EachAboveLimit {
-		if e := s.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && e.big {
-			return e, ses
-		} else if e != nil { // an ordinary task has its turn before the big ones
-			break
-		}
-	}
-	queues := allQueues &^ bigQueues
-	if f.ring.NextWithoutTrial() == nil {
-		queues &^= suspectQueues
-	}
-	e = s.next(f, queues, 0)
-	if e != nil && e.suspect() {
-		ses = f.ring.NextWithoutTrial()
-	}
-	return e, ses
-}
-
-// assignBehind assigns the tasks behind a big task that has left its queue: a session
-// that did not accept that one may accept the next.
-func (s *State) assignBehind(now time.Time, e *entry) {
-	if e.big {
-		s.assignWaiting(now, e.fn)
-	}
-}
-
 // freeSessionFor is freeSession for a function with sessions that don't accept every
 // task. No waiting task can be given to a free session, but a big task may have to wait
 // behind another one.
@@ -97,7 +56,7 @@ func (s *State) joinRing(now time.Time, f *function, ses *Session) (pos int) {
 		f.fitWaitEnds = now.Add(s.opt.FitWait)
 	}
 	if limit := f.ring.Limit(); limit != limitBefore {
-		for _, k := range f.queue.waiting {
+		for _, k := range f.queue.activeKeys {
 			k.separateBig(limit)
 			f.queue.refresh(k)
 		}
@@ -122,7 +81,7 @@ func (s *State) leaveRing(now time.Time, o offer) {
 // setBigTimers updates the timers of the big tasks of f, after a change of what its
 // sessions accept.
 func (s *State) setBigTimers(f *function) {
-	for _, k := range f.queue.waiting {
+	for _, k := range f.queue.activeKeys {
 		for i, q := range k.each {
 			for e := q.head; e != nil && bigQueues>>i&1 == 1; e = e.next {
 				if !e.isPlaceholder() {

@@ -32,7 +32,7 @@ func pinned(e *entry) pin {
 		return hasRelatives
 	case e.member().needsMemory():
 		return leadsLine
-	case !e.waiting() || e.keepsPlace || e.suspect() || len(e.late()) > 0 || e.mayBeReclaimed():
+	case !e.unassigned() || e.keepsPlace || e.suspect() || len(e.late()) > 0 || e.mayBeReclaimed():
 		return inAttempt
 	case e.d.refused || e.d.hides:
 		return unsureStore

@@ -15,7 +15,7 @@ import (
 func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	e := s.tasks.get(ref)
 	defer s.assignReopened(now)
-	if e.waiting() {
+	if e.unassigned() {
 		s.overdue(now, e)
 	}
 	at := to.From(now.Add(s.Clock.Ahead())).Add(-s.Clock.Ahead())

@@ -47,15 +47,6 @@ func noWorker() task.Outcome {
 	}
 }
 
-// expire ends a task at its deadline.
-func (s *State) expire(now time.Time, e *entry) {
-	o := task.Outcome{State: task.Expired, Attempt: int(e.attempt)}
-	if len(s.sessions.expected.tasks) > 0 && e.lacksWorker() {
-		o = noWorker()
-	}
-	s.finish(now, e, o, task.CancelDeadline)
-}
-
 // Reconnects reports whether the session's worker keeps its assignments when the balancer
 // restarts, and claims them afterwards.
 func (ses *Session) Reconnects() bool { return !ses.remote() && !ses.InProcess }

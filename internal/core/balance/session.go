@@ -36,7 +36,7 @@ type offer struct {
 }
 
 // free returns the number of free slots. It is computed, so that no second count can
-// differ from held.
+// differ from its assignments.
 func (ses *Session) free() int { return ses.Slots - len(ses.assignments) - ses.reserved }
 
 // Occupied returns how many slots the session's assignments occupy.

@@ -7,24 +7,36 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Why is a task not running? Either entry.waitsFor names the reasons, or it is empty and the task is in the
-// queue of its function, where next and mayStart decide.
+// Why is a task not running? If it is not in the tables, it is cold (see Pager) or another balancer has it.
+// Otherwise entry.waitsFor names the reasons. If that is empty, the task is in its function's queue, and waits for:
 //
-// Only setWaits changes the set. A feature begins its wait with waitFor or addWait, and ends it with endWait:
+//   - the function, while it is paused or loading, or the store, while that is down (State.next)
+//   - a gate, while its key or its function is at a limit
+//   - its turn, also behind cold tasks that are yet to be read
+//   - a free session that accepts it, which is not any session if it is big or a suspect (State.match)
+//
+// setWaits fills the set, and leaveState empties it. A feature begins its wait with waitFor or addWait, and ends it
+// with endWait. Only waitFor always causes a write; a feature that changes the task's data calls Writes.touch.
 //
 //	wait              begins in                          ends in
-//	delay             acceptDurable, Reschedule          Tick
-//	backoff           fail, putOff, loseAttempt          Tick
+//	delay             waitForRunAt                       Tick, Reschedule
+//	backoff           fail, putOff, putBack, loseAttempt Tick, Reschedule
 //	sleep, children   suspend                            Tick, ResolveChild
 //	worker            awaitWorker, restore               resume, loseAttempt
 //	older task        mayStart                           releaseIfFree
-//	cancel            Hold                               Tick
+//	cancel            HoldForCancel                      Tick
 //	dependencies      impliedWaits                       Resolve
 //	turn              impliedWaits, stepBack             stepForward
 //	answer            impliedWaits                       Answer, which ends the task
 //
-// A new kind that follows from the task's own data belongs in impliedWaits. If the task must stay in memory
-// for it, say so in pinned.
+// To add a kind of wait that follows from the task's own data, search for task.WaitDependencies and task.WaitAnswer,
+// and decide at each place:
+//
+//  1. impliedWaits, storedDue and restore: it holds the task, also after a restart. checkWaits verifies these.
+//  2. pinned: the task stays in memory, unless the fact that ends the wait reads it by its ID first.
+//  3. admission.waitsOutsideQueue and admission_limits.go: it does not count as queued.
+//  4. mayReplace: a task that may never run replaces none that would.
+//  5. Where, HoldForCancel, and task.Record.CheckReschedulable: what callers see, and may do meanwhile.
 
 // queuePlacement is where a task goes in its queue when it waits for nothing any more.
 type queuePlacement uint8
@@ -69,7 +81,7 @@ func (s *State) setWaits(e *entry, waits task.Waits, place queuePlacement) {
 		s.become(e, task.Scheduled)
 	}
 	s.counts.scheduled++
-	e.fn.waiting++
+	e.fn.scheduled++
 	if waits.Has(task.WaitWorker) { // the attempt goes on counting against the limits
 		e.key = e.countEarlier()
 	}
@@ -151,8 +163,8 @@ func (s *State) waitIsUp(now time.Time, e *entry) {
 	}
 }
 
-// waiting reports whether no worker has e, whatever it waits for.
-func (e *entry) waiting() bool {
+// unassigned reports whether no worker has e, whatever it waits for.
+func (e *entry) unassigned() bool {
 	return e.state == task.Queued || e.state == task.Scheduled && !e.waitsFor.Has(task.WaitWorker)
 }
 
@@ -168,16 +180,26 @@ func (e *entry) storedDue() time.Time {
 // checkWaits verifies that a task is queued exactly while it waits for nothing, that each of its waits has
 // its cause, and that the timed ones will end.
 func (ck *checker) checkWaits(e *entry) error {
-	const implied = task.WaitDependencies | task.WaitAnswer | task.WaitTurn
+	// These name the exceptions, so that a new kind of wait is checked unless it is added to them.
+	const (
+		implied = ^(task.TimedWaits | task.WaitChildren | task.WaitOlderTask)
+		stored  = ^(task.TimedWaits | task.WaitTurn | task.WaitOlderTask)
+	)
 	w := e.waitsFor
+	var r task.Record
+	if e.d != nil && w != 0 {
+		ck.core.record(e, &r)
+	}
 	wake, _ := ck.core.tasks.timers.Wake(e.ref.Index)
 	switch {
 	case (w != 0) != (e.state == task.Scheduled):
 		return fmt.Errorf("it waits for %q", w)
-	case !e.waiting() && !w.Has(task.WaitWorker):
+	case !e.unassigned() && !w.Has(task.WaitWorker):
 		return nil
 	case w&implied != e.impliedWaits():
 		return fmt.Errorf("it waits for %q, and should wait for %q", w, e.impliedWaits())
+	case e.d != nil && !w.Has(task.WaitWorker) && w&stored != r.Waits()&stored:
+		return fmt.Errorf("it waits for %q, and would wait for %q after a restart", w, r.Waits())
 	case w.Has(task.WaitWorker) != (e.awaitedAttempt > 0):
 		return fmt.Errorf("it waits for %q, and its awaited attempt is %d", w, e.awaitedAttempt)
 	case w.Has(task.WaitChildren) != (e.task.Run().Awaited > 0):
@@ -233,7 +255,7 @@ func (s *State) leaveState(e *entry) {
 		}
 	case task.Scheduled:
 		s.counts.scheduled--
-		e.fn.waiting--
+		e.fn.scheduled--
 		s.uncount(e.key)
 		e.key = nil
 		if e.waitsFor.Has(task.WaitOlderTask) {

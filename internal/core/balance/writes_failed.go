@@ -137,8 +137,8 @@ func (ws *Writes) StoreUp(now time.Time) {
 	}
 }
 
-// revoke removes a new task that was neither confirmed to its client nor sent to a
-// worker.
+// revoke removes a task without an outcome: a new one that was neither confirmed to its client nor sent to a
+// worker, or one that is another balancer's now.
 func (s *State) revoke(now time.Time, e *entry) {
 	f, a, wasQueued := e.fn, e.current, e.state == task.Queued
 	s.Writes.missing = s.Writes.missing || e.d.hides

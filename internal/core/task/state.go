@@ -11,7 +11,7 @@ package task
 //	               └─> CANCELLED <─────┘
 //	               └─> EXPIRED   <─────┘   (deadline passed)
 //
-// A task is also SCHEDULED while it waits for its RunAt or for other tasks. Add no state for a new
+// A task is SCHEDULED for any of its Waits, not only for a backoff. Add no state for a new
 // kind of wait: released SDKs take an unknown one as final.
 type State uint8
 

@@ -34,6 +34,9 @@ const (
 	WaitOlderTask
 	// WaitCancel keeps a task from starting while a bulk action is about to cancel it.
 	WaitCancel
+
+	// afterLastWait is no wait, and stays last.
+	afterLastWait
 )
 
 // TimedWaits are those that end by themselves, at the task's due time. A task has one such time.

@@ -37,3 +37,11 @@ func TestRecordWaits_EachStoredForm_IsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestWaits_EachKind_HasAName(t *testing.T) {
+	for w := WaitDelay; w < afterLastWait; w <<= 1 {
+		if len(w.Names()) != 1 {
+			t.Errorf("the wait %#x has no name in waitNames", uint16(w))
+		}
+	}
+}

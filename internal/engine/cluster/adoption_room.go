@@ -62,7 +62,7 @@ func (a *adoptionRoom) choose(due []task.JournalInfo) (fit []task.JournalInfo, b
 	sizes := map[journalVersion]*journalSize{}
 	var stalls []stall.Stall
 	for _, j := range due {
-		size := &journalSize{known: j.Tasks >= 0, bytes: int(j.Tasks) * generousTaskBytes}
+		size := &journalSize{known: j.Tasks >= 0, bytes: j.Tasks * generousTaskBytes}
 		if room.Limit > 0 && (!size.known || room.Missing(size.bytes) > 0) {
 			version := journalVersion{j.ID, j.Epoch, j.Beat}
 			size = cmp.Or(a.sizes[version], &journalSize{})

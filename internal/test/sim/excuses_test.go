@@ -182,7 +182,8 @@ func (f *findings) unique(s *story) bool {
 	if s.parent != nil && f.plan.Retention <= time.Hour && h.may(retries, s.parent, always) {
 		return false // the parent starts a child anew whose failure is gone
 	}
-	if h.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault) {
+	// A client also repeats a call after a fault is over, while a home of its tasks has no holder yet.
+	if s.sent.to-s.sent.from < time.Second && h.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault) {
 		return true
 	}
 	return !h.may(deletions, s, span{0, s.sent.to + repeatedWithin}) && f.plan.Retention > time.Hour

@@ -9,8 +9,8 @@ import (
 // A knownFault is a way in which the product breaks promises. It fails no seed, and
 // docs/start/promises.md names it. Delete its entry with its fix.
 //
-// A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks or
-// the rotation of keys, and if it neither loses nor repeats a task.
+// A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks,
+// and if it neither loses nor repeats a task.
 type knownFault struct {
 	what     string
 	seed     uint64 // that has shown it
@@ -23,6 +23,7 @@ var knownFaults = []knownFault{
 	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
 	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
 	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
+	{"a task that has expired unrecorded just before all balancers stop gets the grace", 5382, []promise{inItsTime}, expiredBeforeOutage},
 	{"a key gets a turn too many among linked balancers with little memory", 599328024274, []promise{turnsAreTaken}, nil},
 	{"a balancer reports trouble 12 s after its store is back; seen once", 599328023478, []promise{troubleIsReported}, nil},
 }
@@ -70,6 +71,17 @@ func besideDrainedOrphan(f *findings, o finding) bool {
 		return adopted && slices.ContainsFunc(f.history.sessions, func(s *session) bool {
 			return s.worker == a.worker && s.balancer != a.delivery.from && a.cancelled < s.leaving && s.leaving < a.to
 		})
+	})
+}
+
+// expiredBeforeOutage: a balancer could not write at the deadline, and all were down within a lease.
+func expiredBeforeOutage(f *findings, o finding) bool {
+	return slices.ContainsFunc(o.stories, func(s *story) bool {
+		if s.task.ExpireAt.IsZero() {
+			return false
+		}
+		deadline := f.history.at(s.task.ExpireAt)
+		return !f.history.calm(span{deadline, deadline}, (*fault).hitsStore) && f.outageAt(deadline+f.plan.Lease)
 	})
 }
 

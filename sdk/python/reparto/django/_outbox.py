@@ -28,6 +28,8 @@ class Row(NamedTuple):
     payload: bytes
     created_at: datetime
     refusal: NoVerdict | None
+    #: The relay keeps it until its time is near enough for the balancer.
+    distant: bool
 
     @property
     def conflicts(self) -> bool:
@@ -53,7 +55,7 @@ class Outbox:
                 return None
         function, noted_name, payload, created_at, why = found
         refusal = NoVerdict(Code.FAILED_PRECONDITION, "", why, task_id=id) if why else None
-        return Row(function, noted_name, bytes(payload), created_at, refusal)
+        return Row(function, noted_name, bytes(payload), created_at, refusal, distant=why == "")
 
     def wait_until_relayed(
         self, id: str, end: float | None, arrived: Callable[[Row], object]
@@ -63,6 +65,11 @@ class Outbox:
         while (row := self.find(id)) and not arrived(row):
             if row.refusal:
                 raise row.refusal
+            if row.distant:
+                raise TimeoutError(
+                    f"the task {id} stays in the outbox until its time is within the balancer's "
+                    f"--max-ttl: to withdraw it, run: outbox discard {id}"
+                )
             if time.monotonic() > end:
                 raise TimeoutError(
                     f"the task {id} is still in the outbox: check that its relay is running"

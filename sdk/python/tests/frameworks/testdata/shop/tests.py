@@ -198,6 +198,9 @@ def with_relay(joined, refused):
     assert echo.get_result(joined).wait() == [["found"], {}]
     assert finished(echo.get_result(refused)).status == "FAILED"
     SimpleTestCase().assertRaises(reparto.NoVerdict, echo.get_result(refused).wait)
+    distant = echo.using(run_after=timezone.now() + timedelta(days=800)).enqueue()
+    SimpleTestCase().assertRaisesMessage(TimeoutError, "outbox discard", distant.cancel)
+    assert echo.get_result(distant.id).status == "READY"
     for n in range(10):
         with transaction.atomic():
             result = echo.enqueue(n)

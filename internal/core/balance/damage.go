@@ -6,16 +6,14 @@ import (
 	"reparto/internal/core/task"
 )
 
-// FailDamaged ends a durable task of which the store can't return a part that it needs. It reports
-// whether the task was unfinished.
-func (s *State) FailDamaged(now time.Time, ref Ref, damage error) bool {
+// FailDamaged ends a durable task of which the store can't return a part that it needs.
+func (s *State) FailDamaged(now time.Time, ref Ref, damage error) {
 	e := s.tasks.get(ref)
 	if e == nil || e.state.Terminal() {
-		return false
+		return
 	}
 	s.failDamaged(now, e, damage)
 	s.assignReopened(now)
-	return true
 }
 
 func (s *State) failDamaged(now time.Time, e *entry, damage error) {

@@ -28,11 +28,19 @@ func DamageFailure(damage error) *Failure {
 	return &Failure{Reason: ReasonStoreRefused, Message: damagePrefix + damage.Error()}
 }
 
+// Damage returns the cause of a DamageFailure. f may be nil, or any other failure.
+func (f *Failure) Damage() (cause string, is bool) {
+	if f == nil || f.Reason != ReasonStoreRefused {
+		return "", false
+	}
+	return strings.CutPrefix(f.Message, damagePrefix)
+}
+
 // Damaged reports whether parts of the task can't be read, or it has failed for that reason. Such a
 // task must not run again: it may have lost its payload, its options or its dependencies.
 func (r *Record) Damaged() bool {
-	f := r.Outcome.Failure
-	return r.Damage != nil || f != nil && f.Reason == ReasonStoreRefused && strings.HasPrefix(f.Message, damagePrefix)
+	_, failedForIt := r.Outcome.Failure.Damage()
+	return r.Damage != nil || failedForIt
 }
 
 // LoseOutcome marks a task as damaged. If it has finished, it counts as FAILED in place of the

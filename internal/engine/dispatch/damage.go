@@ -38,26 +38,22 @@ func (d *Dispatcher) prepareDamaged(r *task.Record) {
 	}
 	r.Due, r.Deadline = now, now.Add(d.opt.DefaultTTL)
 	r.Durable = &task.Durable{TTL: d.opt.DefaultTTL, Retention: d.opt.DefaultRetention}
-	d.logDamage(r.ID, r.Damage)
 }
 
-// failDamaged ends a task in memory. The caller holds d.mu, and must settle.
-func (d *Dispatcher) failDamaged(ref balance.Ref, damage error) {
-	t, _ := d.state.RunInfo(ref)
-	if d.state.FailDamaged(d.now(), ref, damage) {
-		d.logDamage(t.ID, damage)
+// logIfDamaged is for an outcome that is on disk. Until then damage is not certain: a balancer whose journal was
+// adopted finds notes that are ahead of its memory, and learns the reason only when its write is refused.
+func (d *Dispatcher) logIfDamaged(e *balance.Effect) {
+	if cause, damaged := e.Outcome.Failure.Damage(); damaged {
+		d.log.Error("a task is damaged in the store, and fails",
+			"task_id", e.TaskID, "store", d.opt.StoreName, "error", cause)
 	}
-}
-
-func (d *Dispatcher) logDamage(id string, damage error) {
-	d.log.Error("a task is damaged in the store, and fails", "task_id", id, "store", d.opt.StoreName, "error", damage)
 }
 
 // failDamagedFetch ends the task of an assignment that can't be completed. The caller holds d.mu.
 func (d *Dispatcher) failDamagedFetch(f *fetch, damage error) {
 	ref, _ := d.state.Find(f.a.TaskID)
 	d.undoFetch(d.now(), f, damage, readRetryPause)
-	d.failDamaged(ref, damage)
+	d.state.FailDamaged(d.now(), ref, damage)
 	d.settle()
 }
 
@@ -65,6 +61,6 @@ func (d *Dispatcher) failDamagedFetch(f *fetch, damage error) {
 func (h holder) FailDamaged(key uint64, damage error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	h.d.failDamaged((Ticket{Task: key}).ref(), damage)
+	h.d.state.FailDamaged(h.d.now(), (Ticket{Task: key}).ref(), damage)
 	h.d.settle()
 }

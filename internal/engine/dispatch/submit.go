@@ -203,6 +203,7 @@ func (d *Dispatcher) finish(e *balance.Effect) {
 	if d.logTasks {
 		d.log.Debug("task finished", "task_id", e.TaskID, "state", e.Outcome.State.String())
 	}
+	d.logIfDamaged(e)
 	if d.trails != nil && !e.Foreign {
 		d.trails.taskFinished(e)
 	}

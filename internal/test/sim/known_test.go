@@ -74,14 +74,15 @@ func besideDrainedOrphan(f *findings, o finding) bool {
 	})
 }
 
-// expiredBeforeOutage: a balancer could not write at the deadline, and all were down within a lease.
+// expiredBeforeOutage: a balancer was in trouble at the deadline, and all were away before an adoption was due.
 func expiredBeforeOutage(f *findings, o finding) bool {
 	return slices.ContainsFunc(o.stories, func(s *story) bool {
 		if s.task.ExpireAt.IsZero() {
 			return false
 		}
 		deadline := f.history.at(s.task.ExpireAt)
-		return !f.history.calm(span{deadline, deadline}, (*fault).hitsStore) && f.outageAt(deadline+f.plan.Lease)
+		outage := f.outageAt(deadline+f.plan.Lease) || f.outageAt(deadline+f.plan.Lease*3/2)
+		return outage && !f.history.calm(span{deadline, deadline}, ofBalancers)
 	})
 }
 

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"reparto/client"
 	"reparto/internal/cli"
@@ -31,7 +33,10 @@ func newReschedule() *cobra.Command {
 			return cli.Usagef("give either --delay or --run-at, or use client run-now")
 		}
 		if to.RunAt, err = parseTime("--run-at", *runAt); err != nil {
-			return err
+			return cli.Usagef("%v", err)
+		}
+		if *runAt != "" && time.Since(to.RunAt) > time.Minute { // as with a wrong year or time zone
+			return cli.Usagef("--run-at %s has passed: give a later time, or use client run-now", *runAt)
 		}
 		return run(cmd, args)
 	}
@@ -55,13 +60,33 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 		if isAll, _ := cmd.Flags().GetBool("all"); *retriesOnly && !isAll {
 			return cli.Usagef("--retries-only needs --all")
 		}
+		if name := emptyFilter(cmd.Flags()); name != "" { // as from a variable that is not set
+			return cli.Usagef("--%s is empty, and would select all tasks: give a value, or remove it", name)
+		}
 		return checkArgs(cmd, args)
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if dry, _ := cmd.Flags().GetBool("dry-run"); dry && len(args) > 0 { // variables are applied after Args
+			return cli.Usagef("REPARTO_DRY_RUN is set, and a dry run needs --all")
+		}
+		return run(cmd, args)
 	}
 	return cmd
 }
 
 // noteNotMoved says how many tasks a command has left at their times.
 func (c *caller) noteNotMoved(command string, tasks int64) {
-	c.notef("left out: %s with more to wait for, with an earlier deadline, or that you may not submit; "+
+	c.notef("left out: %s with more to wait for, with an earlier deadline (see --ttl), or that you may not submit; "+
 		"client %s ID says why", count(int(tasks), "task", "tasks"), command)
+}
+
+// emptyFilter returns the name of a filter that is given without a value; "" if none is.
+func emptyFilter(flags *pflag.FlagSet) string {
+	for _, name := range filterNames {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
+			return name
+		}
+	}
+	return ""
 }

@@ -46,6 +46,8 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: record(task.Queued), Workers: 1, Slots: 8, StuckSlots: 8},
 		"It is delayed until 2026-01-02T03:04:05Z. Connected workers that offer the function sum: 1, with 1 of 1 slots free.": {
 			Record: record(task.Scheduled), Workers: 1, Slots: 1, FreeSlots: 1},
+		"It waits until 2026-01-02T03:04:05Z, after attempt 1 failed with HANDLER_ERROR (KeyError). No connected worker offers the function sum.": {
+			Record: record(task.Scheduled, task.Attempt{Number: 1, Failure: &task.Failure{Reason: "HANDLER_ERROR", ErrorType: "KeyError"}})},
 		"It waits until 2026-01-02T03:04:05Z, after attempt 3 failed. No connected worker offers the function sum.": {
 			Record: record(task.Scheduled, task.Attempt{Number: 2}, task.Attempt{Number: 3})},
 		"It runs at worker w1, attempt 2, for 1m5s; the worker was last heard 1.2s ago.": {

@@ -40,5 +40,11 @@ func explainBackoff(r *task.Record) string {
 	if len(r.Attempts) == 0 { // its assignment could not be sent
 		return fmt.Sprintf("It waits until %s.", clock(r.Due))
 	}
-	return fmt.Sprintf("It waits until %s, after attempt %d failed.", clock(r.Due), r.Attempts[len(r.Attempts)-1].Number)
+	last, why := &r.Attempts[len(r.Attempts)-1], ""
+	if f := last.Failure; f != nil && f.ErrorType != "" {
+		why = fmt.Sprintf(" with %s (%s)", f.Reason, f.ErrorType)
+	} else if f != nil && f.Reason != "" {
+		why = " with " + f.Reason
+	}
+	return fmt.Sprintf("It waits until %s, after attempt %d failed%s.", clock(r.Due), last.Number, why)
 }

@@ -79,6 +79,10 @@ func (s *Tasks) RescheduleTasks(
 	if err != nil {
 		return nil, err
 	}
+	if f := req.GetFilter(); f.GetReason() != "" || f.GetErrorType() != "" {
+		return nil, invalid("filter", "selects by reason or error type, which only tasks that have ended have: "+
+			"select by function, and take only retries")
+	}
 	who := admission.From(ctx)
 	var leftOut int64
 	movable := func(r *task.Record) bool {

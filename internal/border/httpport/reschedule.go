@@ -14,8 +14,15 @@ var newTimeParameters = []option[pb.RescheduleTaskRequest]{
 	{"ttl", func(req *pb.RescheduleTaskRequest, v string) error { return taskheader.SetDuration(&req.TimeToLive, v) }},
 }
 
-// runNowNames refuses a time, since the task would run before it.
-var runNowNames = names{misplaced: namesOf(newTimeParameters), instead: "; for another time, use /reschedule"}
+// Both routes refuse a dry run, which only RescheduleTasks has. The first also refuses a time, since the task
+// would run before it.
+var (
+	runNowNames = names{
+		misplaced: append(namesOf(newTimeParameters), "dry_run"),
+		instead:   "; for another time, use /reschedule, and for a dry run RescheduleTasks",
+	}
+	rescheduleNames = names{query: namesOf(newTimeParameters), misplaced: []string{"dry_run"}}
+)
 
 func (b *Border) runTaskNow(w http.ResponseWriter, r *http.Request) error {
 	return b.giveNewTime(w, r, &pb.RescheduleTaskRequest{})

@@ -18,6 +18,8 @@ func TestReschedule_TimeInTheQuery_MovesTheTask(t *testing.T) {
 		{"a/reschedule", 400, "/run-now"},
 		{"a/reschedule?delay=soon", 400, "give a duration"},
 		{"a/run-now?delay=2h", 400, "/reschedule"},
+		{"a/run-now?dry_run=true", 400, "dry run"},
+		{"a/reschedule?delay=2h&dryRun=true", 400, "no such query parameter"},
 		{"a/reschedule?delay=30d", 409, "TASK_EXPIRES_FIRST"},
 		{"a/reschedule?delay=30d&ttl=1h", 200, "SCHEDULED"},
 		{"a/run-now", 200, "QUEUED"},

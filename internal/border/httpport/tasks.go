@@ -40,7 +40,7 @@ func (b *Border) plain() map[string]route {
 		"POST /v1/tasks/{id}/answer":       {b.answerTask, answerNames},
 		"POST /v1/tasks/{id}/retry":        {b.retryTask, names{query: []string{dependentsParameter.name}}},
 		"POST /v1/tasks/{id}/run-now":      {b.runTaskNow, runNowNames},
-		"POST /v1/tasks/{id}/reschedule":   {b.rescheduleTask, names{query: namesOf(newTimeParameters)}},
+		"POST /v1/tasks/{id}/reschedule":   {b.rescheduleTask, rescheduleNames},
 		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},
 		"GET /v1/openapi.yaml":             {handle: describe},
 	}

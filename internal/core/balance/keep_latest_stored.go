@@ -3,6 +3,7 @@ package balance
 import (
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/balance/marks"
 	"reparto/internal/core/task"
 )
@@ -54,7 +55,12 @@ func (kl *KeepLatest) overtakeStored(now time.Time, r *rival) {
 	if e.task.Durable.Submitted { // its caller must not take the cancelled tasks along by leaving
 		kl.core.acknowledge(e)
 	}
-	kl.core.Marks.Overtake(&e.task, kl.newestSince(now, r), r.follows)
+	since := kl.newestSince(now, r)
+	if e.task.StartsAsOrdinary() {
+		since = clock.Later(since, r.of.markedSince)
+		r.of.markedSince = since
+	}
+	kl.core.Marks.Overtake(&e.task, since, r.follows)
 }
 
 // newestSince returns when a rival became the newest of its key, by the wall clock.
@@ -73,6 +79,9 @@ func (kl *KeepLatest) cancelIfOvertaken(now time.Time, e *entry, r *task.Record)
 	by := kl.core.Marks.Overtaker(r)
 	switch {
 	case by == "":
+		if own := e.rival(); own != nil {
+			own.of.markedSince = clock.Later(own.of.markedSince, kl.core.Marks.OrdinarySince(r))
+		}
 	case e.unassigned():
 		kl.core.cancelReplaced(now, e, by)
 	default:

@@ -148,6 +148,36 @@ func TestKeepLatest_OlderDelayedTaskStartsLast_LeavesTheMarkOfTheNewer(t *testin
 	}
 }
 
+func TestKeepLatest_TaskRetriedByHandStartsAfterARestart_LeavesTheMarkOfTheNewer(t *testing.T) {
+	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 16})
+	r.limits = map[string]task.FunctionLimits{"f": latest}
+	r.reset()
+	r.fillWarm()
+	r.limits["f"] = latest
+	r.join("f", 1, 0)
+	for n, failure := range []*task.Failure{{}, {Retry: true, RetryAfter: time.Minute}, nil} {
+		tk := r.task(n, "k")
+		tk.Durable.TTL = time.Hour
+		r.enqueue(tk)
+		r.answer(0, failure)
+		r.settle()
+	}
+	r.leave("f")
+	r.s.ForgetKept("t00000")
+	delete(r.outcomes, "t00000")
+	r.s.Revive(r.now, must(r.store.Get(t.Context(), "t00000")))
+	r.settle()
+	r.restart()
+	r.join("f", 1, 0)
+	for range 2 {
+		r.drain()
+		r.advance(time.Minute)
+	}
+	if want := []string{"t00000", "t00001", "t00002", "t00000"}; !slices.Equal(r.started["f"], want) {
+		t.Errorf("%v have started; want %v; the outcomes are %v", r.started["f"], want, r.outcomes)
+	}
+}
+
 // adoptBeside replaces the State by one that has so many pinned tasks, and then adopts the store.
 func (r *coldRig) adoptBeside(ballast int) {
 	r.reset()

@@ -32,6 +32,7 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	s.setOwnTime(e, at, to)
 	if at.After(now) {
 		e.keepsPlace = false
+		e.outdatePast() // a worker that reclaimed a lost attempt would end the wait
 		s.waitFor(e, e.waitsFor, at)
 		return nil
 	}

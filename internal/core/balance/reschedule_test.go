@@ -157,3 +157,21 @@ func TestReschedule_ColdTasks_KeepTheNewTimeAfterARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestReschedule_LostWorkerComesBackWithTheTask_KeepsTheNewTime(t *testing.T) {
+	r := newColdRig(t, Options{})
+	r.join("f", 1, 0)
+	r.enqueue(r.task(0, ""))
+	lost := r.running[0]
+	r.leave("f")
+	r.settle()
+	if err := r.s.Reschedule(r.now, lost.Ref, task.NewTime{Delay: time.Minute}); err != nil {
+		t.Fatal(err)
+	}
+	claim := Claim{TaskID: lost.TaskID, Attempt: lost.Attempt, Token: lost.Token}
+	r.s.Join(r.now, Registration{WorkerID: "f", Functions: []string{"f"}, Slots: 1, Running: []Claim{claim}})
+	r.settle()
+	if state, due := r.s.Where(lost.Ref); state != task.Scheduled || !due.Equal(r.now.Add(time.Minute)) {
+		t.Errorf("the task is %v, and due at %v", state, due)
+	}
+}

@@ -132,7 +132,7 @@ func (v Saver) put(step task.Step) int {
 	return index
 }
 
-// outdatePast keeps workers from reclaiming earlier attempts, whose handlers lack what was saved since.
+// outdatePast keeps workers from reclaiming earlier attempts, as when their handlers lack what was saved since.
 func (e *entry) outdatePast() {
 	for i := range e.past() {
 		e.history.past[i].lost = false

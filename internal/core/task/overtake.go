@@ -55,7 +55,16 @@ func OvertakingNames(r *Record) []string {
 		kinds = append(kinds, callbackStarter, manualStarter)
 	case callbackStarter: // only ordinary tasks overtake it
 	}
-	var names []string
+	return overtakingNames(r, kinds...)
+}
+
+// OrdinaryOvertakingNames returns those of OvertakingNames that ordinary tasks leave.
+func OrdinaryOvertakingNames(r *Record) []string { return overtakingNames(r, ordinaryStarter) }
+
+// StartsAsOrdinary reports whether the task is neither a callback nor manual, and so overtakes all kinds.
+func (t *Task) StartsAsOrdinary() bool { return starterKindOf(t) == ordinaryStarter }
+
+func overtakingNames(r *Record, kinds ...starterKind) (names []string) {
 	for _, kind := range kinds {
 		names = append(names, overtakingName(&r.Task, kind, 0))
 		if r.Journal.ID != 0 {

@@ -110,3 +110,18 @@ func (o *overtaking) Overtaker(r *task.Record) string {
 	}
 	return ""
 }
+
+// OrdinarySince returns the latest time in the marks that ordinary tasks have left for r, or zero. r is as for
+// Overtaker.
+func (o *overtaking) OrdinarySince(r *task.Record) time.Time {
+	var since int64
+	for _, l := range o.lookups {
+		for _, name := range task.OrdinaryOvertakingNames(r) {
+			since = max(since, l.starts[name].Since)
+		}
+	}
+	if since == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, since)
+}

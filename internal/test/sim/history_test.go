@@ -145,7 +145,7 @@ type reading struct {
 type storeReport struct {
 	span
 	balancer string
-	failing  bool
+	failure  string // empty if it said that the store works
 }
 
 func newHistory() *history {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -25,6 +26,7 @@ var knownFaults = []knownFault{
 	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
 	{"a task that has expired unrecorded just before all balancers stop gets the grace", 5382, []promise{inItsTime}, expiredBeforeOutage},
 	{"a key gets a turn too many among linked balancers with little memory", 599328024274, []promise{turnsAreTaken}, nil},
+	{"an owner gets a turn too many while two balancers share one slot", 880448, []promise{turnsAreTaken}, nil},
 	{"a balancer reports trouble 12 s after its store is back; seen once", 599328023478, []promise{troubleIsReported}, nil},
 }
 
@@ -74,15 +76,24 @@ func besideDrainedOrphan(f *findings, o finding) bool {
 	})
 }
 
-// expiredBeforeOutage: a balancer was in trouble at the deadline, and all were away before an adoption was due.
+// expiredBeforeOutage: a balancer was in trouble at the deadline, and all were away before that was made up for.
 func expiredBeforeOutage(f *findings, o finding) bool {
 	return slices.ContainsFunc(o.stories, func(s *story) bool {
 		if s.task.ExpireAt.IsZero() {
 			return false
 		}
 		deadline := f.history.at(s.task.ExpireAt)
-		outage := f.outageAt(deadline+f.plan.Lease) || f.outageAt(deadline+f.plan.Lease*3/2)
-		return outage && !f.history.calm(span{deadline, deadline}, ofBalancers)
+		return slices.ContainsFunc(f.history.faults, func(trouble *fault) bool {
+			if !ofBalancers(trouble) || !trouble.overlaps(span{deadline, deadline}) {
+				return false
+			}
+			for at := deadline; at <= min(trouble.to, deadline+f.plan.FaultTime)+f.plan.Lease; at += time.Second {
+				if f.outageAt(at) {
+					return true
+				}
+			}
+			return false
+		})
 	})
 }
 

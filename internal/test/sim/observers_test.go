@@ -57,7 +57,7 @@ func (w *world) askHealth(ctx context.Context) {
 				var s admin.Server
 				var err error
 				if when := w.history.during(func() { s, err = a.Server(ctx) }); err == nil {
-					w.history.locked(func() { w.history.reports = append(w.history.reports, storeReport{when, b.name, s.StoreError != ""}) })
+					w.history.locked(func() { w.history.reports = append(w.history.reports, storeReport{when, b.name, s.StoreError}) })
 				}
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -31,15 +32,19 @@ func (f *findings) checkTroubleIsReported() {
 	for _, r := range f.history.reports {
 		for _, o := range f.history.faults {
 			cut := o.kind == stopStore || o.kind == cutStore && o.target == r.balancer
-			if cut && o.from+noticed < r.from && r.to < o.to && f.judges(outageIsReported, false) && !r.failing {
+			if cut && o.from+noticed < r.from && r.to < o.to && f.judges(outageIsReported, false) && r.failure == "" {
 				f.report(troubleIsReported, nil, "%s reports no trouble at %v", r.balancer, r.span)
 			}
 		}
 		own := func(o *fault) bool {
 			return (o.hitsStore() || o.kind == isolateBalancer) && (o.target == "" || o.target == r.balancer)
 		}
-		if f.judges(noFalseAlarm, !f.undisturbed(r.span, own)) && r.failing {
-			f.report(troubleIsReported, nil, "%s reports trouble at %v, without a fault", r.balancer, r.span)
+		since := r.span
+		if r.failure == task.ErrFenced.Error() { // that stays true while the balancer drains
+			since.from -= f.plan.DrainTimeout
+		}
+		if f.judges(noFalseAlarm, !f.undisturbed(since, own)) && r.failure != "" {
+			f.report(troubleIsReported, nil, "%s reports trouble at %v, without a fault: %s", r.balancer, r.span, r.failure)
 		}
 	}
 }

@@ -56,6 +56,7 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 		return on.RescheduleTasks(ctx, f, *to, client.RescheduleOptions{DryRun: o.DryRun, RetriesOnly: *retriesOnly})
 	}
 	checkArgs := withAll(cmd, c, done, all, client.Scheduled).Args
+	withoutVariables(cmd.Flags(), "state") // there is only one to choose
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if isAll, _ := cmd.Flags().GetBool("all"); *retriesOnly && !isAll {
 			return cli.Usagef("--retries-only needs --all")

@@ -161,7 +161,7 @@ type Explanation struct {
 	Cause   *Cause   `json:"cause,omitempty"`
 	// WaitsFor names what keeps the task from its queue, such as "backoff", "children" or "turn". It is empty
 	// for a task that runs, or only waits for a slot or a limit.
-	WaitsFor []string `json:"waits_for,omitempty"`
+	WaitsFor Waits `json:"waits_for,omitempty"`
 	// WorkersWithoutInputs is how many workers of the function are too old for the task's inputs.
 	WorkersWithoutInputs int `json:"workers_without_inputs,omitempty"`
 	// ScheduleID is the schedule that enqueued the task, and ScheduledTime the time of its tick
@@ -259,7 +259,7 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		FreeSlots: int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
 		Waiting: waitingOf(x.GetWaiting()), Cause: causeOf(x.GetCause()), WorkersWithoutInputs: int(x.GetWorkersWithoutInputs()),
-		WaitsFor: x.GetWaitsFor(),
+		WaitsFor: waitsOf(x.GetWaitsFor()),
 		Attempt:  int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
 	}
 }

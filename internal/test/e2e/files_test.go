@@ -17,11 +17,6 @@ import (
 func TestCommands_EndlessFile_IsRefused(t *testing.T) {
 	t.Parallel()
 	const zero = "/dev/zero"
-	// The reported memory of a process includes that of this process at its start, so
-	// compare it with a process that does nothing.
-	version := start(t, "client", "--version")
-	version.Exit()
-	most := maxRSS(version) + 128<<10
 	for _, args := range [][]string{
 		{"client", "submit", "--token-file", zero, "f", "x"},
 		{"client", "submit", "--tls-ca", zero, "f", "x"},
@@ -35,6 +30,11 @@ func TestCommands_EndlessFile_IsRefused(t *testing.T) {
 		if code := p.Exit(); code != 2 || !strings.Contains(p.Output(), zero+": is ") {
 			t.Errorf("%q: exit code %d: %s", args, code, p.Output())
 		}
+		// The reported memory of a process includes the peak of this one until its start, which other
+		// tests raise. So compare it with a later process that does nothing.
+		version := start(t, "client", "--version")
+		version.Exit()
+		most := maxRSS(version) + 128<<10
 		if kib := maxRSS(p); runtime.GOOS == "linux" && kib > most {
 			t.Errorf("%q: it took %d KiB of memory, want at most %d", args, kib, most)
 		}

@@ -32,7 +32,8 @@ func newReschedule() *cobra.Command {
 		if flags.Changed("delay") == (*runAt != "") {
 			return cli.Usagef("give either --delay or --run-at, or use client run-now")
 		}
-		if to.RunAt, err = parseTime("--run-at", *runAt); err != nil {
+		to.RunAt, err = parseTime("--run-at", *runAt)
+		if err != nil {
 			return cli.Usagef("%v", err)
 		}
 		if *runAt != "" && time.Since(to.RunAt) > time.Minute { // as with a wrong year or time zone

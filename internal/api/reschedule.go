@@ -153,7 +153,8 @@ func (s *Tasks) newTime(req interface {
 	if err != nil {
 		return to, err
 	}
-	if to.Delay = req.GetDelay().AsDuration(); req.GetRunAt() != nil {
+	to.Delay = req.GetDelay().AsDuration()
+	if req.GetRunAt() != nil {
 		to.At = at
 	}
 	to.TTL, err = span("time_to_live", req.GetTimeToLive(), task.MinTimeout, in.limits.MaxTTL, 0)

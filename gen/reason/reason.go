@@ -367,6 +367,31 @@ const (
 	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
 	// those that exist. Compute their list inside a step, or sort it.
 	ChildrenReordered Reason = "CHILDREN_REORDERED"
+	// From an SDK: the timeout of a wait has passed, and the handler has not caught that.
+	WaitTimeout Reason = "WAIT_TIMEOUT"
+	// From an SDK: the timeout of a step has passed in its last try.
+	StepTimeout Reason = "STEP_TIMEOUT"
+	// A clean-up was cancelled because its parent has succeeded.
+	ParentSucceeded Reason = "PARENT_SUCCEEDED"
+	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
+	// retry it with `from_name`.
+	CleanUpBegun Reason = "CLEAN_UP_BEGUN"
+	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name.
+	StepNotFound Reason = "STEP_NOT_FOUND"
+	// INVALID_ARGUMENT, about that field.
+	FromName Reason = "FROM_NAME"
+	// FAILED_PRECONDITION, as the next two: the task's handler has closed its inbox.
+	InboxClosed Reason = "INBOX_CLOSED"
+	// The task has got 5,000 signals, or this one would make it exceed half of the bytes that it may save.
+	InboxFull Reason = "INBOX_FULL"
+	// The task is manual, so no handler could take a signal. Answer it instead.
+	TaskTakesNoSignals Reason = "TASK_TAKES_NO_SIGNALS"
+	// ALREADY_EXISTS: the inbox has a signal of this name and id with another value.
+	SignalIDConflict Reason = "SIGNAL_ID_CONFLICT"
+	// INVALID_ARGUMENT, about these fields of SendSignalRequest.
+	SignalName  Reason = "SIGNAL_NAME"
+	SignalID    Reason = "SIGNAL_ID"
+	SignalValue Reason = "SIGNAL_VALUE"
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Header Reason = "HEADER"
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -584,6 +609,19 @@ func (r Reason) Known() bool {
 		JournalFull,
 		StepOutcomeChanged,
 		ChildrenReordered,
+		WaitTimeout,
+		StepTimeout,
+		ParentSucceeded,
+		CleanUpBegun,
+		StepNotFound,
+		FromName,
+		InboxClosed,
+		InboxFull,
+		TaskTakesNoSignals,
+		SignalIDConflict,
+		SignalName,
+		SignalID,
+		SignalValue,
 		Header,
 		Body,
 		BodyTimeout,

@@ -183,6 +183,7 @@ func (w *writer) hintOfWorkRequest(m *pb.WorkRequest) int {
 	for _, e := range m.Output {
 		n += taskHint + w.hintOfOutput(e)
 	}
+	n += 2 * baseHint * len(m.RunningSteps)
 	return n
 }
 
@@ -211,6 +212,9 @@ func (w *writer) writeWorkRequest(m *pb.WorkRequest) {
 		w.writeOutput(e)
 		w.close(at, hint)
 	}
+	for _, e := range m.RunningSteps {
+		w.flat(8, e)
+	}
 }
 
 func (d *decoder) readWorkRequest(m *pb.WorkRequest) {
@@ -237,6 +241,10 @@ func (d *decoder) readWorkRequest(m *pb.WorkRequest) {
 			var e *pb.Output
 			d.readOutput(orNew(&e), v)
 			m.Output = append(m.Output, e)
+		case 8<<3 | bytes:
+			var e *pb.RunningStep
+			d.flat(orNew(&e), v)
+			m.RunningSteps = append(m.RunningSteps, e)
 		default:
 			d.useLibrary = true
 			return
@@ -947,7 +955,7 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 }
 
 func (w *writer) hintOfSave(m *pb.Save) int {
-	n := 12
+	n := 16
 	n += 2 * baseHint * len(m.Steps)
 	for _, e := range m.Children {
 		n += taskHint + w.hintOfChild(e)
@@ -956,6 +964,11 @@ func (w *writer) hintOfSave(m *pb.Save) int {
 		n += 4 + w.hintOfSuspend(m.Wait)
 	}
 	n += len(m.Journal)
+	if m.Receive != nil {
+		n += flatHint
+	}
+	n += len(m.Page)
+	n += len(m.Traceparent)
 	return n
 }
 
@@ -983,6 +996,15 @@ func (w *writer) writeSave(m *pb.Save) {
 	}
 	if len(m.Journal) > 0 {
 		w.bytes(6, m.Journal)
+	}
+	if m.Receive != nil {
+		w.flat(7, m.Receive)
+	}
+	if len(m.Page) > 0 {
+		w.bytes(8, m.Page)
+	}
+	if len(m.Traceparent) > 0 {
+		w.string(9, m.Traceparent)
 	}
 }
 
@@ -1013,6 +1035,12 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 			d.readSuspend(orNew(&m.Wait), v)
 		case 6<<3 | bytes:
 			m.Journal = d.payload(v)
+		case 7<<3 | bytes:
+			d.flat(orNew(&m.Receive), v)
+		case 8<<3 | bytes:
+			m.Page = d.payload(v)
+		case 9<<3 | bytes:
+			m.Traceparent = d.string(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1057,7 +1085,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 31
+	n := 34
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1073,6 +1101,8 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	for _, e := range m.Journal {
 		n += 4 + len(e)
 	}
+	n += 2 * baseHint * len(m.Signals)
+	n += len(m.NextPage)
 	return n
 }
 
@@ -1137,6 +1167,15 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	for _, e := range m.Journal {
 		w.bytes(18, e)
 	}
+	if m.JournalOutdated {
+		w.varint(19, protowire.EncodeBool(m.JournalOutdated))
+	}
+	for _, e := range m.Signals {
+		w.flat(20, e)
+	}
+	if len(m.NextPage) > 0 {
+		w.bytes(21, m.NextPage)
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -1193,6 +1232,17 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 				return
 			}
 			m.Journal = append(m.Journal, d.payload(v))
+		case 19<<3 | varint:
+			m.JournalOutdated = n != 0
+		case 20<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Signal
+			d.flat(orNew(&e), v)
+			m.Signals = append(m.Signals, e)
+		case 21<<3 | bytes:
+			m.NextPage = d.payload(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1201,7 +1251,7 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 }
 
 func (w *writer) hintOfSaved(m *pb.Saved) int {
-	n := 11
+	n := 15
 	for _, e := range m.Children {
 		n += taskHint + w.hintOfEnqueued(e)
 	}
@@ -1212,6 +1262,10 @@ func (w *writer) hintOfSaved(m *pb.Saved) int {
 		n += taskHint + w.hintOfInput(e)
 	}
 	n += numberHint * len(m.Digests)
+	n += 2 * baseHint * len(m.Steps)
+	n += 2 * baseHint * len(m.Signals)
+	n += len(m.NextPage)
+	n += len(m.Warning)
 	return n
 }
 
@@ -1242,6 +1296,18 @@ func (w *writer) writeSaved(m *pb.Saved) {
 	}
 	if len(m.Digests) > 0 {
 		putFixed64s(w, 7, m.Digests)
+	}
+	for _, e := range m.Steps {
+		w.flat(8, e)
+	}
+	for _, e := range m.Signals {
+		w.flat(9, e)
+	}
+	if len(m.NextPage) > 0 {
+		w.bytes(10, m.NextPage)
+	}
+	if len(m.Warning) > 0 {
+		w.string(11, m.Warning)
 	}
 }
 
@@ -1274,6 +1340,24 @@ func (d *decoder) readSaved(m *pb.Saved, b []byte) {
 			m.Inputs = append(m.Inputs, e)
 		case 7<<3 | bytes:
 			m.Digests = appendFixed64s(d, m.Digests, v)
+		case 8<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Step
+			d.flat(orNew(&e), v)
+			m.Steps = append(m.Steps, e)
+		case 9<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Signal
+			d.flat(orNew(&e), v)
+			m.Signals = append(m.Signals, e)
+		case 10<<3 | bytes:
+			m.NextPage = d.payload(v)
+		case 11<<3 | bytes:
+			m.Warning = d.string(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1520,7 +1604,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 35
+	n := 38
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1537,6 +1621,8 @@ func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
 	for _, e := range m.RunJournal {
 		n += 4 + len(e)
 	}
+	n += 2 * baseHint * len(m.Signals)
+	n += len(m.NextPage)
 	return n
 }
 
@@ -1607,6 +1693,15 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	for _, e := range m.RunJournal {
 		w.bytes(44, e)
 	}
+	if m.RunJournalOutdated {
+		w.varint(45, protowire.EncodeBool(m.RunJournalOutdated))
+	}
+	for _, e := range m.Signals {
+		w.flat(46, e)
+	}
+	if len(m.NextPage) > 0 {
+		w.bytes(47, m.NextPage)
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1669,6 +1764,17 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 				return
 			}
 			m.RunJournal = append(m.RunJournal, d.payload(v))
+		case 45<<3 | varint:
+			m.RunJournalOutdated = n != 0
+		case 46<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Signal
+			d.flat(orNew(&e), v)
+			m.Signals = append(m.Signals, e)
+		case 47<<3 | bytes:
+			m.NextPage = d.payload(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1960,11 +2066,12 @@ func (d *decoder) readError(m *pb.Error, b []byte) {
 }
 
 func (w *writer) hintOfSuspend(m *pb.Suspend) int {
-	n := 7
+	n := 9
 	for _, e := range m.Children {
 		n += 4 + len(e)
 	}
 	n += len(m.SleepName)
+	n += len(m.Signal)
 	return n
 }
 
@@ -1980,6 +2087,9 @@ func (w *writer) writeSuspend(m *pb.Suspend) {
 	}
 	if m.SleepMs != 0 {
 		w.varint(4, uint64(m.SleepMs))
+	}
+	if len(m.Signal) > 0 {
+		w.string(5, m.Signal)
 	}
 }
 
@@ -1999,6 +2109,8 @@ func (d *decoder) readSuspend(m *pb.Suspend, b []byte) {
 			m.SleepName = d.string(v)
 		case 4<<3 | varint:
 			m.SleepMs = int64(n)
+		case 5<<3 | bytes:
+			m.Signal = d.string(v)
 		default:
 			d.useLibrary = true
 			return
@@ -2007,7 +2119,7 @@ func (d *decoder) readSuspend(m *pb.Suspend, b []byte) {
 }
 
 func (w *writer) hintOfChild(m *pb.Child) int {
-	n := 3
+	n := 5
 	n += len(m.Name)
 	if m.Task != nil {
 		n += 4 + w.hintOfEnqueueTask(m.Task)
@@ -2028,6 +2140,12 @@ func (w *writer) writeChild(m *pb.Child) {
 	if m.Detach {
 		w.varint(3, protowire.EncodeBool(m.Detach))
 	}
+	if m.OmitResult {
+		w.varint(4, protowire.EncodeBool(m.OmitResult))
+	}
+	if m.OnAbort {
+		w.varint(5, protowire.EncodeBool(m.OnAbort))
+	}
 }
 
 func (d *decoder) readChild(m *pb.Child, b []byte) {
@@ -2041,6 +2159,10 @@ func (d *decoder) readChild(m *pb.Child, b []byte) {
 			d.readEnqueueTask(orNew(&m.Task), v)
 		case 3<<3 | varint:
 			m.Detach = n != 0
+		case 4<<3 | varint:
+			m.OmitResult = n != 0
+		case 5<<3 | varint:
+			m.OnAbort = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -2313,11 +2435,12 @@ func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
 }
 
 func (w *writer) hintOfLinkSuspend(m *linkpb.Suspend) int {
-	n := 7
+	n := 9
 	for _, e := range m.Children {
 		n += 4 + len(e)
 	}
 	n += len(m.SleepName)
+	n += len(m.Signal)
 	return n
 }
 
@@ -2333,6 +2456,9 @@ func (w *writer) writeLinkSuspend(m *linkpb.Suspend) {
 	}
 	if m.SleepUs != 0 {
 		w.varint(4, uint64(m.SleepUs))
+	}
+	if len(m.Signal) > 0 {
+		w.string(5, m.Signal)
 	}
 }
 
@@ -2352,6 +2478,8 @@ func (d *decoder) readLinkSuspend(m *linkpb.Suspend, b []byte) {
 			m.SleepName = d.string(v)
 		case 4<<3 | varint:
 			m.SleepUs = int64(n)
+		case 5<<3 | bytes:
+			m.Signal = d.string(v)
 		default:
 			d.useLibrary = true
 			return

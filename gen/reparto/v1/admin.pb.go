@@ -2986,6 +2986,10 @@ type GetServerInfoResponse struct {
 	//	keep-first      ON_LIMIT_KEEP_FIRST
 	//	manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
 	//	reschedule      RescheduleTask, RescheduleTasks
+	//	retry-from      RetryTaskRequest.from_name
+	//	signals         SendSignal; see also Ack.features, as for the next two
+	//	clean-up        Child.on_abort
+	//	omit-result     Child.omit_result
 	//	steps           TaskFilter.parent_id and no_parent; see also Ack.saves
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention

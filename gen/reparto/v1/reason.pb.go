@@ -392,6 +392,31 @@ const (
 	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
 	// those that exist. Compute their list inside a step, or sort it.
 	Reason_CHILDREN_REORDERED Reason = 722
+	// From an SDK: the timeout of a wait has passed, and the handler has not caught that.
+	Reason_WAIT_TIMEOUT Reason = 723
+	// From an SDK: the timeout of a step has passed in its last try.
+	Reason_STEP_TIMEOUT Reason = 724
+	// A clean-up was cancelled because its parent has succeeded.
+	Reason_PARENT_SUCCEEDED Reason = 725
+	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
+	// retry it with `from_name`.
+	Reason_CLEAN_UP_BEGUN Reason = 726
+	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name.
+	Reason_STEP_NOT_FOUND Reason = 727
+	// INVALID_ARGUMENT, about that field.
+	Reason_FROM_NAME Reason = 728
+	// FAILED_PRECONDITION, as the next two: the task's handler has closed its inbox.
+	Reason_INBOX_CLOSED Reason = 730
+	// The task has got 5,000 signals, or this one would make it exceed half of the bytes that it may save.
+	Reason_INBOX_FULL Reason = 731
+	// The task is manual, so no handler could take a signal. Answer it instead.
+	Reason_TASK_TAKES_NO_SIGNALS Reason = 732
+	// ALREADY_EXISTS: the inbox has a signal of this name and id with another value.
+	Reason_SIGNAL_ID_CONFLICT Reason = 733
+	// INVALID_ARGUMENT, about these fields of SendSignalRequest.
+	Reason_SIGNAL_NAME  Reason = 734
+	Reason_SIGNAL_ID    Reason = 735
+	Reason_SIGNAL_VALUE Reason = 736
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -610,6 +635,19 @@ var (
 		720: "JOURNAL_FULL",
 		721: "STEP_OUTCOME_CHANGED",
 		722: "CHILDREN_REORDERED",
+		723: "WAIT_TIMEOUT",
+		724: "STEP_TIMEOUT",
+		725: "PARENT_SUCCEEDED",
+		726: "CLEAN_UP_BEGUN",
+		727: "STEP_NOT_FOUND",
+		728: "FROM_NAME",
+		730: "INBOX_CLOSED",
+		731: "INBOX_FULL",
+		732: "TASK_TAKES_NO_SIGNALS",
+		733: "SIGNAL_ID_CONFLICT",
+		734: "SIGNAL_NAME",
+		735: "SIGNAL_ID",
+		736: "SIGNAL_VALUE",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -818,6 +856,19 @@ var (
 		"JOURNAL_FULL":                 720,
 		"STEP_OUTCOME_CHANGED":         721,
 		"CHILDREN_REORDERED":           722,
+		"WAIT_TIMEOUT":                 723,
+		"STEP_TIMEOUT":                 724,
+		"PARENT_SUCCEEDED":             725,
+		"CLEAN_UP_BEGUN":               726,
+		"STEP_NOT_FOUND":               727,
+		"FROM_NAME":                    728,
+		"INBOX_CLOSED":                 730,
+		"INBOX_FULL":                   731,
+		"TASK_TAKES_NO_SIGNALS":        732,
+		"SIGNAL_ID_CONFLICT":           733,
+		"SIGNAL_NAME":                  734,
+		"SIGNAL_ID":                    735,
+		"SIGNAL_VALUE":                 736,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -859,7 +910,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xbb\x1e\n" +
+	"reparto.v1*\xc0 \n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1086,7 +1137,21 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x0fPARENT_FINISHED\x10\xcf\x05\x12\x11\n" +
 	"\fJOURNAL_FULL\x10\xd0\x05\x12\x19\n" +
 	"\x14STEP_OUTCOME_CHANGED\x10\xd1\x05\x12\x17\n" +
-	"\x12CHILDREN_REORDERED\x10\xd2\x05\x12\v\n" +
+	"\x12CHILDREN_REORDERED\x10\xd2\x05\x12\x11\n" +
+	"\fWAIT_TIMEOUT\x10\xd3\x05\x12\x11\n" +
+	"\fSTEP_TIMEOUT\x10\xd4\x05\x12\x15\n" +
+	"\x10PARENT_SUCCEEDED\x10\xd5\x05\x12\x13\n" +
+	"\x0eCLEAN_UP_BEGUN\x10\xd6\x05\x12\x13\n" +
+	"\x0eSTEP_NOT_FOUND\x10\xd7\x05\x12\x0e\n" +
+	"\tFROM_NAME\x10\xd8\x05\x12\x11\n" +
+	"\fINBOX_CLOSED\x10\xda\x05\x12\x0f\n" +
+	"\n" +
+	"INBOX_FULL\x10\xdb\x05\x12\x1a\n" +
+	"\x15TASK_TAKES_NO_SIGNALS\x10\xdc\x05\x12\x17\n" +
+	"\x12SIGNAL_ID_CONFLICT\x10\xdd\x05\x12\x10\n" +
+	"\vSIGNAL_NAME\x10\xde\x05\x12\x0e\n" +
+	"\tSIGNAL_ID\x10\xdf\x05\x12\x11\n" +
+	"\fSIGNAL_VALUE\x10\xe0\x05\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

@@ -101,6 +101,9 @@ const (
 	StepKind_STEP_KIND_STEP        StepKind = 1
 	StepKind_STEP_KIND_CHECKPOINT  StepKind = 2
 	StepKind_STEP_KIND_SLEEP       StepKind = 3
+	// What it has taken is in Task.signals.
+	StepKind_STEP_KIND_RECEIVE     StepKind = 5
+	StepKind_STEP_KIND_CLOSE_INBOX StepKind = 6
 )
 
 // Enum value maps for StepKind.
@@ -110,12 +113,16 @@ var (
 		1: "STEP_KIND_STEP",
 		2: "STEP_KIND_CHECKPOINT",
 		3: "STEP_KIND_SLEEP",
+		5: "STEP_KIND_RECEIVE",
+		6: "STEP_KIND_CLOSE_INBOX",
 	}
 	StepKind_value = map[string]int32{
 		"STEP_KIND_UNSPECIFIED": 0,
 		"STEP_KIND_STEP":        1,
 		"STEP_KIND_CHECKPOINT":  2,
 		"STEP_KIND_SLEEP":       3,
+		"STEP_KIND_RECEIVE":     5,
+		"STEP_KIND_CLOSE_INBOX": 6,
 	}
 )
 
@@ -736,6 +743,9 @@ type Failure struct {
 	// It tells apart the failures of one reason. At most 128 bytes; the rest is cut. Empty: the
 	// error has none, or the worker or a balancer on its way is too old.
 	ErrorType string `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	// The name of the handler's step, or other named call, whose error this is. At most 128 bytes; the rest is cut.
+	// Empty: there is none, or the worker or a balancer on its way is too old.
+	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// With reason RPC_STATUS: the google.rpc.Status that a gRPC method returned. Only in
 	// TaskResult and SubmitResponse. With more than 16 KiB, the task fails with
 	// METADATA_TOO_LARGE.
@@ -812,6 +822,13 @@ func (x *Failure) GetStack() string {
 func (x *Failure) GetErrorType() string {
 	if x != nil {
 		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *Failure) GetStep() string {
+	if x != nil {
+		return x.Step
 	}
 	return ""
 }
@@ -2528,8 +2545,18 @@ type Task struct {
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,56,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// The first 128 bytes of the payload. Only with ListTasksRequest.previews.
 	PayloadPreview []byte `protobuf:"bytes,57,opt,name=payload_preview,json=payloadPreview,proto3" json:"payload_preview,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The signals that were sent to it, oldest first. Only with GetTaskRequest.steps.
+	Signals []*TaskSignal `protobuf:"bytes,58,rep,name=signals,proto3" json:"signals,omitempty"`
+	// How many of them its handler has not taken.
+	UnreadSignals int32 `protobuf:"varint,59,opt,name=unread_signals,json=unreadSignals,proto3" json:"unread_signals,omitempty"`
+	// The names of the signals for which it is suspended. Only from GetTask.
+	AwaitedSignals []string `protobuf:"bytes,60,rep,name=awaited_signals,json=awaitedSignals,proto3" json:"awaited_signals,omitempty"`
+	// As Child.on_abort.
+	CleanUp bool `protobuf:"varint,61,opt,name=clean_up,json=cleanUp,proto3" json:"clean_up,omitempty"`
+	// The step that its handler is in. Only from GetTask, and only for a step that takes some time.
+	RunningStep   *StepTry `protobuf:"bytes,62,opt,name=running_step,json=runningStep,proto3" json:"running_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2842,6 +2869,201 @@ func (x *Task) GetPayloadPreview() []byte {
 	return nil
 }
 
+func (x *Task) GetSignals() []*TaskSignal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *Task) GetUnreadSignals() int32 {
+	if x != nil {
+		return x.UnreadSignals
+	}
+	return 0
+}
+
+func (x *Task) GetAwaitedSignals() []string {
+	if x != nil {
+		return x.AwaitedSignals
+	}
+	return nil
+}
+
+func (x *Task) GetCleanUp() bool {
+	if x != nil {
+		return x.CleanUp
+	}
+	return false
+}
+
+func (x *Task) GetRunningStep() *StepTry {
+	if x != nil {
+		return x.RunningStep
+	}
+	return nil
+}
+
+// TaskSignal is a signal in the inbox of a task.
+type TaskSignal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SendSignalRequest.
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SignalId string                 `protobuf:"bytes,2,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
+	SendTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=send_time,json=sendTime,proto3" json:"send_time,omitempty"`
+	// The principal that has sent it; empty if callers are not identified.
+	SentBy string `protobuf:"bytes,4,opt,name=sent_by,json=sentBy,proto3" json:"sent_by,omitempty"`
+	// The name under which the handler has taken it. Empty: it is unread.
+	TakenBy string `protobuf:"bytes,5,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
+	// Visible like TaskStep.value.
+	Value         []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	ValueBytes    int64  `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskSignal) Reset() {
+	*x = TaskSignal{}
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskSignal) ProtoMessage() {}
+
+func (x *TaskSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskSignal.ProtoReflect.Descriptor instead.
+func (*TaskSignal) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TaskSignal) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TaskSignal) GetSignalId() string {
+	if x != nil {
+		return x.SignalId
+	}
+	return ""
+}
+
+func (x *TaskSignal) GetSendTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SendTime
+	}
+	return nil
+}
+
+func (x *TaskSignal) GetSentBy() string {
+	if x != nil {
+		return x.SentBy
+	}
+	return ""
+}
+
+func (x *TaskSignal) GetTakenBy() string {
+	if x != nil {
+		return x.TakenBy
+	}
+	return ""
+}
+
+func (x *TaskSignal) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *TaskSignal) GetValueBytes() int64 {
+	if x != nil {
+		return x.ValueBytes
+	}
+	return 0
+}
+
+// StepTry is a try of a step that has not ended; see RunningStep in worker.proto.
+type StepTry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// From 1.
+	TryNumber int32 `protobuf:"varint,2,opt,name=try_number,json=tryNumber,proto3" json:"try_number,omitempty"`
+	// The error of the try before. It is visible like the message of a failure.
+	LastError     string `protobuf:"bytes,3,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepTry) Reset() {
+	*x = StepTry{}
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepTry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepTry) ProtoMessage() {}
+
+func (x *StepTry) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepTry.ProtoReflect.Descriptor instead.
+func (*StepTry) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *StepTry) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StepTry) GetTryNumber() int32 {
+	if x != nil {
+		return x.TryNumber
+	}
+	return 0
+}
+
+func (x *StepTry) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
 // StateCount is a number of tasks in one state.
 type StateCount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2853,7 +3075,7 @@ type StateCount struct {
 
 func (x *StateCount) Reset() {
 	*x = StateCount{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +3087,7 @@ func (x *StateCount) String() string {
 func (*StateCount) ProtoMessage() {}
 
 func (x *StateCount) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +3100,7 @@ func (x *StateCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateCount.ProtoReflect.Descriptor instead.
 func (*StateCount) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StateCount) GetState() TaskState {
@@ -2895,7 +3117,7 @@ func (x *StateCount) GetTasks() int32 {
 	return 0
 }
 
-// TaskStep is a step, a checkpoint or a sleep of a task.
+// TaskStep is a step, a checkpoint, a sleep or a receive of a task.
 type TaskStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2914,7 +3136,7 @@ type TaskStep struct {
 
 func (x *TaskStep) Reset() {
 	*x = TaskStep{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3148,7 @@ func (x *TaskStep) String() string {
 func (*TaskStep) ProtoMessage() {}
 
 func (x *TaskStep) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3161,7 @@ func (x *TaskStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStep.ProtoReflect.Descriptor instead.
 func (*TaskStep) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TaskStep) GetName() string {
@@ -3009,7 +3231,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3243,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3256,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -3087,7 +3309,8 @@ type GetTaskRequest struct {
 	// The client knows Task.result_blob. Otherwise the balancer fetches the result, if it has
 	// at most `max_payload_bytes`, and refuses the call with RESULT_IS_BLOB if it has more.
 	Blobs bool `protobuf:"varint,3,opt,name=blobs,proto3" json:"blobs,omitempty"`
-	// Include Task.steps, which adds up to 2 MiB without their values. An older balancer has none.
+	// Include Task.steps and Task.signals, which add up to 2 MiB each without their values. Values are left out
+	// from where they exceed `max_payload_bytes` together. An older balancer has none.
 	Steps         bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3095,7 +3318,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3330,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3343,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -3160,7 +3383,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3395,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3408,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -3210,7 +3433,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3445,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3458,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -3277,7 +3500,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3512,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3525,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -3342,7 +3565,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3577,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3590,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -3464,7 +3687,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3699,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3712,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -3616,7 +3839,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3851,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3864,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -3668,7 +3891,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3903,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3916,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -3712,7 +3935,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3724,7 +3947,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3737,7 +3960,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -3766,7 +3989,7 @@ type AnswerTaskRequest struct {
 
 func (x *AnswerTaskRequest) Reset() {
 	*x = AnswerTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +4001,7 @@ func (x *AnswerTaskRequest) String() string {
 func (*AnswerTaskRequest) ProtoMessage() {}
 
 func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +4014,7 @@ func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskRequest.ProtoReflect.Descriptor instead.
 func (*AnswerTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AnswerTaskRequest) GetTaskId() string {
@@ -3852,7 +4075,7 @@ type AnswerTaskResponse struct {
 
 func (x *AnswerTaskResponse) Reset() {
 	*x = AnswerTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +4087,7 @@ func (x *AnswerTaskResponse) String() string {
 func (*AnswerTaskResponse) ProtoMessage() {}
 
 func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +4100,7 @@ func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskResponse.ProtoReflect.Descriptor instead.
 func (*AnswerTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AnswerTaskResponse) GetTask() *Task {
@@ -3885,6 +4108,165 @@ func (x *AnswerTaskResponse) GetTask() *Task {
 		return x.Task
 	}
 	return nil
+}
+
+// SendSignalRequest is one signal.
+type SendSignalRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SubmitRequest.
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// What the handler asks for, such as "message": 1 to 128 bytes without control characters.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// At most `max_payload_bytes`. Set this or `text`.
+	Value []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// Types that are valid to be assigned to OptionalText:
+	//
+	//	*SendSignalRequest_Text
+	OptionalText isSendSignalRequest_OptionalText `protobuf_oneof:"optional_text"`
+	// Identifies the signal among those of its name and task, so that a repeated call sends it once. At most 128
+	// bytes, without control characters. Empty: the balancer makes one, and each call is a new signal.
+	SignalId      string `protobuf:"bytes,5,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendSignalRequest) Reset() {
+	*x = SendSignalRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendSignalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendSignalRequest) ProtoMessage() {}
+
+func (x *SendSignalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendSignalRequest.ProtoReflect.Descriptor instead.
+func (*SendSignalRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *SendSignalRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *SendSignalRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SendSignalRequest) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *SendSignalRequest) GetOptionalText() isSendSignalRequest_OptionalText {
+	if x != nil {
+		return x.OptionalText
+	}
+	return nil
+}
+
+func (x *SendSignalRequest) GetText() string {
+	if x != nil {
+		if x, ok := x.OptionalText.(*SendSignalRequest_Text); ok {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+func (x *SendSignalRequest) GetSignalId() string {
+	if x != nil {
+		return x.SignalId
+	}
+	return ""
+}
+
+type isSendSignalRequest_OptionalText interface {
+	isSendSignalRequest_OptionalText()
+}
+
+type SendSignalRequest_Text struct {
+	Text string `protobuf:"bytes,4,opt,name=text,proto3,oneof"`
+}
+
+func (*SendSignalRequest_Text) isSendSignalRequest_OptionalText() {}
+
+// SendSignalResponse says that the signal is on disk.
+type SendSignalResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller's, or the one that the balancer made.
+	SignalId string `protobuf:"bytes,1,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
+	// The inbox had this signal already.
+	Existed       bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendSignalResponse) Reset() {
+	*x = SendSignalResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendSignalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendSignalResponse) ProtoMessage() {}
+
+func (x *SendSignalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendSignalResponse.ProtoReflect.Descriptor instead.
+func (*SendSignalResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *SendSignalResponse) GetSignalId() string {
+	if x != nil {
+		return x.SignalId
+	}
+	return ""
+}
+
+func (x *SendSignalResponse) GetExisted() bool {
+	if x != nil {
+		return x.Existed
+	}
+	return false
 }
 
 type RetryTaskRequest struct {
@@ -3895,13 +4277,18 @@ type RetryTaskRequest struct {
 	// by a RetryTask of its own. The task itself may then have been retried before. Needs the feature
 	// `dependents`.
 	IncludeDependents bool `protobuf:"varint,2,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
+	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
+	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
+	// feature `retry-from`.
+	FromName      string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4300,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4313,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -3943,6 +4330,13 @@ func (x *RetryTaskRequest) GetIncludeDependents() bool {
 	return false
 }
 
+func (x *RetryTaskRequest) GetFromName() string {
+	if x != nil {
+		return x.FromName
+	}
+	return ""
+}
+
 type RetryTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Task  *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -3954,7 +4348,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4360,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4373,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -4015,7 +4409,7 @@ type RetriedDependents struct {
 
 func (x *RetriedDependents) Reset() {
 	*x = RetriedDependents{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4421,7 @@ func (x *RetriedDependents) String() string {
 func (*RetriedDependents) ProtoMessage() {}
 
 func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4434,7 @@ func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
 func (*RetriedDependents) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RetriedDependents) GetRetried() int64 {
@@ -4088,7 +4482,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4494,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4507,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RescheduleTaskRequest) GetTaskId() string {
@@ -4154,7 +4548,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4560,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4573,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RescheduleTaskResponse) GetTask() *Task {
@@ -4210,7 +4604,7 @@ type RescheduleTasksRequest struct {
 
 func (x *RescheduleTasksRequest) Reset() {
 	*x = RescheduleTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4616,7 @@ func (x *RescheduleTasksRequest) String() string {
 func (*RescheduleTasksRequest) ProtoMessage() {}
 
 func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4629,7 @@ func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RescheduleTasksRequest) GetFilter() *TaskFilter {
@@ -4306,7 +4700,7 @@ type RescheduleTasksResponse struct {
 
 func (x *RescheduleTasksResponse) Reset() {
 	*x = RescheduleTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4712,7 @@ func (x *RescheduleTasksResponse) String() string {
 func (*RescheduleTasksResponse) ProtoMessage() {}
 
 func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4725,7 @@ func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RescheduleTasksResponse) GetMatched() int64 {
@@ -4373,7 +4767,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4779,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4792,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -4417,7 +4811,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4823,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4836,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 type CancelTasksRequest struct {
@@ -4459,7 +4853,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4471,7 +4865,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4484,7 +4878,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -4522,7 +4916,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4928,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4941,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -4587,7 +4981,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4993,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +5006,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -4670,7 +5064,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +5076,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +5089,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -4762,7 +5156,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4774,7 +5168,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4787,7 +5181,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -4829,7 +5223,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4841,7 +5235,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4854,7 +5248,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -4897,7 +5291,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5303,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5316,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -4952,7 +5346,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5358,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5371,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -5021,7 +5415,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5427,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5440,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -5108,7 +5502,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5120,7 +5514,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5133,7 +5527,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -5190,17 +5584,19 @@ type ExplainTaskResponse struct {
 	// also set if the task has an outcome. Older balancers never set it.
 	Stuck bool `protobuf:"varint,48,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// What keeps the task from its queue: "delay", "backoff", "sleep", "children", "dependencies",
-	// "answer", "worker" (which may come back for it), "turn" (in the order of its key), "older-task"
+	// "signal", "answer", "worker" (which may come back for it), "turn" (in the order of its key), "older-task"
 	// (under keep-latest) or "cancel" (which a bulk action is about to do). Later versions may add
 	// others. It is empty for a task that runs, or only waits for a slot or a limit.
-	WaitsFor      []string `protobuf:"bytes,49,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	WaitsFor []string `protobuf:"bytes,49,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// As in Task.
+	RunningStep   *StepTry `protobuf:"bytes,50,opt,name=running_step,json=runningStep,proto3" json:"running_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5608,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5621,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -5389,6 +5785,13 @@ func (x *ExplainTaskResponse) GetWaitsFor() []string {
 	return nil
 }
 
+func (x *ExplainTaskResponse) GetRunningStep() *StepTry {
+	if x != nil {
+		return x.RunningStep
+	}
+	return nil
+}
+
 type RunTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Choose its `task_id` and store it before the first call: without it, a repeated call
@@ -5403,7 +5806,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5818,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5831,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -5460,7 +5863,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5472,7 +5875,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5485,7 +5888,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -5524,7 +5927,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5536,7 +5939,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5549,7 +5952,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -5587,7 +5990,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +6002,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +6015,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -5642,7 +6045,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5654,7 +6057,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5667,7 +6070,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -5696,14 +6099,18 @@ type OutputItem struct {
 	//	*OutputItem_Data
 	//	*OutputItem_Log
 	//	*OutputItem_Progress
-	Content       isOutputItem_Content `protobuf_oneof:"content"`
+	Content isOutputItem_Content `protobuf_oneof:"content"`
+	// The innermost step whose function has sent this item of data; empty outside steps.
+	Step string `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
+	// This is the first item of data from one call of that function. Earlier data of the step is void.
+	Begins        bool `protobuf:"varint,7,opt,name=begins,proto3" json:"begins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +6122,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +6135,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -5779,6 +6186,20 @@ func (x *OutputItem) GetProgress() *TaskProgress {
 	return nil
 }
 
+func (x *OutputItem) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *OutputItem) GetBegins() bool {
+	if x != nil {
+		return x.Begins
+	}
+	return false
+}
+
 type isOutputItem_Content interface {
 	isOutputItem_Content()
 }
@@ -5820,7 +6241,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +6253,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +6266,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -5883,20 +6304,23 @@ type ReadOutputResponse struct {
 	// Pass it as `after` to continue behind this response. Empty: there has been no item yet.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// A later attempt begins with this response: discard what was built from earlier items. It may
-	// be set in a response without items. It is not set for an attempt that continues after saved steps.
+	// be set in a response without items. It is not set for an attempt that continues after saved steps,
+	// unless all earlier data belongs to `restarted_step`.
 	Restarted bool `protobuf:"varint,3,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	// How many items, of any kind, are missing before `items`, or before `task`: they were
 	// dropped, or are older than what the task keeps.
 	Skipped uint64 `protobuf:"varint,4,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// The task with its outcome, as in RunTaskResponse. Only in the last response.
-	Task          *Task `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`
+	Task *Task `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`
+	// This step runs again, and begins with this response: discard what was built from its earlier items.
+	RestartedStep string `protobuf:"bytes,6,opt,name=restarted_step,json=restartedStep,proto3" json:"restarted_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5908,7 +6332,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5921,7 +6345,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -5957,6 +6381,13 @@ func (x *ReadOutputResponse) GetTask() *Task {
 		return x.Task
 	}
 	return nil
+}
+
+func (x *ReadOutputResponse) GetRestartedStep() string {
+	if x != nil {
+		return x.RestartedStep
+	}
+	return ""
 }
 
 var File_reparto_v1_task_proto protoreflect.FileDescriptor
@@ -5998,7 +6429,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\xc4\x01\n" +
+	"\roptional_text\"\xd8\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -6006,7 +6437,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x14\n" +
 	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x1d\n" +
 	"\n" +
-	"error_type\x18\x06 \x01(\tR\terrorType\x12\x16\n" +
+	"error_type\x18\x06 \x01(\tR\terrorType\x12\x12\n" +
+	"\x04step\x18\a \x01(\tR\x04step\x12\x16\n" +
 	"\x06status\x18# \x01(\fR\x06status\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
@@ -6147,7 +6579,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xb4\r\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\x89\x0f\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -6196,10 +6628,31 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aattempt\x187 \x01(\x05R\aattempt\x129\n" +
 	"\n" +
 	"start_time\x188 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12'\n" +
-	"\x0fpayload_preview\x189 \x01(\fR\x0epayloadPreview\x1a;\n" +
+	"\x0fpayload_preview\x189 \x01(\fR\x0epayloadPreview\x120\n" +
+	"\asignals\x18: \x03(\v2\x16.reparto.v1.TaskSignalR\asignals\x12%\n" +
+	"\x0eunread_signals\x18; \x01(\x05R\runreadSignals\x12'\n" +
+	"\x0fawaited_signals\x18< \x03(\tR\x0eawaitedSignals\x12\x19\n" +
+	"\bclean_up\x18= \x01(\bR\acleanUp\x126\n" +
+	"\frunning_step\x18> \x01(\v2\x13.reparto.v1.StepTryR\vrunningStep\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
+	"\n" +
+	"TaskSignal\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tsignal_id\x18\x02 \x01(\tR\bsignalId\x127\n" +
+	"\tsend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\x12\x17\n" +
+	"\asent_by\x18\x04 \x01(\tR\x06sentBy\x12\x19\n" +
+	"\btaken_by\x18\x05 \x01(\tR\atakenBy\x12\x14\n" +
+	"\x05value\x18\x06 \x01(\fR\x05value\x12\x1f\n" +
+	"\vvalue_bytes\x18\a \x01(\x03R\n" +
+	"valueBytes\"[\n" +
+	"\aStepTry\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"try_number\x18\x02 \x01(\x05R\ttryNumber\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x03 \x01(\tR\tlastError\"O\n" +
 	"\n" +
 	"StateCount\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x14\n" +
@@ -6284,10 +6737,21 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailureB\x0f\n" +
 	"\roptional_text\":\n" +
 	"\x12AnswerTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"Z\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9a\x01\n" +
+	"\x11SendSignalRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\x12\x14\n" +
+	"\x04text\x18\x04 \x01(\tH\x00R\x04text\x12\x1b\n" +
+	"\tsignal_id\x18\x05 \x01(\tR\bsignalIdB\x0f\n" +
+	"\roptional_text\"K\n" +
+	"\x12SendSignalResponse\x12\x1b\n" +
+	"\tsignal_id\x18\x01 \x01(\tR\bsignalId\x12\x18\n" +
+	"\aexisted\x18\x02 \x01(\bR\aexisted\"w\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12-\n" +
-	"\x12include_dependents\x18\x02 \x01(\bR\x11includeDependents\"x\n" +
+	"\x12include_dependents\x18\x02 \x01(\bR\x11includeDependents\x12\x1b\n" +
+	"\tfrom_name\x18\x03 \x01(\tR\bfromName\"x\n" +
 	"\x11RetryTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
 	"\n" +
@@ -6382,7 +6846,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"error_type\x18\a \x01(\tR\terrorType\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xed\x06\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xa5\a\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -6411,7 +6875,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05cause\x18. \x01(\v2\x11.reparto.v1.CauseR\x05cause\x124\n" +
 	"\x16workers_without_inputs\x18/ \x01(\x05R\x14workersWithoutInputs\x12\x14\n" +
 	"\x05stuck\x180 \x01(\bR\x05stuck\x12\x1b\n" +
-	"\twaits_for\x181 \x03(\tR\bwaitsFor\"l\n" +
+	"\twaits_for\x181 \x03(\tR\bwaitsFor\x126\n" +
+	"\frunning_step\x182 \x01(\v2\x13.reparto.v1.StepTryR\vrunningStep\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +
@@ -6428,26 +6893,29 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x04task\x18\x02 \x01(\v2\x10.reparto.v1.TaskR\x04task\"B\n" +
 	"\fTaskProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xab\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xd7\x01\n" +
 	"\n" +
 	"OutputItem\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
 	"\x04data\x18\x03 \x01(\fH\x00R\x04data\x12\x12\n" +
 	"\x03log\x18\x04 \x01(\tH\x00R\x03log\x126\n" +
-	"\bprogress\x18\x05 \x01(\v2\x18.reparto.v1.TaskProgressH\x00R\bprogressB\t\n" +
+	"\bprogress\x18\x05 \x01(\v2\x18.reparto.v1.TaskProgressH\x00R\bprogress\x12\x12\n" +
+	"\x04step\x18\x06 \x01(\tR\x04step\x12\x16\n" +
+	"\x06begins\x18\a \x01(\bR\x06beginsB\t\n" +
 	"\acontent\"\x88\x01\n" +
 	"\x11ReadOutputRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x12,\n" +
 	"\x05kinds\x18\x03 \x03(\x0e2\x16.reparto.v1.OutputKindR\x05kinds\x12\x16\n" +
-	"\x06follow\x18\x04 \x01(\bR\x06follow\"\xbc\x01\n" +
+	"\x06follow\x18\x04 \x01(\bR\x06follow\"\xe3\x01\n" +
 	"\x12ReadOutputResponse\x12,\n" +
 	"\x05items\x18\x01 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x1c\n" +
 	"\trestarted\x18\x03 \x01(\bR\trestarted\x12\x18\n" +
 	"\askipped\x18\x04 \x01(\x04R\askipped\x12$\n" +
-	"\x04task\x18\x05 \x01(\v2\x10.reparto.v1.TaskR\x04task*\xd3\x01\n" +
+	"\x04task\x18\x05 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12%\n" +
+	"\x0erestarted_step\x18\x06 \x01(\tR\rrestartedStep*\xd3\x01\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TASK_STATE_SCHEDULED\x10\x01\x12\x15\n" +
@@ -6456,12 +6924,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x14TASK_STATE_SUCCEEDED\x10\x04\x12\x15\n" +
 	"\x11TASK_STATE_FAILED\x10\x05\x12\x18\n" +
 	"\x14TASK_STATE_CANCELLED\x10\x06\x12\x16\n" +
-	"\x12TASK_STATE_EXPIRED\x10\a*h\n" +
+	"\x12TASK_STATE_EXPIRED\x10\a*\x9a\x01\n" +
 	"\bStepKind\x12\x19\n" +
 	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTEP_KIND_STEP\x10\x01\x12\x18\n" +
 	"\x14STEP_KIND_CHECKPOINT\x10\x02\x12\x13\n" +
-	"\x0fSTEP_KIND_SLEEP\x10\x03*\x91\x01\n" +
+	"\x0fSTEP_KIND_SLEEP\x10\x03\x12\x15\n" +
+	"\x11STEP_KIND_RECEIVE\x10\x05\x12\x19\n" +
+	"\x15STEP_KIND_CLOSE_INBOX\x10\x06*\x91\x01\n" +
 	"\aNoRetry\x12\x18\n" +
 	"\x14NO_RETRY_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16NO_RETRY_NOT_REQUESTED\x10\x01\x12\x1a\n" +
@@ -6482,7 +6952,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
 	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
-	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xff\x0e\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xd8\x0f\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -6500,6 +6970,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\xea\xf1(\x06manage\x12W\n" +
 	"\n" +
 	"AnswerTask\x12\x1d.reparto.v1.AnswerTaskRequest\x1a\x1e.reparto.v1.AnswerTaskResponse\"\n" +
+	"\xea\xf1(\x06answer\x12W\n" +
+	"\n" +
+	"SendSignal\x12\x1d.reparto.v1.SendSignalRequest\x1a\x1e.reparto.v1.SendSignalResponse\"\n" +
 	"\xea\xf1(\x06answer\x12T\n" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12c\n" +
@@ -6539,7 +7012,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -6569,225 +7042,235 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*EnqueueStreamResponse)(nil),      // 25: reparto.v1.EnqueueStreamResponse
 	(*Enqueued)(nil),                   // 26: reparto.v1.Enqueued
 	(*Task)(nil),                       // 27: reparto.v1.Task
-	(*StateCount)(nil),                 // 28: reparto.v1.StateCount
-	(*TaskStep)(nil),                   // 29: reparto.v1.TaskStep
-	(*Attempt)(nil),                    // 30: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 31: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 32: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 33: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 34: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 35: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 36: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 37: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 38: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 39: reparto.v1.CancelTaskResponse
-	(*AnswerTaskRequest)(nil),          // 40: reparto.v1.AnswerTaskRequest
-	(*AnswerTaskResponse)(nil),         // 41: reparto.v1.AnswerTaskResponse
-	(*RetryTaskRequest)(nil),           // 42: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 43: reparto.v1.RetryTaskResponse
-	(*RetriedDependents)(nil),          // 44: reparto.v1.RetriedDependents
-	(*RescheduleTaskRequest)(nil),      // 45: reparto.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),     // 46: reparto.v1.RescheduleTaskResponse
-	(*RescheduleTasksRequest)(nil),     // 47: reparto.v1.RescheduleTasksRequest
-	(*RescheduleTasksResponse)(nil),    // 48: reparto.v1.RescheduleTasksResponse
-	(*DeleteTaskRequest)(nil),          // 49: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 50: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 51: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 52: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 53: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 54: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 55: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 56: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 57: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 58: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 59: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 60: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 61: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 62: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 63: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 64: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 65: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 66: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 67: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 68: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 69: reparto.v1.ReadOutputResponse
-	nil,                                // 70: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 71: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 72: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 73: reparto.v1.Error.MetadataEntry
-	nil,                                // 74: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 75: reparto.v1.Callback.MetadataEntry
-	nil,                                // 76: reparto.v1.Task.MetadataEntry
-	nil,                                // 77: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 78: google.protobuf.Duration
-	(*Download)(nil),                   // 79: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 80: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 81: reparto.v1.Blob
+	(*TaskSignal)(nil),                 // 28: reparto.v1.TaskSignal
+	(*StepTry)(nil),                    // 29: reparto.v1.StepTry
+	(*StateCount)(nil),                 // 30: reparto.v1.StateCount
+	(*TaskStep)(nil),                   // 31: reparto.v1.TaskStep
+	(*Attempt)(nil),                    // 32: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 33: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 34: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 35: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 36: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 37: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 38: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 39: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 40: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 41: reparto.v1.CancelTaskResponse
+	(*AnswerTaskRequest)(nil),          // 42: reparto.v1.AnswerTaskRequest
+	(*AnswerTaskResponse)(nil),         // 43: reparto.v1.AnswerTaskResponse
+	(*SendSignalRequest)(nil),          // 44: reparto.v1.SendSignalRequest
+	(*SendSignalResponse)(nil),         // 45: reparto.v1.SendSignalResponse
+	(*RetryTaskRequest)(nil),           // 46: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 47: reparto.v1.RetryTaskResponse
+	(*RetriedDependents)(nil),          // 48: reparto.v1.RetriedDependents
+	(*RescheduleTaskRequest)(nil),      // 49: reparto.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),     // 50: reparto.v1.RescheduleTaskResponse
+	(*RescheduleTasksRequest)(nil),     // 51: reparto.v1.RescheduleTasksRequest
+	(*RescheduleTasksResponse)(nil),    // 52: reparto.v1.RescheduleTasksResponse
+	(*DeleteTaskRequest)(nil),          // 53: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 54: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 55: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 56: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 57: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 58: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 59: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 60: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 61: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 62: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 63: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 64: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 65: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 66: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 67: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 68: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 69: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 70: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 71: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 72: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 73: reparto.v1.ReadOutputResponse
+	nil,                                // 74: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 75: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 76: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 77: reparto.v1.Error.MetadataEntry
+	nil,                                // 78: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 79: reparto.v1.Callback.MetadataEntry
+	nil,                                // 80: reparto.v1.Task.MetadataEntry
+	nil,                                // 81: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 82: google.protobuf.Duration
+	(*Download)(nil),                   // 83: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 84: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 85: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	70,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	78,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	78,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	78,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	74,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	82,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	82,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	82,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	79,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	71,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	83,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	75,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	72,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	76,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	73,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	77,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	74,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	80,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	78,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	78,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	84,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	82,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	78,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	80,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	78,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	78,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	78,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	82,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	84,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	82,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	82,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	82,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	78,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	82,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
 	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	79,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	83,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
 	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
 	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	75,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	78,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	78,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	79,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	82,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	82,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
 	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
 	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	80,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	84,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	80,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	80,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	80,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	80,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	30,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	76,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	84,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	84,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	84,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	84,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	84,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	32,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	80,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	81,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	81,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	85,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	85,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
 	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
 	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	66,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	70,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
 	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
 	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
 	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	28,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
-	29,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	80,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
-	0,   // 61: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
-	1,   // 62: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	80,  // 63: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	80,  // 64: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	80,  // 65: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	80,  // 66: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	8,   // 67: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	3,   // 68: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 69: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	78,  // 70: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 71: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 72: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 73: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	36,  // 74: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 75: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 76: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	80,  // 77: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	80,  // 78: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	77,  // 79: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	27,  // 80: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	27,  // 81: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	8,   // 82: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	27,  // 83: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 84: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	44,  // 85: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	80,  // 86: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	78,  // 87: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	78,  // 88: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	27,  // 89: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	36,  // 90: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	80,  // 91: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	78,  // 92: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	78,  // 93: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	36,  // 94: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	36,  // 95: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	44,  // 96: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	36,  // 97: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	36,  // 98: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	59,  // 99: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	80,  // 100: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 101: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	80,  // 102: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	78,  // 103: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	78,  // 104: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	80,  // 105: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 106: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 107: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	16,  // 108: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	78,  // 109: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 110: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 111: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	66,  // 112: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 113: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	67,  // 114: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 115: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 116: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 117: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 118: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 119: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	31,  // 120: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	33,  // 121: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	35,  // 122: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	38,  // 123: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	40,  // 124: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	42,  // 125: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	45,  // 126: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	49,  // 127: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	51,  // 128: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	53,  // 129: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	47,  // 130: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	55,  // 131: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	57,  // 132: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	60,  // 133: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	62,  // 134: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	64,  // 135: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	68,  // 136: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 137: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 138: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 139: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 140: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	32,  // 141: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	34,  // 142: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	37,  // 143: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	39,  // 144: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	41,  // 145: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	43,  // 146: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	46,  // 147: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	50,  // 148: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	52,  // 149: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	54,  // 150: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	48,  // 151: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	56,  // 152: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	58,  // 153: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	61,  // 154: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	63,  // 155: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	65,  // 156: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	69,  // 157: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	137, // [137:158] is the sub-list for method output_type
-	116, // [116:137] is the sub-list for method input_type
-	116, // [116:116] is the sub-list for extension type_name
-	116, // [116:116] is the sub-list for extension extendee
-	0,   // [0:116] is the sub-list for field type_name
+	30,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
+	31,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
+	84,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	28,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
+	29,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
+	84,  // 63: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	0,   // 64: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 65: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	84,  // 66: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	84,  // 67: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	84,  // 68: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	84,  // 69: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	8,   // 70: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 71: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 72: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	82,  // 73: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 74: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 75: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 76: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	38,  // 77: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 78: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 79: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	84,  // 80: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	84,  // 81: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	81,  // 82: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	27,  // 83: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	27,  // 84: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	8,   // 85: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	27,  // 86: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 87: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	48,  // 88: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	84,  // 89: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	82,  // 90: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	82,  // 91: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	27,  // 92: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	38,  // 93: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	84,  // 94: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	82,  // 95: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	82,  // 96: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	38,  // 97: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	38,  // 98: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	48,  // 99: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	38,  // 100: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	38,  // 101: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	63,  // 102: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	84,  // 103: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 104: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	84,  // 105: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	82,  // 106: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	82,  // 107: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	84,  // 108: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 109: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 110: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	29,  // 111: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	16,  // 112: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	82,  // 113: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 114: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 115: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	70,  // 116: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 117: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	71,  // 118: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 119: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 120: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 121: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 122: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 123: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	33,  // 124: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	35,  // 125: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	37,  // 126: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	40,  // 127: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	42,  // 128: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	44,  // 129: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	46,  // 130: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	49,  // 131: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	53,  // 132: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	55,  // 133: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	57,  // 134: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	51,  // 135: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	59,  // 136: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	61,  // 137: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	64,  // 138: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	66,  // 139: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	68,  // 140: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	72,  // 141: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 142: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 143: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 144: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 145: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	34,  // 146: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	36,  // 147: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	39,  // 148: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	41,  // 149: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	43,  // 150: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	45,  // 151: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	47,  // 152: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	50,  // 153: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	54,  // 154: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	56,  // 155: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	58,  // 156: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	52,  // 157: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	60,  // 158: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	62,  // 159: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	65,  // 160: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	67,  // 161: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	69,  // 162: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	73,  // 163: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	142, // [142:164] is the sub-list for method output_type
+	120, // [120:142] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -6811,10 +7294,13 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[34].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[36].OneofWrappers = []any{
 		(*AnswerTaskRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[61].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[38].OneofWrappers = []any{
+		(*SendSignalRequest_Text)(nil),
+	}
+	file_reparto_v1_task_proto_msgTypes[65].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -6825,7 +7311,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   72,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

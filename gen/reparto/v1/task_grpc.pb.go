@@ -28,6 +28,7 @@ const (
 	TaskService_ListTasks_FullMethodName          = "/reparto.v1.TaskService/ListTasks"
 	TaskService_CancelTask_FullMethodName         = "/reparto.v1.TaskService/CancelTask"
 	TaskService_AnswerTask_FullMethodName         = "/reparto.v1.TaskService/AnswerTask"
+	TaskService_SendSignal_FullMethodName         = "/reparto.v1.TaskService/SendSignal"
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
 	TaskService_RescheduleTask_FullMethodName     = "/reparto.v1.TaskService/RescheduleTask"
 	TaskService_DeleteTask_FullMethodName         = "/reparto.v1.TaskService/DeleteTask"
@@ -158,9 +159,17 @@ type TaskServiceClient interface {
 	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
 	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
 	AnswerTask(ctx context.Context, in *AnswerTaskRequest, opts ...grpc.CallOption) (*AnswerTaskResponse, error)
+	// SendSignal puts a value into the inbox of an enqueued task, and returns once that is on disk. The task's
+	// handler takes the signals of a name in their order, each once; see SIGNALS in worker.proto. The task need
+	// not wait for it yet, or have begun. Needs the feature `signals`.
+	//
+	// The refusals are TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL, SIGNAL_ID_CONFLICT, and
+	// TASK_TAKES_NO_SIGNALS. A repeat of a stored signal succeeds, also once the task has finished.
+	SendSignal(ctx context.Context, in *SendSignalRequest, opts ...grpc.CallOption) (*SendSignalResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
+	// A task with clean-ups is refused with CLEAN_UP_BEGUN, unless these have ended and the call has `from_name`.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
@@ -338,6 +347,16 @@ func (c *taskServiceClient) AnswerTask(ctx context.Context, in *AnswerTaskReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AnswerTaskResponse)
 	err := c.cc.Invoke(ctx, TaskService_AnswerTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) SendSignal(ctx context.Context, in *SendSignalRequest, opts ...grpc.CallOption) (*SendSignalResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SendSignalResponse)
+	err := c.cc.Invoke(ctx, TaskService_SendSignal_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -598,9 +617,17 @@ type TaskServiceServer interface {
 	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
 	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
 	AnswerTask(context.Context, *AnswerTaskRequest) (*AnswerTaskResponse, error)
+	// SendSignal puts a value into the inbox of an enqueued task, and returns once that is on disk. The task's
+	// handler takes the signals of a name in their order, each once; see SIGNALS in worker.proto. The task need
+	// not wait for it yet, or have begun. Needs the feature `signals`.
+	//
+	// The refusals are TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL, SIGNAL_ID_CONFLICT, and
+	// TASK_TAKES_NO_SIGNALS. A repeat of a stored signal succeeds, also once the task has finished.
+	SendSignal(context.Context, *SendSignalRequest) (*SendSignalResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
+	// A task with clean-ups is refused with CLEAN_UP_BEGUN, unless these have ended and the call has `from_name`.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
@@ -714,6 +741,9 @@ func (UnimplementedTaskServiceServer) CancelTask(context.Context, *CancelTaskReq
 }
 func (UnimplementedTaskServiceServer) AnswerTask(context.Context, *AnswerTaskRequest) (*AnswerTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AnswerTask not implemented")
+}
+func (UnimplementedTaskServiceServer) SendSignal(context.Context, *SendSignalRequest) (*SendSignalResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SendSignal not implemented")
 }
 func (UnimplementedTaskServiceServer) RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTask not implemented")
@@ -908,6 +938,24 @@ func _TaskService_AnswerTask_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TaskServiceServer).AnswerTask(ctx, req.(*AnswerTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_SendSignal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SendSignalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).SendSignal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_SendSignal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).SendSignal(ctx, req.(*SendSignalRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1148,6 +1196,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AnswerTask",
 			Handler:    _TaskService_AnswerTask_Handler,
+		},
+		{
+			MethodName: "SendSignal",
+			Handler:    _TaskService_SendSignal_Handler,
 		},
 		{
 			MethodName: "RetryTask",

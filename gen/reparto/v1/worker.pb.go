@@ -33,7 +33,9 @@ type WorkRequest struct {
 	// 1,000 steps and 10,000 awaited names in all, and at most 1 MiB unless there is only one.
 	Saves []*Save `protobuf:"bytes,6,rep,name=saves,proto3" json:"saves,omitempty"`
 	// Handled before `task_results`. At most 1 MiB and 16384 items in a frame.
-	Output        []*Output `protobuf:"bytes,7,rep,name=output,proto3" json:"output,omitempty"`
+	Output []*Output `protobuf:"bytes,7,rep,name=output,proto3" json:"output,omitempty"`
+	// Handled before `task_results`. At most one for each assignment.
+	RunningSteps  []*RunningStep `protobuf:"bytes,8,rep,name=running_steps,json=runningSteps,proto3" json:"running_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +115,13 @@ func (x *WorkRequest) GetSaves() []*Save {
 func (x *WorkRequest) GetOutput() []*Output {
 	if x != nil {
 		return x.Output
+	}
+	return nil
+}
+
+func (x *WorkRequest) GetRunningSteps() []*RunningStep {
+	if x != nil {
+		return x.RunningSteps
 	}
 	return nil
 }
@@ -272,8 +281,11 @@ type Register struct {
 	Saves bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
 	// The worker knows CancelTask.elsewhere.
 	StopsElsewhere bool `protobuf:"varint,20,opt,name=stops_elsewhere,json=stopsElsewhere,proto3" json:"stops_elsewhere,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The worker knows PAGES, which SIGNALS need too. Only such workers get a task that has saved more than
+	// fits into its assignment.
+	Pages         bool `protobuf:"varint,15,opt,name=pages,proto3" json:"pages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -425,6 +437,13 @@ func (x *Register) GetStopsElsewhere() bool {
 	return false
 }
 
+func (x *Register) GetPages() bool {
+	if x != nil {
+		return x.Pages
+	}
+	return false
+}
+
 // RunningTask is an assignment of an earlier session whose result is not acknowledged.
 type RunningTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -522,7 +541,14 @@ type Ack struct {
 	// The balancer knows STEPS.
 	Saves bool `protobuf:"varint,10,opt,name=saves,proto3" json:"saves,omitempty"`
 	// The balancer knows JOURNAL. Otherwise keep none.
-	Journals      bool `protobuf:"varint,11,opt,name=journals,proto3" json:"journals,omitempty"`
+	Journals bool `protobuf:"varint,11,opt,name=journals,proto3" json:"journals,omitempty"`
+	// What else the balancer knows. It ignores a field of a missing feature, so refuse the handler's call with
+	// FEATURE_MISSING. Each is also in GetServerInfoResponse.features, once all balancers of a store have it.
+	//
+	//	signals      SIGNALS
+	//	clean-up     Child.on_abort
+	//	omit-result  Child.omit_result
+	Features      []string `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -632,6 +658,13 @@ func (x *Ack) GetJournals() bool {
 		return x.Journals
 	}
 	return false
+}
+
+func (x *Ack) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
 }
 
 // WorkerLimits are the balancer's limits for a worker.
@@ -755,7 +788,13 @@ type AssignTask struct {
 	// The task is durable, and the worker has Register.saves; see STEPS. Otherwise send no saves.
 	TakesSaves bool `protobuf:"varint,17,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
 	// The records that earlier assignments have left, oldest first; see JOURNAL.
-	Journal       [][]byte `protobuf:"bytes,18,rep,name=journal,proto3" json:"journal,omitempty"`
+	Journal [][]byte `protobuf:"bytes,18,rep,name=journal,proto3" json:"journal,omitempty"`
+	// RetryTask has removed names since the last of these records; see JOURNAL.
+	JournalOutdated bool `protobuf:"varint,19,opt,name=journal_outdated,json=journalOutdated,proto3" json:"journal_outdated,omitempty"`
+	// The signals that the receives among `steps` have taken, oldest first.
+	Signals []*Signal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`
+	// Not empty: more `steps`, `inputs` or `signals` follow; see PAGES.
+	NextPage      []byte `protobuf:"bytes,21,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +951,27 @@ func (x *AssignTask) GetTakesSaves() bool {
 func (x *AssignTask) GetJournal() [][]byte {
 	if x != nil {
 		return x.Journal
+	}
+	return nil
+}
+
+func (x *AssignTask) GetJournalOutdated() bool {
+	if x != nil {
+		return x.JournalOutdated
+	}
+	return false
+}
+
+func (x *AssignTask) GetSignals() []*Signal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *AssignTask) GetNextPage() []byte {
+	if x != nil {
+		return x.NextPage
 	}
 	return nil
 }
@@ -1115,6 +1175,79 @@ func (x *Progress) GetMessage() string {
 	return ""
 }
 
+// RunningStep names the step that a handler is in, for GetTask and ExplainTask. Send it once a step has run for
+// 200 ms or begins another try, and again when it has ended. Of several steps, name the one that began first.
+type RunningStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Token uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	// Empty: no step runs.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// From 1.
+	TryNumber int32 `protobuf:"varint,3,opt,name=try_number,json=tryNumber,proto3" json:"try_number,omitempty"`
+	// The error of the try before. At most 1024 bytes; the rest is cut.
+	LastError     string `protobuf:"bytes,4,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunningStep) Reset() {
+	*x = RunningStep{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunningStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunningStep) ProtoMessage() {}
+
+func (x *RunningStep) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunningStep.ProtoReflect.Descriptor instead.
+func (*RunningStep) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RunningStep) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *RunningStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RunningStep) GetTryNumber() int32 {
+	if x != nil {
+		return x.TryNumber
+	}
+	return 0
+}
+
+func (x *RunningStep) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
 // Output is consecutive items of one assignment.
 type Output struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1126,7 +1259,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	mi := &file_reparto_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1271,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	mi := &file_reparto_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1284,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Output) GetToken() uint64 {
@@ -1179,7 +1312,7 @@ type OutputAck struct {
 
 func (x *OutputAck) Reset() {
 	*x = OutputAck{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1324,7 @@ func (x *OutputAck) String() string {
 func (*OutputAck) ProtoMessage() {}
 
 func (x *OutputAck) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1337,7 @@ func (x *OutputAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
 func (*OutputAck) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OutputAck) GetToken() uint64 {
@@ -1223,7 +1356,8 @@ func (x *OutputAck) GetNumber() uint64 {
 
 // Save is one request of a running handler; see STEPS. A task has at most 10,000 names, each of 1 to
 // 128 bytes without control characters. Its payload, its steps and the results of its children
-// together have at most `max_payload_bytes`.
+// together have at most `max_payload_bytes`. With Register.pages, that limit is for each value, and steps, results
+// and signals together have at most 64 MiB, or `max_payload_bytes` if that is more.
 type Save struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Token    uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
@@ -1234,14 +1368,22 @@ type Save struct {
 	// than to run the handler again.
 	Wait *Suspend `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	// A record to append, unless it is empty; see JOURNAL.
-	Journal       []byte `protobuf:"bytes,6,opt,name=journal,proto3" json:"journal,omitempty"`
+	Journal []byte `protobuf:"bytes,6,opt,name=journal,proto3" json:"journal,omitempty"`
+	// Applied after `steps`; see SIGNALS. Not beside `children` or `wait`.
+	Receive *Receive `protobuf:"bytes,7,opt,name=receive,proto3" json:"receive,omitempty"`
+	// The `next_page` of the assignment or of an answer; see PAGES. Such a save has nothing else.
+	Page []byte `protobuf:"bytes,8,opt,name=page,proto3" json:"page,omitempty"`
+	// The W3C traceparent of this attempt's span, if the assignment's metadata has none. The balancer keeps the
+	// first one that accompanies a new name. Later assignments and children have it in their metadata, so that the
+	// run is one trace.
+	Traceparent   string `protobuf:"bytes,9,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Save) Reset() {
 	*x = Save{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1395,7 @@ func (x *Save) String() string {
 func (*Save) ProtoMessage() {}
 
 func (x *Save) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1408,7 @@ func (x *Save) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Save.ProtoReflect.Descriptor instead.
 func (*Save) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Save) GetToken() uint64 {
@@ -1311,6 +1453,171 @@ func (x *Save) GetJournal() []byte {
 	return nil
 }
 
+func (x *Save) GetReceive() *Receive {
+	if x != nil {
+		return x.Receive
+	}
+	return nil
+}
+
+func (x *Save) GetPage() []byte {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
+func (x *Save) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+// Receive takes signals from the task's inbox, and saves that under a name. A name that is saved takes no more.
+type Receive struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From the names of steps, sleeps and children.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Take the oldest unread signal of this name. Empty with `close_inbox`.
+	Signal string `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
+	// Save the name also if there is no such signal.
+	OrNone bool `protobuf:"varint,3,opt,name=or_none,json=orNone,proto3" json:"or_none,omitempty"`
+	// Take all unread signals, which may be none, and refuse later ones with INBOX_CLOSED.
+	CloseInbox    bool `protobuf:"varint,4,opt,name=close_inbox,json=closeInbox,proto3" json:"close_inbox,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Receive) Reset() {
+	*x = Receive{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Receive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Receive) ProtoMessage() {}
+
+func (x *Receive) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Receive.ProtoReflect.Descriptor instead.
+func (*Receive) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Receive) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Receive) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *Receive) GetOrNone() bool {
+	if x != nil {
+		return x.OrNone
+	}
+	return false
+}
+
+func (x *Receive) GetCloseInbox() bool {
+	if x != nil {
+		return x.CloseInbox
+	}
+	return false
+}
+
+// Signal is a signal that a Receive has taken.
+type Signal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SendSignalRequest.
+	Name     string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SignalId string `protobuf:"bytes,2,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
+	Value    []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// Receive.name.
+	TakenBy       string `protobuf:"bytes,4,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Signal) Reset() {
+	*x = Signal{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Signal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Signal) ProtoMessage() {}
+
+func (x *Signal) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Signal.ProtoReflect.Descriptor instead.
+func (*Signal) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Signal) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Signal) GetSignalId() string {
+	if x != nil {
+		return x.SignalId
+	}
+	return ""
+}
+
+func (x *Signal) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Signal) GetTakenBy() string {
+	if x != nil {
+		return x.TakenBy
+	}
+	return ""
+}
+
 // Step is a named value of a task.
 type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1321,14 +1628,16 @@ type Step struct {
 	// Only from the worker: how long the step ran, in milliseconds.
 	DurationMs int64 `protobuf:"varint,4,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	// Only from the balancer: the name is that of a sleep that is over. It omits the other sleeps.
-	Slept         bool `protobuf:"varint,5,opt,name=slept,proto3" json:"slept,omitempty"`
+	Slept bool `protobuf:"varint,5,opt,name=slept,proto3" json:"slept,omitempty"`
+	// Only from the balancer: the name is that of a Receive, and has no value.
+	Received      bool `protobuf:"varint,6,opt,name=received,proto3" json:"received,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1649,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1662,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Step) GetName() string {
@@ -1391,6 +1700,13 @@ func (x *Step) GetSlept() bool {
 	return false
 }
 
+func (x *Step) GetReceived() bool {
+	if x != nil {
+		return x.Received
+	}
+	return false
+}
+
 // Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
 type Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1400,14 +1716,21 @@ type Child struct {
 	// to submit it.
 	Task *EnqueueTask `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
 	// The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED.
-	Detach        bool `protobuf:"varint,3,opt,name=detach,proto3" json:"detach,omitempty"`
+	Detach bool `protobuf:"varint,3,opt,name=detach,proto3" json:"detach,omitempty"`
+	// The parent gets the child's state and failure, but an empty result.
+	OmitResult bool `protobuf:"varint,4,opt,name=omit_result,json=omitResult,proto3" json:"omit_result,omitempty"`
+	// The child is a clean-up: it is detached, and runs once its parent has failed, was cancelled or has expired.
+	// Its only input is that outcome, without a result. If the parent succeeds, the clean-up is cancelled with
+	// PARENT_SUCCEEDED. Its time to live begins when the parent ends. The handler can't wait for it, and its task
+	// has neither `after` nor `manual`.
+	OnAbort       bool `protobuf:"varint,5,opt,name=on_abort,json=onAbort,proto3" json:"on_abort,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1742,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1755,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Child) GetName() string {
@@ -1456,6 +1779,20 @@ func (x *Child) GetDetach() bool {
 	return false
 }
 
+func (x *Child) GetOmitResult() bool {
+	if x != nil {
+		return x.OmitResult
+	}
+	return false
+}
+
+func (x *Child) GetOnAbort() bool {
+	if x != nil {
+		return x.OnAbort
+	}
+	return false
+}
+
 // Saved answers a Save.
 type Saved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1467,18 +1804,25 @@ type Saved struct {
 	Error *Error `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// The wait is over.
 	Ready bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
-	// With `ready`: the awaited children that have their outcomes.
+	// With `ready`: the awaited children that have their outcomes. For a `page`: as in AssignTask.
 	Inputs []*Input `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	// Input.digest of each of `children`, in their order. A child that existed has that of its first start.
 	// An older balancer sends none.
-	Digests       []uint64 `protobuf:"fixed64,7,rep,packed,name=digests,proto3" json:"digests,omitempty"`
+	Digests []uint64 `protobuf:"fixed64,7,rep,packed,name=digests,proto3" json:"digests,omitempty"`
+	// For a `receive` that is saved: its name, and what it has taken. For a `page`: as in AssignTask.
+	Steps   []*Step   `protobuf:"bytes,8,rep,name=steps,proto3" json:"steps,omitempty"`
+	Signals []*Signal `protobuf:"bytes,9,rep,name=signals,proto3" json:"signals,omitempty"`
+	// Not empty: the answer continues; see PAGES.
+	NextPage []byte `protobuf:"bytes,10,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	// For the worker's log, such as that the task expires before this wait ends.
+	Warning       string `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1834,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1847,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Saved) GetToken() uint64 {
@@ -1555,22 +1899,52 @@ func (x *Saved) GetDigests() []uint64 {
 	return nil
 }
 
-// Suspend is a wait, either for children or for a time.
+func (x *Saved) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Saved) GetSignals() []*Signal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *Saved) GetNextPage() []byte {
+	if x != nil {
+		return x.NextPage
+	}
+	return nil
+}
+
+func (x *Saved) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+// Suspend is a wait: for children, for a time or for a signal.
 type Suspend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The names of children. The wait is over when all have their outcomes, or with `any`, one.
 	Children []string `protobuf:"bytes,1,rep,name=children,proto3" json:"children,omitempty"`
 	Any      bool     `protobuf:"varint,2,opt,name=any,proto3" json:"any,omitempty"`
 	// The balancer saves the end of a sleep under its name, so a repeat does not extend it.
-	SleepName     string `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
-	SleepMs       int64  `protobuf:"varint,4,opt,name=sleep_ms,json=sleepMs,proto3" json:"sleep_ms,omitempty"`
+	SleepName string `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
+	SleepMs   int64  `protobuf:"varint,4,opt,name=sleep_ms,json=sleepMs,proto3" json:"sleep_ms,omitempty"`
+	// The wait is over while the inbox has an unread signal of this name. It takes none; see SIGNALS.
+	Signal        string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Suspend) Reset() {
 	*x = Suspend{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1956,7 @@ func (x *Suspend) String() string {
 func (*Suspend) ProtoMessage() {}
 
 func (x *Suspend) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1969,7 @@ func (x *Suspend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
 func (*Suspend) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Suspend) GetChildren() []string {
@@ -1626,6 +2000,13 @@ func (x *Suspend) GetSleepMs() int64 {
 	return 0
 }
 
+func (x *Suspend) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
 // CancelTask cancels an assignment.
 type CancelTask struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1643,7 +2024,7 @@ type CancelTask struct {
 
 func (x *CancelTask) Reset() {
 	*x = CancelTask{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +2036,7 @@ func (x *CancelTask) String() string {
 func (*CancelTask) ProtoMessage() {}
 
 func (x *CancelTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +2049,7 @@ func (x *CancelTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTask.ProtoReflect.Descriptor instead.
 func (*CancelTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelTask) GetTaskId() string {
@@ -1708,7 +2089,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +2101,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +2114,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 // Drain announces that its sender is leaving; see LEAVING.
@@ -1750,7 +2131,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +2143,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +2156,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Drain) GetReconnectAfterMs() int64 {
@@ -1797,7 +2178,7 @@ var File_reparto_v1_worker_proto protoreflect.FileDescriptor
 const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/worker.proto\x12\n" +
-	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xde\x02\n" +
+	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\x9c\x03\n" +
 	"\vWorkRequest\x120\n" +
 	"\bregister\x18\x01 \x01(\v2\x14.reparto.v1.RegisterR\bregister\x129\n" +
 	"\ftask_results\x18\x02 \x03(\v2\x16.reparto.v1.TaskResultR\vtaskResults\x120\n" +
@@ -1805,7 +2186,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12&\n" +
 	"\x05saves\x18\x06 \x03(\v2\x10.reparto.v1.SaveR\x05saves\x12*\n" +
-	"\x06output\x18\a \x03(\v2\x12.reparto.v1.OutputR\x06output\"\x89\x03\n" +
+	"\x06output\x18\a \x03(\v2\x12.reparto.v1.OutputR\x06output\x12<\n" +
+	"\rrunning_steps\x18\b \x03(\v2\x17.reparto.v1.RunningStepR\frunningSteps\"\x89\x03\n" +
 	"\fWorkResponse\x12!\n" +
 	"\x03ack\x18\x01 \x01(\v2\x0f.reparto.v1.AckR\x03ack\x129\n" +
 	"\fassign_tasks\x18\x02 \x03(\v2\x16.reparto.v1.AssignTaskR\vassignTasks\x129\n" +
@@ -1815,7 +2197,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x12'\n" +
 	"\x05saved\x18\a \x03(\v2\x11.reparto.v1.SavedR\x05saved\x126\n" +
 	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
-	"outputAcks\"\xf0\x04\n" +
+	"outputAcks\"\x86\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1834,7 +2216,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\aattempt\x18\f \x01(\x04R\aattempt\x12\x14\n" +
 	"\x05notes\x18\r \x01(\bR\x05notes\x12\x14\n" +
 	"\x05saves\x18\x0e \x01(\bR\x05saves\x12'\n" +
-	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x1a9\n" +
+	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x12\x14\n" +
+	"\x05pages\x18\x0f \x01(\bR\x05pages\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -1842,7 +2225,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x1a\n" +
-	"\bfinished\x18\x04 \x01(\bR\bfinished\"\x9b\x03\n" +
+	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xb7\x03\n" +
 	"\x03Ack\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -1856,12 +2239,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\asnoozes\x18\t \x01(\bR\asnoozes\x12\x14\n" +
 	"\x05saves\x18\n" +
 	" \x01(\bR\x05saves\x12\x1a\n" +
-	"\bjournals\x18\v \x01(\bR\bjournals\"\xb4\x01\n" +
+	"\bjournals\x18\v \x01(\bR\bjournals\x12\x1a\n" +
+	"\bfeatures\x18\f \x03(\tR\bfeatures\"\xb4\x01\n" +
 	"\fWorkerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xd0\x05\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xc6\x06\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1883,7 +2267,10 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x12\x1f\n" +
 	"\vtakes_saves\x18\x11 \x01(\bR\n" +
 	"takesSaves\x12\x18\n" +
-	"\ajournal\x18\x12 \x03(\fR\ajournal\x1a;\n" +
+	"\ajournal\x18\x12 \x03(\fR\ajournal\x12)\n" +
+	"\x10journal_outdated\x18\x13 \x01(\bR\x0fjournalOutdated\x12,\n" +
+	"\asignals\x18\x14 \x03(\v2\x12.reparto.v1.SignalR\asignals\x12\x1b\n" +
+	"\tnext_page\x18\x15 \x01(\fR\bnextPage\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
@@ -1908,31 +2295,56 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\bProgress\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x18\n" +
 	"\apercent\x18\x02 \x01(\x01R\apercent\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"L\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"u\n" +
+	"\vRunningStep\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"try_number\x18\x03 \x01(\x05R\ttryNumber\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x04 \x01(\tR\tlastError\"L\n" +
 	"\x06Output\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12,\n" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xce\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb3\x02\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
 	"\x05steps\x18\x03 \x03(\v2\x10.reparto.v1.StepR\x05steps\x12-\n" +
 	"\bchildren\x18\x04 \x03(\v2\x11.reparto.v1.ChildR\bchildren\x12'\n" +
 	"\x04wait\x18\x05 \x01(\v2\x13.reparto.v1.SuspendR\x04wait\x12\x18\n" +
-	"\ajournal\x18\x06 \x01(\fR\ajournal\"\x81\x01\n" +
+	"\ajournal\x18\x06 \x01(\fR\ajournal\x12-\n" +
+	"\areceive\x18\a \x01(\v2\x13.reparto.v1.ReceiveR\areceive\x12\x12\n" +
+	"\x04page\x18\b \x01(\fR\x04page\x12 \n" +
+	"\vtraceparent\x18\t \x01(\tR\vtraceparent\"o\n" +
+	"\aReceive\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x17\n" +
+	"\aor_none\x18\x03 \x01(\bR\x06orNone\x12\x1f\n" +
+	"\vclose_inbox\x18\x04 \x01(\bR\n" +
+	"closeInbox\"j\n" +
+	"\x06Signal\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tsignal_id\x18\x02 \x01(\tR\bsignalId\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\x12\x19\n" +
+	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"\x9d\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\bR\areplace\x12\x1f\n" +
 	"\vduration_ms\x18\x04 \x01(\x03R\n" +
 	"durationMs\x12\x14\n" +
-	"\x05slept\x18\x05 \x01(\bR\x05slept\"`\n" +
+	"\x05slept\x18\x05 \x01(\bR\x05slept\x12\x1a\n" +
+	"\breceived\x18\x06 \x01(\bR\breceived\"\x9c\x01\n" +
 	"\x05Child\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04task\x18\x02 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12\x16\n" +
-	"\x06detach\x18\x03 \x01(\bR\x06detach\"\xeb\x01\n" +
+	"\x06detach\x18\x03 \x01(\bR\x06detach\x12\x1f\n" +
+	"\vomit_result\x18\x04 \x01(\bR\n" +
+	"omitResult\x12\x19\n" +
+	"\bon_abort\x18\x05 \x01(\bR\aonAbort\"\xf8\x02\n" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x120\n" +
@@ -1940,13 +2352,19 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12\x14\n" +
 	"\x05ready\x18\x05 \x01(\bR\x05ready\x12)\n" +
 	"\x06inputs\x18\x06 \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12\x18\n" +
-	"\adigests\x18\a \x03(\x06R\adigests\"q\n" +
+	"\adigests\x18\a \x03(\x06R\adigests\x12&\n" +
+	"\x05steps\x18\b \x03(\v2\x10.reparto.v1.StepR\x05steps\x12,\n" +
+	"\asignals\x18\t \x03(\v2\x12.reparto.v1.SignalR\asignals\x12\x1b\n" +
+	"\tnext_page\x18\n" +
+	" \x01(\fR\bnextPage\x12\x18\n" +
+	"\awarning\x18\v \x01(\tR\awarning\"\x89\x01\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
-	"\bsleep_ms\x18\x04 \x01(\x03R\asleepMs\"q\n" +
+	"\bsleep_ms\x18\x04 \x01(\x03R\asleepMs\x12\x16\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\"q\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1972,7 +2390,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -1983,67 +2401,75 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*AssignTask)(nil),   // 6: reparto.v1.AssignTask
 	(*TaskResult)(nil),   // 7: reparto.v1.TaskResult
 	(*Progress)(nil),     // 8: reparto.v1.Progress
-	(*Output)(nil),       // 9: reparto.v1.Output
-	(*OutputAck)(nil),    // 10: reparto.v1.OutputAck
-	(*Save)(nil),         // 11: reparto.v1.Save
-	(*Step)(nil),         // 12: reparto.v1.Step
-	(*Child)(nil),        // 13: reparto.v1.Child
-	(*Saved)(nil),        // 14: reparto.v1.Saved
-	(*Suspend)(nil),      // 15: reparto.v1.Suspend
-	(*CancelTask)(nil),   // 16: reparto.v1.CancelTask
-	(*Heartbeat)(nil),    // 17: reparto.v1.Heartbeat
-	(*Drain)(nil),        // 18: reparto.v1.Drain
-	nil,                  // 19: reparto.v1.Register.LabelsEntry
-	nil,                  // 20: reparto.v1.AssignTask.MetadataEntry
-	nil,                  // 21: reparto.v1.TaskResult.ResultMetadataEntry
-	(*Download)(nil),     // 22: reparto.v1.Download
-	(*Input)(nil),        // 23: reparto.v1.Input
-	(*Failure)(nil),      // 24: reparto.v1.Failure
-	(*OutputItem)(nil),   // 25: reparto.v1.OutputItem
-	(*EnqueueTask)(nil),  // 26: reparto.v1.EnqueueTask
-	(*Enqueued)(nil),     // 27: reparto.v1.Enqueued
-	(*Error)(nil),        // 28: reparto.v1.Error
+	(*RunningStep)(nil),  // 9: reparto.v1.RunningStep
+	(*Output)(nil),       // 10: reparto.v1.Output
+	(*OutputAck)(nil),    // 11: reparto.v1.OutputAck
+	(*Save)(nil),         // 12: reparto.v1.Save
+	(*Receive)(nil),      // 13: reparto.v1.Receive
+	(*Signal)(nil),       // 14: reparto.v1.Signal
+	(*Step)(nil),         // 15: reparto.v1.Step
+	(*Child)(nil),        // 16: reparto.v1.Child
+	(*Saved)(nil),        // 17: reparto.v1.Saved
+	(*Suspend)(nil),      // 18: reparto.v1.Suspend
+	(*CancelTask)(nil),   // 19: reparto.v1.CancelTask
+	(*Heartbeat)(nil),    // 20: reparto.v1.Heartbeat
+	(*Drain)(nil),        // 21: reparto.v1.Drain
+	nil,                  // 22: reparto.v1.Register.LabelsEntry
+	nil,                  // 23: reparto.v1.AssignTask.MetadataEntry
+	nil,                  // 24: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 25: reparto.v1.Download
+	(*Input)(nil),        // 26: reparto.v1.Input
+	(*Failure)(nil),      // 27: reparto.v1.Failure
+	(*OutputItem)(nil),   // 28: reparto.v1.OutputItem
+	(*EnqueueTask)(nil),  // 29: reparto.v1.EnqueueTask
+	(*Enqueued)(nil),     // 30: reparto.v1.Enqueued
+	(*Error)(nil),        // 31: reparto.v1.Error
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
 	7,  // 1: reparto.v1.WorkRequest.task_results:type_name -> reparto.v1.TaskResult
 	8,  // 2: reparto.v1.WorkRequest.progress:type_name -> reparto.v1.Progress
-	17, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
-	18, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
-	11, // 5: reparto.v1.WorkRequest.saves:type_name -> reparto.v1.Save
-	9,  // 6: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
-	4,  // 7: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
-	6,  // 8: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
-	16, // 9: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
-	17, // 10: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
-	18, // 11: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
-	14, // 12: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
-	10, // 13: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
-	19, // 14: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
-	3,  // 15: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
-	5,  // 16: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
-	20, // 17: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	22, // 18: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	23, // 19: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
-	12, // 20: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
-	24, // 21: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	15, // 22: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
-	21, // 23: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	25, // 24: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
-	12, // 25: reparto.v1.Save.steps:type_name -> reparto.v1.Step
-	13, // 26: reparto.v1.Save.children:type_name -> reparto.v1.Child
-	15, // 27: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
-	26, // 28: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
-	27, // 29: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
-	28, // 30: reparto.v1.Saved.error:type_name -> reparto.v1.Error
-	23, // 31: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
-	0,  // 32: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 33: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	33, // [33:34] is the sub-list for method output_type
-	32, // [32:33] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	20, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
+	21, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
+	12, // 5: reparto.v1.WorkRequest.saves:type_name -> reparto.v1.Save
+	10, // 6: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
+	9,  // 7: reparto.v1.WorkRequest.running_steps:type_name -> reparto.v1.RunningStep
+	4,  // 8: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
+	6,  // 9: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
+	19, // 10: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
+	20, // 11: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
+	21, // 12: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
+	17, // 13: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
+	11, // 14: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
+	22, // 15: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
+	3,  // 16: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
+	5,  // 17: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
+	23, // 18: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
+	25, // 19: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	26, // 20: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	15, // 21: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
+	14, // 22: reparto.v1.AssignTask.signals:type_name -> reparto.v1.Signal
+	27, // 23: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	18, // 24: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
+	24, // 25: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	28, // 26: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
+	15, // 27: reparto.v1.Save.steps:type_name -> reparto.v1.Step
+	16, // 28: reparto.v1.Save.children:type_name -> reparto.v1.Child
+	18, // 29: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
+	13, // 30: reparto.v1.Save.receive:type_name -> reparto.v1.Receive
+	29, // 31: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
+	30, // 32: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
+	31, // 33: reparto.v1.Saved.error:type_name -> reparto.v1.Error
+	26, // 34: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
+	15, // 35: reparto.v1.Saved.steps:type_name -> reparto.v1.Step
+	14, // 36: reparto.v1.Saved.signals:type_name -> reparto.v1.Signal
+	0,  // 37: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 38: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	38, // [38:39] is the sub-list for method output_type
+	37, // [37:38] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -2059,7 +2485,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -97,6 +97,26 @@ type WorkerServiceClient interface {
 	//     counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
 	//     gets JOURNAL_FULL, and the record of a result is dropped.
 	//   - Records may be missing: an older balancer or worker may have had the task in between.
+	//   - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
+	//     Keep what the records say about the time before the first removed name, replace them with that, and give
+	//     the task back.
+	//
+	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
+	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
+	// NAME~retry/1. If that would be too long, NAME is replaced by the first 32 hex digits of its SHA-256.
+	//
+	// SIGNALS. With the feature `signals` in `ack`, a handler can take what TaskService.SendSignal has put into
+	// the task's inbox. The balancer chooses the signal, so each is taken once, in the order of arrival.
+	//
+	//   - Send a save with `receive`. If the answer has its name among `steps`, the receive is saved, and what it has
+	//     taken is among `signals`. Each later assignment has both in the same way.
+	//   - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
+	//   - When the timeout is over, try once more with `or_none`, which always saves the name.
+	//
+	// PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
+	// a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and
+	// `signals` of the answer, until one has no `next_page`. Only then start the handler, or use the first answer.
+	// If a page is refused with `retry_after_ms`, ask again after that time.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still
@@ -296,6 +316,26 @@ type WorkerServiceServer interface {
 	//     counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
 	//     gets JOURNAL_FULL, and the record of a result is dropped.
 	//   - Records may be missing: an older balancer or worker may have had the task in between.
+	//   - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
+	//     Keep what the records say about the time before the first removed name, replace them with that, and give
+	//     the task back.
+	//
+	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
+	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
+	// NAME~retry/1. If that would be too long, NAME is replaced by the first 32 hex digits of its SHA-256.
+	//
+	// SIGNALS. With the feature `signals` in `ack`, a handler can take what TaskService.SendSignal has put into
+	// the task's inbox. The balancer chooses the signal, so each is taken once, in the order of arrival.
+	//
+	//   - Send a save with `receive`. If the answer has its name among `steps`, the receive is saved, and what it has
+	//     taken is among `signals`. Each later assignment has both in the same way.
+	//   - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
+	//   - When the timeout is over, try once more with `or_none`, which always saves the name.
+	//
+	// PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
+	// a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and
+	// `signals` of the answer, until one has no `next_page`. Only then start the handler, or use the first answer.
+	// If a page is refused with `retry_after_ms`, ask again after that time.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

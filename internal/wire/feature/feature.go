@@ -35,6 +35,10 @@ const (
 	Manual
 	Steps
 	Reschedule
+	Signals
+	CleanUp
+	OmitResult
+	RetryFrom
 
 	end
 )
@@ -81,6 +85,10 @@ var features = []Feature{
 	{"manual", "a manual task"},
 	{"steps", "steps and children"},
 	{"reschedule", "a new time for a task"},
+	{"signals", "a signal"},
+	{"clean-up", "a clean-up (on_abort)"},
+	{"omit-result", "a child without its result (omit_result)"},
+	{"retry-from", "a retry from a name"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

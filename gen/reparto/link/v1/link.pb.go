@@ -286,7 +286,9 @@ type Offer struct {
 	// The workers and their balancer take Task.inputs.
 	Notes bool `protobuf:"varint,40,opt,name=notes,proto3" json:"notes,omitempty"`
 	// They take tasks with `has_saves`.
-	Saves         bool `protobuf:"varint,41,opt,name=saves,proto3" json:"saves,omitempty"`
+	Saves bool `protobuf:"varint,41,opt,name=saves,proto3" json:"saves,omitempty"`
+	// They and their balancer know PAGES and SIGNALS of reparto.v1.
+	Pages         bool `protobuf:"varint,42,opt,name=pages,proto3" json:"pages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -377,6 +379,13 @@ func (x *Offer) GetSaves() bool {
 	return false
 }
 
+func (x *Offer) GetPages() bool {
+	if x != nil {
+		return x.Pages
+	}
+	return false
+}
+
 // Hello opens a conversation with a peer, and ends the one before.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -387,7 +396,9 @@ type Hello struct {
 	// takes over the tasks that the peer runs for an earlier holder.
 	Journals []*Journal `protobuf:"bytes,3,rep,name=journals,proto3" json:"journals,omitempty"`
 	// The balancer knows SAVES. Otherwise the peer refuses the saves of its tasks.
-	Saves         bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
+	Saves bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
+	// As reparto.v1.Ack.features. The peer refuses a save that needs one that is missing.
+	Features      []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,6 +459,13 @@ func (x *Hello) GetSaves() bool {
 		return x.Saves
 	}
 	return false
+}
+
+func (x *Hello) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
 }
 
 // Journal is a part of a shared store.
@@ -972,9 +990,13 @@ type Task struct {
 	HasSaves bool    `protobuf:"varint,42,opt,name=has_saves,json=hasSaves,proto3" json:"has_saves,omitempty"`
 	Steps    []*Step `protobuf:"bytes,43,rep,name=steps,proto3" json:"steps,omitempty"`
 	// As reparto.v1.AssignTask.journal.
-	RunJournal    [][]byte `protobuf:"bytes,44,rep,name=run_journal,json=runJournal,proto3" json:"run_journal,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RunJournal [][]byte `protobuf:"bytes,44,rep,name=run_journal,json=runJournal,proto3" json:"run_journal,omitempty"`
+	// As in reparto.v1.AssignTask. Only for an offer with `pages`.
+	RunJournalOutdated bool      `protobuf:"varint,45,opt,name=run_journal_outdated,json=runJournalOutdated,proto3" json:"run_journal_outdated,omitempty"`
+	Signals            []*Signal `protobuf:"bytes,46,rep,name=signals,proto3" json:"signals,omitempty"`
+	NextPage           []byte    `protobuf:"bytes,47,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -1154,6 +1176,96 @@ func (x *Task) GetRunJournal() [][]byte {
 	return nil
 }
 
+func (x *Task) GetRunJournalOutdated() bool {
+	if x != nil {
+		return x.RunJournalOutdated
+	}
+	return false
+}
+
+func (x *Task) GetSignals() []*Signal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *Task) GetNextPage() []byte {
+	if x != nil {
+		return x.NextPage
+	}
+	return nil
+}
+
+// Signal is as reparto.v1.Signal.
+type Signal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SignalId      string                 `protobuf:"bytes,2,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
+	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	TakenBy       string                 `protobuf:"bytes,4,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Signal) Reset() {
+	*x = Signal{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Signal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Signal) ProtoMessage() {}
+
+func (x *Signal) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Signal.ProtoReflect.Descriptor instead.
+func (*Signal) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Signal) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Signal) GetSignalId() string {
+	if x != nil {
+		return x.SignalId
+	}
+	return ""
+}
+
+func (x *Signal) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Signal) GetTakenBy() string {
+	if x != nil {
+		return x.TakenBy
+	}
+	return ""
+}
+
 // Step is what an earlier attempt has saved.
 type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1167,7 +1279,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1291,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1304,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Step) GetName() string {
@@ -1233,7 +1345,7 @@ type Save struct {
 
 func (x *Save) Reset() {
 	*x = Save{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1357,7 @@ func (x *Save) String() string {
 func (*Save) ProtoMessage() {}
 
 func (x *Save) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1370,7 @@ func (x *Save) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Save.ProtoReflect.Descriptor instead.
 func (*Save) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Save) GetToken() uint64 {
@@ -1309,7 +1421,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1433,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1446,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Saved) GetToken() uint64 {
@@ -1365,13 +1477,14 @@ type Suspend struct {
 	Any           bool                   `protobuf:"varint,2,opt,name=any,proto3" json:"any,omitempty"`
 	SleepName     string                 `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
 	SleepUs       int64                  `protobuf:"varint,4,opt,name=sleep_us,json=sleepUs,proto3" json:"sleep_us,omitempty"`
+	Signal        string                 `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Suspend) Reset() {
 	*x = Suspend{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1496,7 @@ func (x *Suspend) String() string {
 func (*Suspend) ProtoMessage() {}
 
 func (x *Suspend) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1509,7 @@ func (x *Suspend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
 func (*Suspend) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Suspend) GetChildren() []string {
@@ -1427,6 +1540,13 @@ func (x *Suspend) GetSleepUs() int64 {
 	return 0
 }
 
+func (x *Suspend) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
 // Input is as reparto.v1.Input.
 type Input struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1447,7 +1567,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1579,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1592,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Input) GetTaskId() string {
@@ -1550,7 +1670,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1682,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1695,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Blob) GetKey() string {
@@ -1611,7 +1731,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1743,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1756,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Cancel) GetToken() uint64 {
@@ -1676,7 +1796,7 @@ type Results struct {
 
 func (x *Results) Reset() {
 	*x = Results{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1808,7 @@ func (x *Results) String() string {
 func (*Results) ProtoMessage() {}
 
 func (x *Results) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1821,7 @@ func (x *Results) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Results.ProtoReflect.Descriptor instead.
 func (*Results) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Results) GetConversation() uint64 {
@@ -1786,7 +1906,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1918,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1931,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Output) GetToken() uint64 {
@@ -1849,7 +1969,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1981,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1994,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OutputItem) GetNumber() uint64 {
@@ -1909,7 +2029,7 @@ type OutputAck struct {
 
 func (x *OutputAck) Reset() {
 	*x = OutputAck{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +2041,7 @@ func (x *OutputAck) String() string {
 func (*OutputAck) ProtoMessage() {}
 
 func (x *OutputAck) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +2054,7 @@ func (x *OutputAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
 func (*OutputAck) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *OutputAck) GetToken() uint64 {
@@ -1982,7 +2102,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2114,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2127,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Result) GetTaskId() string {
@@ -2118,7 +2238,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2250,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2263,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Failure) GetReason() string {
@@ -2206,7 +2326,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2338,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2351,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -2262,7 +2382,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2394,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2407,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -2332,7 +2452,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2464,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2477,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -2410,7 +2530,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2542,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2555,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -2476,7 +2596,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2608,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2621,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -2520,7 +2640,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2652,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2665,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -2560,7 +2680,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2692,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2705,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -2614,7 +2734,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2746,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2759,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -2680,7 +2800,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xe7\x01\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xfd\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -2691,12 +2811,14 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"repeatable\x18# \x03(\tR\n" +
 	"repeatable\x12\x14\n" +
 	"\x05notes\x18( \x01(\bR\x05notes\x12\x14\n" +
-	"\x05saves\x18) \x01(\bR\x05saves\"\x8b\x01\n" +
+	"\x05saves\x18) \x01(\bR\x05saves\x12\x14\n" +
+	"\x05pages\x18* \x01(\bR\x05pages\"\xa7\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
 	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\x12\x14\n" +
-	"\x05saves\x18\x04 \x01(\bR\x05saves\"/\n" +
+	"\x05saves\x18\x04 \x01(\bR\x05saves\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x03(\tR\bfeatures\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\x91\x01\n" +
@@ -2737,7 +2859,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x99\x06\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x9b\a\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2763,10 +2885,18 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\thas_saves\x18* \x01(\bR\bhasSaves\x12+\n" +
 	"\x05steps\x18+ \x03(\v2\x15.reparto.link.v1.StepR\x05steps\x12\x1f\n" +
 	"\vrun_journal\x18, \x03(\fR\n" +
-	"runJournal\x1a;\n" +
+	"runJournal\x120\n" +
+	"\x14run_journal_outdated\x18- \x01(\bR\x12runJournalOutdated\x121\n" +
+	"\asignals\x18. \x03(\v2\x17.reparto.link.v1.SignalR\asignals\x12\x1b\n" +
+	"\tnext_page\x18/ \x01(\fR\bnextPage\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +
+	"\x06Signal\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tsignal_id\x18\x02 \x01(\tR\bsignalId\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\x12\x19\n" +
+	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"D\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -2780,13 +2910,14 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
-	"\x06answer\x18\x03 \x01(\fR\x06answer\"q\n" +
+	"\x06answer\x18\x03 \x01(\fR\x06answer\"\x89\x01\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
-	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\"\x99\x03\n" +
+	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\x12\x16\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\"\x99\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
@@ -2905,7 +3036,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
@@ -2918,76 +3049,78 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Bids)(nil),         // 8: reparto.link.v1.Bids
 	(*Bid)(nil),          // 9: reparto.link.v1.Bid
 	(*Task)(nil),         // 10: reparto.link.v1.Task
-	(*Step)(nil),         // 11: reparto.link.v1.Step
-	(*Save)(nil),         // 12: reparto.link.v1.Save
-	(*Saved)(nil),        // 13: reparto.link.v1.Saved
-	(*Suspend)(nil),      // 14: reparto.link.v1.Suspend
-	(*Input)(nil),        // 15: reparto.link.v1.Input
-	(*Blob)(nil),         // 16: reparto.link.v1.Blob
-	(*Cancel)(nil),       // 17: reparto.link.v1.Cancel
-	(*Results)(nil),      // 18: reparto.link.v1.Results
-	(*Output)(nil),       // 19: reparto.link.v1.Output
-	(*OutputItem)(nil),   // 20: reparto.link.v1.OutputItem
-	(*OutputAck)(nil),    // 21: reparto.link.v1.OutputAck
-	(*Result)(nil),       // 22: reparto.link.v1.Result
-	(*Failure)(nil),      // 23: reparto.link.v1.Failure
-	(*Returned)(nil),     // 24: reparto.link.v1.Returned
-	(*Lost)(nil),         // 25: reparto.link.v1.Lost
-	(*Progress)(nil),     // 26: reparto.link.v1.Progress
-	(*Slots)(nil),        // 27: reparto.link.v1.Slots
-	(*Resume)(nil),       // 28: reparto.link.v1.Resume
-	(*Describe)(nil),     // 29: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 30: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 31: reparto.link.v1.Description
-	nil,                  // 32: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 33: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 34: reparto.link.v1.Result.MetadataEntry
+	(*Signal)(nil),       // 11: reparto.link.v1.Signal
+	(*Step)(nil),         // 12: reparto.link.v1.Step
+	(*Save)(nil),         // 13: reparto.link.v1.Save
+	(*Saved)(nil),        // 14: reparto.link.v1.Saved
+	(*Suspend)(nil),      // 15: reparto.link.v1.Suspend
+	(*Input)(nil),        // 16: reparto.link.v1.Input
+	(*Blob)(nil),         // 17: reparto.link.v1.Blob
+	(*Cancel)(nil),       // 18: reparto.link.v1.Cancel
+	(*Results)(nil),      // 19: reparto.link.v1.Results
+	(*Output)(nil),       // 20: reparto.link.v1.Output
+	(*OutputItem)(nil),   // 21: reparto.link.v1.OutputItem
+	(*OutputAck)(nil),    // 22: reparto.link.v1.OutputAck
+	(*Result)(nil),       // 23: reparto.link.v1.Result
+	(*Failure)(nil),      // 24: reparto.link.v1.Failure
+	(*Returned)(nil),     // 25: reparto.link.v1.Returned
+	(*Lost)(nil),         // 26: reparto.link.v1.Lost
+	(*Progress)(nil),     // 27: reparto.link.v1.Progress
+	(*Slots)(nil),        // 28: reparto.link.v1.Slots
+	(*Resume)(nil),       // 29: reparto.link.v1.Resume
+	(*Describe)(nil),     // 30: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 31: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 32: reparto.link.v1.Description
+	nil,                  // 33: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 34: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 35: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
 	3,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
-	18, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	28, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	29, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	30, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	19, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
+	29, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	30, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	31, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
 	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
 	6,  // 11: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
 	10, // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	17, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	18, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
 	8,  // 14: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
-	21, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
-	13, // 16: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
+	22, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
+	14, // 16: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
 	9,  // 17: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
-	27, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
-	32, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	16, // 20: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	15, // 21: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	11, // 22: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
-	16, // 23: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	33, // 24: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	23, // 25: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	22, // 26: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	24, // 27: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	25, // 28: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	26, // 29: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	27, // 30: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	19, // 31: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
-	12, // 32: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
-	20, // 33: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
-	23, // 34: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	16, // 35: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	14, // 36: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
-	34, // 37: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	31, // 38: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	28, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	33, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	17, // 20: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	16, // 21: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	12, // 22: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
+	11, // 23: reparto.link.v1.Task.signals:type_name -> reparto.link.v1.Signal
+	17, // 24: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	34, // 25: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	24, // 26: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	23, // 27: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	25, // 28: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	26, // 29: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	27, // 30: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	28, // 31: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	20, // 32: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
+	13, // 33: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
+	21, // 34: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
+	24, // 35: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	17, // 36: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	15, // 37: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
+	35, // 38: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	32, // 39: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -3001,7 +3134,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

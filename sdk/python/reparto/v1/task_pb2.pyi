@@ -18,6 +18,8 @@ OUTPUT_KIND_LOG: OutputKind
 OUTPUT_KIND_PROGRESS: OutputKind
 OUTPUT_KIND_UNSPECIFIED: OutputKind
 STEP_KIND_CHECKPOINT: StepKind
+STEP_KIND_CLOSE_INBOX: StepKind
+STEP_KIND_RECEIVE: StepKind
 STEP_KIND_SLEEP: StepKind
 STEP_KIND_STEP: StepKind
 STEP_KIND_UNSPECIFIED: StepKind
@@ -335,7 +337,7 @@ class ExplainTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ...) -> None: ...
 
 class ExplainTaskResponse(_message.Message):
-    __slots__ = ["attempt", "behind_task_id", "cause", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck", "stuck_slots", "task_id", "waiting", "waits_for", "worker_id", "workers", "workers_without_inputs"]
+    __slots__ = ["attempt", "behind_task_id", "cause", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "running_step", "schedule_id", "scheduled_time", "slots", "state", "stuck", "stuck_slots", "task_id", "waiting", "waits_for", "worker_id", "workers", "workers_without_inputs"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
@@ -346,6 +348,7 @@ class ExplainTaskResponse(_message.Message):
     PAUSED_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FOR_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_STEP_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_TIME_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -370,6 +373,7 @@ class ExplainTaskResponse(_message.Message):
     position: int
     run_at: _timestamp_pb2.Timestamp
     running_for: _duration_pb2.Duration
+    running_step: StepTry
     schedule_id: str
     scheduled_time: _timestamp_pb2.Timestamp
     slots: int
@@ -382,10 +386,10 @@ class ExplainTaskResponse(_message.Message):
     worker_id: str
     workers: int
     workers_without_inputs: int
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ..., stuck: bool = ..., waits_for: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ..., stuck: bool = ..., waits_for: _Optional[_Iterable[str]] = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ["error_type", "message", "reason", "retry", "retry_after_ms", "stack", "status"]
+    __slots__ = ["error_type", "message", "reason", "retry", "retry_after_ms", "stack", "status", "step"]
     ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -393,6 +397,7 @@ class Failure(_message.Message):
     RETRY_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
     error_type: str
     message: str
     reason: str
@@ -400,7 +405,8 @@ class Failure(_message.Message):
     retry_after_ms: int
     stack: str
     status: bytes
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., stack: _Optional[str] = ..., error_type: _Optional[str] = ..., status: _Optional[bytes] = ...) -> None: ...
+    step: str
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., stack: _Optional[str] = ..., error_type: _Optional[str] = ..., step: _Optional[str] = ..., status: _Optional[bytes] = ...) -> None: ...
 
 class FailureReason(_message.Message):
     __slots__ = ["error_type", "function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
@@ -501,18 +507,22 @@ class ListTasksResponse(_message.Message):
     def __init__(self, tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class OutputItem(_message.Message):
-    __slots__ = ["attempt", "data", "log", "number", "progress"]
+    __slots__ = ["attempt", "begins", "data", "log", "number", "progress", "step"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    BEGINS_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
     attempt: int
+    begins: bool
     data: bytes
     log: str
     number: int
     progress: TaskProgress
-    def __init__(self, attempt: _Optional[int] = ..., number: _Optional[int] = ..., data: _Optional[bytes] = ..., log: _Optional[str] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ...) -> None: ...
+    step: str
+    def __init__(self, attempt: _Optional[int] = ..., number: _Optional[int] = ..., data: _Optional[bytes] = ..., log: _Optional[str] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., step: _Optional[str] = ..., begins: bool = ...) -> None: ...
 
 class ReadOutputRequest(_message.Message):
     __slots__ = ["after", "follow", "kinds", "task_id"]
@@ -527,18 +537,20 @@ class ReadOutputRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., after: _Optional[str] = ..., kinds: _Optional[_Iterable[_Union[OutputKind, str]]] = ..., follow: bool = ...) -> None: ...
 
 class ReadOutputResponse(_message.Message):
-    __slots__ = ["items", "position", "restarted", "skipped", "task"]
+    __slots__ = ["items", "position", "restarted", "restarted_step", "skipped", "task"]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     RESTARTED_FIELD_NUMBER: _ClassVar[int]
+    RESTARTED_STEP_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     items: _containers.RepeatedCompositeFieldContainer[OutputItem]
     position: str
     restarted: bool
+    restarted_step: str
     skipped: int
     task: Task
-    def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+    def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ..., restarted_step: _Optional[str] = ...) -> None: ...
 
 class RescheduleTaskRequest(_message.Message):
     __slots__ = ["delay", "run_at", "task_id", "time_to_live"]
@@ -601,12 +613,14 @@ class RetriedDependents(_message.Message):
     def __init__(self, retried: _Optional[int] = ..., left: _Optional[int] = ..., continue_task_ids: _Optional[_Iterable[str]] = ..., incomplete: bool = ...) -> None: ...
 
 class RetryTaskRequest(_message.Message):
-    __slots__ = ["include_dependents", "task_id"]
+    __slots__ = ["from_name", "include_dependents", "task_id"]
+    FROM_NAME_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    from_name: str
     include_dependents: bool
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ...) -> None: ...
 
 class RetryTaskResponse(_message.Message):
     __slots__ = ["dependents", "task"]
@@ -664,6 +678,28 @@ class RunTaskResponse(_message.Message):
     task: Task
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., done: bool = ..., existed: bool = ...) -> None: ...
 
+class SendSignalRequest(_message.Message):
+    __slots__ = ["name", "signal_id", "task_id", "text", "value"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_ID_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    signal_id: str
+    task_id: str
+    text: str
+    value: bytes
+    def __init__(self, task_id: _Optional[str] = ..., name: _Optional[str] = ..., value: _Optional[bytes] = ..., text: _Optional[str] = ..., signal_id: _Optional[str] = ...) -> None: ...
+
+class SendSignalResponse(_message.Message):
+    __slots__ = ["existed", "signal_id"]
+    EXISTED_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_ID_FIELD_NUMBER: _ClassVar[int]
+    existed: bool
+    signal_id: str
+    def __init__(self, signal_id: _Optional[str] = ..., existed: bool = ...) -> None: ...
+
 class StateCount(_message.Message):
     __slots__ = ["state", "tasks"]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -671,6 +707,16 @@ class StateCount(_message.Message):
     state: TaskState
     tasks: int
     def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., tasks: _Optional[int] = ...) -> None: ...
+
+class StepTry(_message.Message):
+    __slots__ = ["last_error", "name", "try_number"]
+    LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TRY_NUMBER_FIELD_NUMBER: _ClassVar[int]
+    last_error: str
+    name: str
+    try_number: int
+    def __init__(self, name: _Optional[str] = ..., try_number: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
 
 class StreamOutcome(_message.Message):
     __slots__ = ["attempt", "error", "failure", "number", "result", "task_id", "text", "worker_id"]
@@ -812,7 +858,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempt", "attempts", "callback_task_id", "cause", "child_name", "children", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "start_time", "state", "steps", "task_id", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -824,10 +870,12 @@ class Task(_message.Message):
     AFTER_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_SIGNALS_FIELD_NUMBER: _ClassVar[int]
     CALLBACK_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     CHILD_NAME_FIELD_NUMBER: _ClassVar[int]
+    CLEAN_UP_FIELD_NUMBER: _ClassVar[int]
     CONTENT_WITHHELD_FIELD_NUMBER: _ClassVar[int]
     DETACHED_FIELD_NUMBER: _ClassVar[int]
     ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
@@ -854,20 +902,25 @@ class Task(_message.Message):
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     RESULT_BLOB_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_STEP_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
     START_TIME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    UNREAD_SIGNALS_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     after: After
     after_count: int
     attempt: int
     attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
+    awaited_signals: _containers.RepeatedScalarFieldContainer[str]
     callback_task_id: str
     cause: Cause
     child_name: str
     children: _containers.RepeatedCompositeFieldContainer[StateCount]
+    clean_up: bool
     content_withheld: bool
     detached: bool
     enqueue_time: _timestamp_pb2.Timestamp
@@ -895,12 +948,15 @@ class Task(_message.Message):
     result: bytes
     result_blob: _payload_pb2.Blob
     run_at: _timestamp_pb2.Timestamp
+    running_step: StepTry
+    signals: _containers.RepeatedCompositeFieldContainer[TaskSignal]
     start_time: _timestamp_pb2.Timestamp
     state: TaskState
     steps: _containers.RepeatedCompositeFieldContainer[TaskStep]
     task_id: str
+    unread_signals: int
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]
@@ -952,6 +1008,24 @@ class TaskProgress(_message.Message):
     message: str
     percent: float
     def __init__(self, percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
+
+class TaskSignal(_message.Message):
+    __slots__ = ["name", "send_time", "sent_by", "signal_id", "taken_by", "value", "value_bytes"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SEND_TIME_FIELD_NUMBER: _ClassVar[int]
+    SENT_BY_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_ID_FIELD_NUMBER: _ClassVar[int]
+    TAKEN_BY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    send_time: _timestamp_pb2.Timestamp
+    sent_by: str
+    signal_id: str
+    taken_by: str
+    value: bytes
+    value_bytes: int
+    def __init__(self, name: _Optional[str] = ..., signal_id: _Optional[str] = ..., send_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., sent_by: _Optional[str] = ..., taken_by: _Optional[str] = ..., value: _Optional[bytes] = ..., value_bytes: _Optional[int] = ...) -> None: ...
 
 class TaskStep(_message.Message):
     __slots__ = ["attempt", "end_time", "kind", "name", "start_time", "value", "value_bytes"]

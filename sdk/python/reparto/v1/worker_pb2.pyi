@@ -8,9 +8,10 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Ack(_message.Message):
-    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "journals", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
+    __slots__ = ["acknowledges_results", "claim_window_ms", "features", "heartbeat_interval_ms", "journals", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
     ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
     CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    FEATURES_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     JOURNALS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
@@ -22,6 +23,7 @@ class Ack(_message.Message):
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     acknowledges_results: bool
     claim_window_ms: int
+    features: _containers.RepeatedScalarFieldContainer[str]
     heartbeat_interval_ms: int
     journals: bool
     limits: WorkerLimits
@@ -31,10 +33,10 @@ class Ack(_message.Message):
     session_id: str
     snoozes: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "journal", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "journal", "journal_outdated", "key", "last_attempt", "metadata", "next_page", "payload", "payload_download", "priority", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -47,12 +49,15 @@ class AssignTask(_message.Message):
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
+    JOURNAL_OUTDATED_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     LAST_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TAKES_OUTPUT_FIELD_NUMBER: _ClassVar[int]
     TAKES_SAVES_FIELD_NUMBER: _ClassVar[int]
@@ -65,12 +70,15 @@ class AssignTask(_message.Message):
     function: str
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     journal: _containers.RepeatedScalarFieldContainer[bytes]
+    journal_outdated: bool
     key: str
     last_attempt: bool
     metadata: _containers.ScalarMap[str, str]
+    next_page: bytes
     payload: bytes
     payload_download: _payload_pb2.Download
     priority: int
+    signals: _containers.RepeatedCompositeFieldContainer[Signal]
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     takes_output: bool
     takes_saves: bool
@@ -78,7 +86,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]
@@ -93,14 +101,18 @@ class CancelTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., token: _Optional[int] = ..., reason: _Optional[str] = ..., elsewhere: bool = ...) -> None: ...
 
 class Child(_message.Message):
-    __slots__ = ["detach", "name", "task"]
+    __slots__ = ["detach", "name", "omit_result", "on_abort", "task"]
     DETACH_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    OMIT_RESULT_FIELD_NUMBER: _ClassVar[int]
+    ON_ABORT_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     detach: bool
     name: str
+    omit_result: bool
+    on_abort: bool
     task: _task_pb2.EnqueueTask
-    def __init__(self, name: _Optional[str] = ..., task: _Optional[_Union[_task_pb2.EnqueueTask, _Mapping]] = ..., detach: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., task: _Optional[_Union[_task_pb2.EnqueueTask, _Mapping]] = ..., detach: bool = ..., omit_result: bool = ..., on_abort: bool = ...) -> None: ...
 
 class Drain(_message.Message):
     __slots__ = ["leave", "reconnect_after_ms"]
@@ -140,8 +152,20 @@ class Progress(_message.Message):
     token: int
     def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
+class Receive(_message.Message):
+    __slots__ = ["close_inbox", "name", "or_none", "signal"]
+    CLOSE_INBOX_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    OR_NONE_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_FIELD_NUMBER: _ClassVar[int]
+    close_inbox: bool
+    name: str
+    or_none: bool
+    signal: str
+    def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ...) -> None: ...
+
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "pages", "repeatable_functions", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +182,7 @@ class Register(_message.Message):
     MAX_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    PAGES_FIELD_NUMBER: _ClassVar[int]
     REPEATABLE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -175,6 +200,7 @@ class Register(_message.Message):
     max_blob_bytes: int
     max_payload_bytes: int
     notes: bool
+    pages: bool
     repeatable_functions: _containers.RepeatedScalarFieldContainer[str]
     run_id: str
     running: _containers.RepeatedCompositeFieldContainer[RunningTask]
@@ -183,7 +209,19 @@ class Register(_message.Message):
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ...) -> None: ...
+
+class RunningStep(_message.Message):
+    __slots__ = ["last_error", "name", "token", "try_number"]
+    LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    TRY_NUMBER_FIELD_NUMBER: _ClassVar[int]
+    last_error: str
+    name: str
+    token: int
+    try_number: int
+    def __init__(self, token: _Optional[int] = ..., name: _Optional[str] = ..., try_number: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
 
 class RunningTask(_message.Message):
     __slots__ = ["attempt", "finished", "task_id", "token"]
@@ -198,64 +236,94 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Save(_message.Message):
-    __slots__ = ["children", "journal", "number", "steps", "token", "wait"]
+    __slots__ = ["children", "journal", "number", "page", "receive", "steps", "token", "traceparent", "wait"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_FIELD_NUMBER: _ClassVar[int]
+    RECEIVE_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[Child]
     journal: bytes
     number: int
+    page: bytes
+    receive: Receive
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     token: int
+    traceparent: str
     wait: Suspend
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class Saved(_message.Message):
-    __slots__ = ["children", "digests", "error", "inputs", "number", "ready", "token"]
+    __slots__ = ["children", "digests", "error", "inputs", "next_page", "number", "ready", "signals", "steps", "token", "warning"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     DIGESTS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    WARNING_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[_task_pb2.Enqueued]
     digests: _containers.RepeatedScalarFieldContainer[int]
     error: _task_pb2.Error
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
+    next_page: bytes
     number: int
     ready: bool
+    signals: _containers.RepeatedCompositeFieldContainer[Signal]
+    steps: _containers.RepeatedCompositeFieldContainer[Step]
     token: int
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., digests: _Optional[_Iterable[int]] = ...) -> None: ...
+    warning: str
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., digests: _Optional[_Iterable[int]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., warning: _Optional[str] = ...) -> None: ...
+
+class Signal(_message.Message):
+    __slots__ = ["name", "signal_id", "taken_by", "value"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_ID_FIELD_NUMBER: _ClassVar[int]
+    TAKEN_BY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    signal_id: str
+    taken_by: str
+    value: bytes
+    def __init__(self, name: _Optional[str] = ..., signal_id: _Optional[str] = ..., value: _Optional[bytes] = ..., taken_by: _Optional[str] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ["duration_ms", "name", "replace", "slept", "value"]
+    __slots__ = ["duration_ms", "name", "received", "replace", "slept", "value"]
     DURATION_MS_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    RECEIVED_FIELD_NUMBER: _ClassVar[int]
     REPLACE_FIELD_NUMBER: _ClassVar[int]
     SLEPT_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     duration_ms: int
     name: str
+    received: bool
     replace: bool
     slept: bool
     value: bytes
-    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ..., received: bool = ...) -> None: ...
 
 class Suspend(_message.Message):
-    __slots__ = ["any", "children", "sleep_ms", "sleep_name"]
+    __slots__ = ["any", "children", "signal", "sleep_ms", "sleep_name"]
     ANY_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    SIGNAL_FIELD_NUMBER: _ClassVar[int]
     SLEEP_MS_FIELD_NUMBER: _ClassVar[int]
     SLEEP_NAME_FIELD_NUMBER: _ClassVar[int]
     any: bool
     children: _containers.RepeatedScalarFieldContainer[str]
+    signal: str
     sleep_ms: int
     sleep_name: str
-    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ...) -> None: ...
 
 class TaskResult(_message.Message):
     __slots__ = ["attempt", "failure", "journal", "output_items", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
@@ -291,12 +359,13 @@ class TaskResult(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "saves", "task_results"]
+    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "running_steps", "saves", "task_results"]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     REGISTER_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_STEPS_FIELD_NUMBER: _ClassVar[int]
     SAVES_FIELD_NUMBER: _ClassVar[int]
     TASK_RESULTS_FIELD_NUMBER: _ClassVar[int]
     drain: Drain
@@ -304,9 +373,10 @@ class WorkRequest(_message.Message):
     output: _containers.RepeatedCompositeFieldContainer[Output]
     progress: _containers.RepeatedCompositeFieldContainer[Progress]
     register: Register
+    running_steps: _containers.RepeatedCompositeFieldContainer[RunningStep]
     saves: _containers.RepeatedCompositeFieldContainer[Save]
     task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ...) -> None: ...
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ..., running_steps: _Optional[_Iterable[_Union[RunningStep, _Mapping]]] = ...) -> None: ...
 
 class WorkResponse(_message.Message):
     __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks", "saved"]

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSKcAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIrQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgijgIKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgSEAoIam91cm5hbHMYCyABKAgidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyL+AwoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBIPCgdqb3VybmFsGBIgAygMGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLqAgoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIkCgdzdXNwZW5kGAcgAygLMhMucmVwYXJ0by52MS5TdXNwZW5kEhQKDG91dHB1dF9pdGVtcxgIIAEoBBIPCgdqb3VybmFsGAkgASgMEhgKEHJlcGxhY2VzX2pvdXJuYWwYCiABKAgSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI+CgZPdXRwdXQSDQoFdG9rZW4YASABKAYSJQoFaXRlbXMYAiADKAsyFi5yZXBhcnRvLnYxLk91dHB1dEl0ZW0iKgoJT3V0cHV0QWNrEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoBCKfAQoEU2F2ZRINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKA0SHwoFc3RlcHMYAyADKAsyEC5yZXBhcnRvLnYxLlN0ZXASIwoIY2hpbGRyZW4YBCADKAsyES5yZXBhcnRvLnYxLkNoaWxkEiEKBHdhaXQYBSABKAsyEy5yZXBhcnRvLnYxLlN1c3BlbmQSDwoHam91cm5hbBgGIAEoDCJYCgRTdGVwEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwSDwoHcmVwbGFjZRgDIAEoCBITCgtkdXJhdGlvbl9tcxgEIAEoAxINCgVzbGVwdBgFIAEoCCJMCgVDaGlsZBIMCgRuYW1lGAEgASgJEiUKBHRhc2sYAiABKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrEg4KBmRldGFjaBgDIAEoCCKzAQoFU2F2ZWQSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgNEiYKCGNoaWxkcmVuGAMgAygLMhQucmVwYXJ0by52MS5FbnF1ZXVlZBIgCgVlcnJvchgEIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISDQoFcmVhZHkYBSABKAgSIQoGaW5wdXRzGAYgAygLMhEucmVwYXJ0by52MS5JbnB1dBIPCgdkaWdlc3RzGAcgAygGIk4KB1N1c3BlbmQSEAoIY2hpbGRyZW4YASADKAkSCwoDYW55GAIgASgIEhIKCnNsZWVwX25hbWUYAyABKAkSEAoIc2xlZXBfbXMYBCABKAMiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLMAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0Ei4KDXJ1bm5pbmdfc3RlcHMYCCADKAsyFy5yZXBhcnRvLnYxLlJ1bm5pbmdTdGVwIrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIsMDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgSDQoFcGFnZXMYDyABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgioAIKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgSEAoIam91cm5hbHMYCyABKAgSEAoIZmVhdHVyZXMYDCADKAkidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLQBAoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBIPCgdqb3VybmFsGBIgAygMEhgKEGpvdXJuYWxfb3V0ZGF0ZWQYEyABKAgSIwoHc2lnbmFscxgUIAMoCzISLnJlcGFydG8udjEuU2lnbmFsEhEKCW5leHRfcGFnZRgVIAEoDBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi6gIKClRhc2tSZXN1bHQSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEg4KBnJlc3VsdBgEIAEoDBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEhIKCnJlc3VsdF9yZWYYBiABKAkSJAoHc3VzcGVuZBgHIAMoCzITLnJlcGFydG8udjEuU3VzcGVuZBIUCgxvdXRwdXRfaXRlbXMYCCABKAQSDwoHam91cm5hbBgJIAEoDBIYChByZXBsYWNlc19qb3VybmFsGAogASgIEkMKD3Jlc3VsdF9tZXRhZGF0YRgjIAMoCzIqLnJlcGFydG8udjEuVGFza1Jlc3VsdC5SZXN1bHRNZXRhZGF0YUVudHJ5GjUKE1Jlc3VsdE1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI7CghQcm9ncmVzcxINCgV0b2tlbhgBIAEoBhIPCgdwZXJjZW50GAIgASgBEg8KB21lc3NhZ2UYAyABKAkiUgoLUnVubmluZ1N0ZXASDQoFdG9rZW4YASABKAYSDAoEbmFtZRgCIAEoCRISCgp0cnlfbnVtYmVyGAMgASgFEhIKCmxhc3RfZXJyb3IYBCABKAkiPgoGT3V0cHV0Eg0KBXRva2VuGAEgASgGEiUKBWl0ZW1zGAIgAygLMhYucmVwYXJ0by52MS5PdXRwdXRJdGVtIioKCU91dHB1dEFjaxINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKAQi6AEKBFNhdmUSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgNEh8KBXN0ZXBzGAMgAygLMhAucmVwYXJ0by52MS5TdGVwEiMKCGNoaWxkcmVuGAQgAygLMhEucmVwYXJ0by52MS5DaGlsZBIhCgR3YWl0GAUgASgLMhMucmVwYXJ0by52MS5TdXNwZW5kEg8KB2pvdXJuYWwYBiABKAwSJAoHcmVjZWl2ZRgHIAEoCzITLnJlcGFydG8udjEuUmVjZWl2ZRIMCgRwYWdlGAggASgMEhMKC3RyYWNlcGFyZW50GAkgASgJIk0KB1JlY2VpdmUSDAoEbmFtZRgBIAEoCRIOCgZzaWduYWwYAiABKAkSDwoHb3Jfbm9uZRgDIAEoCBITCgtjbG9zZV9pbmJveBgEIAEoCCJKCgZTaWduYWwSDAoEbmFtZRgBIAEoCRIRCglzaWduYWxfaWQYAiABKAkSDQoFdmFsdWUYAyABKAwSEAoIdGFrZW5fYnkYBCABKAkiagoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgSEAoIcmVjZWl2ZWQYBiABKAgicwoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgSEwoLb21pdF9yZXN1bHQYBCABKAgSEAoIb25fYWJvcnQYBSABKAginQIKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQSDwoHZGlnZXN0cxgHIAMoBhIfCgVzdGVwcxgIIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCgdzaWduYWxzGAkgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGAogASgMEg8KB3dhcm5pbmcYCyABKAkiXgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAxIOCgZzaWduYWwYBSABKAkiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -61,6 +61,13 @@ export type WorkRequest = Message<"reparto.v1.WorkRequest"> & {
    * @generated from field: repeated reparto.v1.Output output = 7;
    */
   output: Output[];
+
+  /**
+   * Handled before `task_results`. At most one for each assignment.
+   *
+   * @generated from field: repeated reparto.v1.RunningStep running_steps = 8;
+   */
+  runningSteps: RunningStep[];
 };
 
 /**
@@ -265,6 +272,14 @@ export type Register = Message<"reparto.v1.Register"> & {
    * @generated from field: bool stops_elsewhere = 20;
    */
   stopsElsewhere: boolean;
+
+  /**
+   * The worker knows PAGES, which SIGNALS need too. Only such workers get a task that has saved more than
+   * fits into its assignment.
+   *
+   * @generated from field: bool pages = 15;
+   */
+  pages: boolean;
 };
 
 /**
@@ -394,6 +409,18 @@ export type Ack = Message<"reparto.v1.Ack"> & {
    * @generated from field: bool journals = 11;
    */
   journals: boolean;
+
+  /**
+   * What else the balancer knows. It ignores a field of a missing feature, so refuse the handler's call with
+   * FEATURE_MISSING. Each is also in GetServerInfoResponse.features, once all balancers of a store have it.
+   *
+   *   signals      SIGNALS
+   *   clean-up     Child.on_abort
+   *   omit-result  Child.omit_result
+   *
+   * @generated from field: repeated string features = 12;
+   */
+  features: string[];
 };
 
 /**
@@ -583,6 +610,27 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
    * @generated from field: repeated bytes journal = 18;
    */
   journal: Uint8Array[];
+
+  /**
+   * RetryTask has removed names since the last of these records; see JOURNAL.
+   *
+   * @generated from field: bool journal_outdated = 19;
+   */
+  journalOutdated: boolean;
+
+  /**
+   * The signals that the receives among `steps` have taken, oldest first.
+   *
+   * @generated from field: repeated reparto.v1.Signal signals = 20;
+   */
+  signals: Signal[];
+
+  /**
+   * Not empty: more `steps`, `inputs` or `signals` follow; see PAGES.
+   *
+   * @generated from field: bytes next_page = 21;
+   */
+  nextPage: Uint8Array;
 };
 
 /**
@@ -714,6 +762,47 @@ export const ProgressSchema: GenMessage<Progress> = /*@__PURE__*/
   messageDesc(file_reparto_v1_worker, 8);
 
 /**
+ * RunningStep names the step that a handler is in, for GetTask and ExplainTask. Send it once a step has run for
+ * 200 ms or begins another try, and again when it has ended. Of several steps, name the one that began first.
+ *
+ * @generated from message reparto.v1.RunningStep
+ */
+export type RunningStep = Message<"reparto.v1.RunningStep"> & {
+  /**
+   * @generated from field: fixed64 token = 1;
+   */
+  token: bigint;
+
+  /**
+   * Empty: no step runs.
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * From 1.
+   *
+   * @generated from field: int32 try_number = 3;
+   */
+  tryNumber: number;
+
+  /**
+   * The error of the try before. At most 1024 bytes; the rest is cut.
+   *
+   * @generated from field: string last_error = 4;
+   */
+  lastError: string;
+};
+
+/**
+ * Describes the message reparto.v1.RunningStep.
+ * Use `create(RunningStepSchema)` to create a new message.
+ */
+export const RunningStepSchema: GenMessage<RunningStep> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 9);
+
+/**
  * Output is consecutive items of one assignment.
  *
  * @generated from message reparto.v1.Output
@@ -735,7 +824,7 @@ export type Output = Message<"reparto.v1.Output"> & {
  * Use `create(OutputSchema)` to create a new message.
  */
 export const OutputSchema: GenMessage<Output> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 9);
+  messageDesc(file_reparto_v1_worker, 10);
 
 /**
  * OutputAck lets the worker delete the items of an assignment up to `number`.
@@ -759,12 +848,13 @@ export type OutputAck = Message<"reparto.v1.OutputAck"> & {
  * Use `create(OutputAckSchema)` to create a new message.
  */
 export const OutputAckSchema: GenMessage<OutputAck> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 10);
+  messageDesc(file_reparto_v1_worker, 11);
 
 /**
  * Save is one request of a running handler; see STEPS. A task has at most 10,000 names, each of 1 to
  * 128 bytes without control characters. Its payload, its steps and the results of its children
- * together have at most `max_payload_bytes`.
+ * together have at most `max_payload_bytes`. With Register.pages, that limit is for each value, and steps, results
+ * and signals together have at most 64 MiB, or `max_payload_bytes` if that is more.
  *
  * @generated from message reparto.v1.Save
  */
@@ -803,6 +893,29 @@ export type Save = Message<"reparto.v1.Save"> & {
    * @generated from field: bytes journal = 6;
    */
   journal: Uint8Array;
+
+  /**
+   * Applied after `steps`; see SIGNALS. Not beside `children` or `wait`.
+   *
+   * @generated from field: reparto.v1.Receive receive = 7;
+   */
+  receive?: Receive;
+
+  /**
+   * The `next_page` of the assignment or of an answer; see PAGES. Such a save has nothing else.
+   *
+   * @generated from field: bytes page = 8;
+   */
+  page: Uint8Array;
+
+  /**
+   * The W3C traceparent of this attempt's span, if the assignment's metadata has none. The balancer keeps the
+   * first one that accompanies a new name. Later assignments and children have it in their metadata, so that the
+   * run is one trace.
+   *
+   * @generated from field: string traceparent = 9;
+   */
+  traceparent: string;
 };
 
 /**
@@ -810,7 +923,87 @@ export type Save = Message<"reparto.v1.Save"> & {
  * Use `create(SaveSchema)` to create a new message.
  */
 export const SaveSchema: GenMessage<Save> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 11);
+  messageDesc(file_reparto_v1_worker, 12);
+
+/**
+ * Receive takes signals from the task's inbox, and saves that under a name. A name that is saved takes no more.
+ *
+ * @generated from message reparto.v1.Receive
+ */
+export type Receive = Message<"reparto.v1.Receive"> & {
+  /**
+   * From the names of steps, sleeps and children.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Take the oldest unread signal of this name. Empty with `close_inbox`.
+   *
+   * @generated from field: string signal = 2;
+   */
+  signal: string;
+
+  /**
+   * Save the name also if there is no such signal.
+   *
+   * @generated from field: bool or_none = 3;
+   */
+  orNone: boolean;
+
+  /**
+   * Take all unread signals, which may be none, and refuse later ones with INBOX_CLOSED.
+   *
+   * @generated from field: bool close_inbox = 4;
+   */
+  closeInbox: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.Receive.
+ * Use `create(ReceiveSchema)` to create a new message.
+ */
+export const ReceiveSchema: GenMessage<Receive> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 13);
+
+/**
+ * Signal is a signal that a Receive has taken.
+ *
+ * @generated from message reparto.v1.Signal
+ */
+export type Signal = Message<"reparto.v1.Signal"> & {
+  /**
+   * As in SendSignalRequest.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string signal_id = 2;
+   */
+  signalId: string;
+
+  /**
+   * @generated from field: bytes value = 3;
+   */
+  value: Uint8Array;
+
+  /**
+   * Receive.name.
+   *
+   * @generated from field: string taken_by = 4;
+   */
+  takenBy: string;
+};
+
+/**
+ * Describes the message reparto.v1.Signal.
+ * Use `create(SignalSchema)` to create a new message.
+ */
+export const SignalSchema: GenMessage<Signal> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 14);
 
 /**
  * Step is a named value of a task.
@@ -848,6 +1041,13 @@ export type Step = Message<"reparto.v1.Step"> & {
    * @generated from field: bool slept = 5;
    */
   slept: boolean;
+
+  /**
+   * Only from the balancer: the name is that of a Receive, and has no value.
+   *
+   * @generated from field: bool received = 6;
+   */
+  received: boolean;
 };
 
 /**
@@ -855,7 +1055,7 @@ export type Step = Message<"reparto.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 12);
+  messageDesc(file_reparto_v1_worker, 15);
 
 /**
  * Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
@@ -883,6 +1083,23 @@ export type Child = Message<"reparto.v1.Child"> & {
    * @generated from field: bool detach = 3;
    */
   detach: boolean;
+
+  /**
+   * The parent gets the child's state and failure, but an empty result.
+   *
+   * @generated from field: bool omit_result = 4;
+   */
+  omitResult: boolean;
+
+  /**
+   * The child is a clean-up: it is detached, and runs once its parent has failed, was cancelled or has expired.
+   * Its only input is that outcome, without a result. If the parent succeeds, the clean-up is cancelled with
+   * PARENT_SUCCEEDED. Its time to live begins when the parent ends. The handler can't wait for it, and its task
+   * has neither `after` nor `manual`.
+   *
+   * @generated from field: bool on_abort = 5;
+   */
+  onAbort: boolean;
 };
 
 /**
@@ -890,7 +1107,7 @@ export type Child = Message<"reparto.v1.Child"> & {
  * Use `create(ChildSchema)` to create a new message.
  */
 export const ChildSchema: GenMessage<Child> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 13);
+  messageDesc(file_reparto_v1_worker, 16);
 
 /**
  * Saved answers a Save.
@@ -930,7 +1147,7 @@ export type Saved = Message<"reparto.v1.Saved"> & {
   ready: boolean;
 
   /**
-   * With `ready`: the awaited children that have their outcomes.
+   * With `ready`: the awaited children that have their outcomes. For a `page`: as in AssignTask.
    *
    * @generated from field: repeated reparto.v1.Input inputs = 6;
    */
@@ -943,6 +1160,32 @@ export type Saved = Message<"reparto.v1.Saved"> & {
    * @generated from field: repeated fixed64 digests = 7;
    */
   digests: bigint[];
+
+  /**
+   * For a `receive` that is saved: its name, and what it has taken. For a `page`: as in AssignTask.
+   *
+   * @generated from field: repeated reparto.v1.Step steps = 8;
+   */
+  steps: Step[];
+
+  /**
+   * @generated from field: repeated reparto.v1.Signal signals = 9;
+   */
+  signals: Signal[];
+
+  /**
+   * Not empty: the answer continues; see PAGES.
+   *
+   * @generated from field: bytes next_page = 10;
+   */
+  nextPage: Uint8Array;
+
+  /**
+   * For the worker's log, such as that the task expires before this wait ends.
+   *
+   * @generated from field: string warning = 11;
+   */
+  warning: string;
 };
 
 /**
@@ -950,10 +1193,10 @@ export type Saved = Message<"reparto.v1.Saved"> & {
  * Use `create(SavedSchema)` to create a new message.
  */
 export const SavedSchema: GenMessage<Saved> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 14);
+  messageDesc(file_reparto_v1_worker, 17);
 
 /**
- * Suspend is a wait, either for children or for a time.
+ * Suspend is a wait: for children, for a time or for a signal.
  *
  * @generated from message reparto.v1.Suspend
  */
@@ -981,6 +1224,13 @@ export type Suspend = Message<"reparto.v1.Suspend"> & {
    * @generated from field: int64 sleep_ms = 4;
    */
   sleepMs: bigint;
+
+  /**
+   * The wait is over while the inbox has an unread signal of this name. It takes none; see SIGNALS.
+   *
+   * @generated from field: string signal = 5;
+   */
+  signal: string;
 };
 
 /**
@@ -988,7 +1238,7 @@ export type Suspend = Message<"reparto.v1.Suspend"> & {
  * Use `create(SuspendSchema)` to create a new message.
  */
 export const SuspendSchema: GenMessage<Suspend> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 15);
+  messageDesc(file_reparto_v1_worker, 18);
 
 /**
  * CancelTask cancels an assignment.
@@ -1028,7 +1278,7 @@ export type CancelTask = Message<"reparto.v1.CancelTask"> & {
  * Use `create(CancelTaskSchema)` to create a new message.
  */
 export const CancelTaskSchema: GenMessage<CancelTask> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 16);
+  messageDesc(file_reparto_v1_worker, 19);
 
 /**
  * Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -1043,7 +1293,7 @@ export type Heartbeat = Message<"reparto.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 17);
+  messageDesc(file_reparto_v1_worker, 20);
 
 /**
  * Drain announces that its sender is leaving; see LEAVING.
@@ -1072,7 +1322,7 @@ export type Drain = Message<"reparto.v1.Drain"> & {
  * Use `create(DrainSchema)` to create a new message.
  */
 export const DrainSchema: GenMessage<Drain> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 18);
+  messageDesc(file_reparto_v1_worker, 21);
 
 /**
  * WorkerService is for workers: programs that run tasks. A worker connects to the
@@ -1150,6 +1400,26 @@ export const WorkerService: GenService<{
    *   counts 8 bytes more than it has. That is in addition to `max_payload_bytes`. A save above this limit
    *   gets JOURNAL_FULL, and the record of a result is dropped.
    * - Records may be missing: an older balancer or worker may have had the task in between.
+   * - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
+   *   Keep what the records say about the time before the first removed name, replace them with that, and give
+   *   the task back.
+   *
+   * TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
+   * NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
+   * NAME~retry/1. If that would be too long, NAME is replaced by the first 32 hex digits of its SHA-256.
+   *
+   * SIGNALS. With the feature `signals` in `ack`, a handler can take what TaskService.SendSignal has put into
+   * the task's inbox. The balancer chooses the signal, so each is taken once, in the order of arrival.
+   *
+   * - Send a save with `receive`. If the answer has its name among `steps`, the receive is saved, and what it has
+   *   taken is among `signals`. Each later assignment has both in the same way.
+   * - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
+   * - When the timeout is over, try once more with `or_none`, which always saves the name.
+   *
+   * PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
+   * a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and
+   * `signals` of the answer, until one has no `next_page`. Only then start the handler, or use the first answer.
+   * If a page is refused with `retry_after_ms`, ask again after that time.
    *
    * CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
    * may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

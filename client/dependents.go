@@ -11,6 +11,10 @@ type RetryOptions struct {
 	// Dependents also retries the tasks that are cancelled because of this one, directly or through
 	// others. The task itself may then have been retried before.
 	Dependents bool
+	// From is the name of a step, sleep, receive or child of the task. The task forgets it and all that it has
+	// saved after it, so its handler repeats these. An unknown name gets STEP_NOT_FOUND. A task with clean-ups
+	// can only be retried in this way, once they have ended; otherwise it gets CLEAN_UP_BEGUN.
+	From string
 }
 
 // Dependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of retried ones.
@@ -26,7 +30,8 @@ type Dependents struct {
 
 // RetryTaskWith is RetryTask with options. It also counts the task's dependents; nil if none was cancelled.
 func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (TaskInfo, *Dependents, error) {
-	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents})
+	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents, FromName: o.From}
+	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, req)
 	return infoOf(resp.GetTask()), addDependents(nil, resp.GetDependents()), err
 }
 

@@ -37,6 +37,8 @@ type TaskError struct {
 	// ErrorType is the type of the handler's error in the worker's language, such as KeyError or
 	// *fs.PathError; empty if it has none.
 	ErrorType string `json:",omitempty"`
+	// Step is the name of the handler's step, or other named call, whose error this is; empty if there is none.
+	Step string `json:",omitempty"`
 }
 
 func (e *TaskError) Error() string { return cmp.Or(e.Message, e.Reason, "the task failed") }

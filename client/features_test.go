@@ -259,6 +259,14 @@ var harmless = map[protoreflect.FullName]string{
 
 	"reparto.v1.Save.journal": journals, "reparto.v1.TaskResult.journal": journals, "reparto.v1.TaskResult.replaces_journal": journals,
 
+	"reparto.v1.Step.received":  "only the balancer sends it",
+	"reparto.v1.Register.pages": ability, "reparto.v1.Save.page": "it follows a next_page",
+	"reparto.v1.Save.receive": acknowledged, "reparto.v1.Suspend.signal": acknowledged,
+	"reparto.v1.Child.on_abort": acknowledged, "reparto.v1.Child.omit_result": acknowledged,
+	"reparto.v1.Save.traceparent": "the run then has several traces", "reparto.v1.WorkRequest.running_steps": "it is only shown",
+	"reparto.v1.Failure.step":    "the failure is complete without it",
+	"reparto.v1.OutputItem.step": "readers get the items as before", "reparto.v1.OutputItem.begins": "as step",
+
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",
 	"reparto.v1.GetTaskRequest.blobs": ability, "reparto.v1.WaitTaskRequest.blobs": ability, "reparto.v1.SubmitRequest.download_result": ability,
@@ -276,6 +284,8 @@ var harmless = map[protoreflect.FullName]string{
 }
 
 const ability = "it offers an ability, which the balancer need not use"
+
+const acknowledged = "the worker refuses the call unless Ack.features has its feature"
 
 const journals = "only sent if the balancer announces journals; without them a run behaves as it did"
 

@@ -56,11 +56,21 @@ type TaskInfo struct {
 	ParentID  string `json:"parent_id,omitempty"`
 	ChildName string `json:"child_name,omitempty"`
 	Detached  bool   `json:"detached,omitempty"`
+	// CleanUp means that the child runs only if its parent does not succeed; see worker.OnAbort.
+	CleanUp bool `json:"clean_up,omitempty"`
 	// HasSaves means that the handler has saved a step, slept or started a child. Only Get returns
 	// Children, and with WithSteps the Steps, oldest first.
 	HasSaves bool         `json:"has_saves,omitempty"`
 	Children []StateCount `json:"children,omitempty"`
 	Steps    []Step       `json:"steps,omitempty"`
+	// RunningStep is the step that the handler is in, if that takes some time. Only Get returns it.
+	RunningStep StepTry `json:"running_step,omitzero"`
+	// Signals are those that were sent to the task, oldest first; only Get with WithSteps returns them.
+	// UnreadSignals counts those that the handler has not taken. AwaitedSignals, only from Get, has the names
+	// of the signals for which the task is suspended.
+	Signals        []TaskSignal `json:"signals,omitempty"`
+	UnreadSignals  int          `json:"unread_signals,omitempty"`
+	AwaitedSignals []string     `json:"awaited_signals,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -162,6 +172,8 @@ type Explanation struct {
 	// WaitsFor names what keeps the task from its queue, such as "backoff", "children" or "turn". It is empty
 	// for a task that runs, or only waits for a slot or a limit.
 	WaitsFor Waits `json:"waits_for,omitempty"`
+	// RunningStep is as in TaskInfo.
+	RunningStep StepTry `json:"running_step,omitzero"`
 	// WorkersWithoutInputs is how many workers of the function are too old for the task's inputs.
 	WorkersWithoutInputs int `json:"workers_without_inputs,omitempty"`
 	// ScheduleID is the schedule that enqueued the task, and ScheduledTime the time of its tick
@@ -216,6 +228,7 @@ func failureOf(id string, f *pb.Failure, attempt int, worker string) *TaskError 
 	return &TaskError{
 		TaskID: id, Reason: f.GetReason(), Message: f.GetMessage(), Retry: f.GetRetry(), Attempt: attempt, WorkerID: worker,
 		RetryAfter: time.Duration(f.GetRetryAfterMs()) * time.Millisecond, Stack: f.GetStack(), ErrorType: f.GetErrorType(),
+		Step: f.GetStep(),
 	}
 }
 
@@ -241,6 +254,8 @@ func infoOf(t *pb.Task) TaskInfo {
 		Progress: progressOf(t.GetProgress()), Attempt: int(t.GetAttempt()), Started: convert.Time(t.GetStartTime()), PayloadPreview: t.GetPayloadPreview(),
 		Manual: t.GetManual(), ParentID: t.GetParentId(), ChildName: t.GetChildName(), Detached: t.GetDetached(),
 		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
+		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
+		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),
 	}
 	for _, a := range t.GetAttempts() {
 		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), AnsweredBy: a.GetAnsweredBy(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}
@@ -259,7 +274,7 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		FreeSlots: int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
 		Waiting: waitingOf(x.GetWaiting()), Cause: causeOf(x.GetCause()), WorkersWithoutInputs: int(x.GetWorkersWithoutInputs()),
-		WaitsFor: waitsOf(x.GetWaitsFor()),
-		Attempt:  int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
+		WaitsFor: waitsOf(x.GetWaitsFor()), RunningStep: stepTryOf(x.GetRunningStep()),
+		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
 	}
 }

@@ -32,7 +32,9 @@ func needs(request any) (s feature.Set) {
 	case *pb.RescheduleTasksRequest:
 		return feature.Reschedule | filterNeeds(r.GetFilter())
 	case *pb.RetryTaskRequest:
-		return feature.Dependents.If(r.GetIncludeDependents())
+		return feature.Dependents.If(r.GetIncludeDependents()) | feature.RetryFrom.If(r.GetFromName() != "")
+	case *pb.SendSignalRequest:
+		return feature.Signals
 	case *pb.RetryTasksRequest:
 		return feature.Dependents.If(r.GetIncludeDependents()) | filterNeeds(r.GetFilter())
 	case interface{ GetFilter() *pb.TaskFilter }:

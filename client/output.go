@@ -20,7 +20,7 @@ const (
 	OutputData     OutputKind = "data"
 	OutputLog      OutputKind = "log"
 	OutputProgress OutputKind = "progress"
-	// OutputNotice has no content, only Restarted or Skipped.
+	// OutputNotice has no content, only Restarted, RestartedStep or Skipped.
 	OutputNotice OutputKind = "notice"
 	// OutputEnd is the last item of a task that has its outcome.
 	OutputEnd OutputKind = "end"
@@ -47,10 +47,15 @@ type OutputItem struct {
 	Data     []byte
 	Line     string
 	Progress Progress
+	// Step is the innermost step whose function has sent Data; empty outside steps.
+	Step string
 	// Task is the task with its outcome, for OutputEnd. A large result needs Wait.
 	Task *TaskInfo
 	// Restarted means that another attempt begins here: discard what was built from earlier items.
 	Restarted bool
+	// RestartedStep, unless empty, is a step that runs again from here: discard what was built from the earlier
+	// items with this Step.
+	RestartedStep string
 	// Skipped is how many items, of any kind, are missing before this one: they were dropped, or
 	// are older than what the task keeps.
 	Skipped uint64
@@ -112,11 +117,11 @@ func (o OutputOptions) request(id string) (*pb.ReadOutputRequest, error) {
 
 // yieldItems yields the items of a response, and reports whether the loop goes on.
 func yieldItems(m *pb.ReadOutputResponse, yield func(OutputItem, error) bool) bool {
-	next := OutputItem{Restarted: m.GetRestarted(), Skipped: m.GetSkipped()}
+	next := OutputItem{Restarted: m.GetRestarted(), RestartedStep: m.GetRestartedStep(), Skipped: m.GetSkipped()}
 	for _, item := range m.GetItems() {
 		switch content := item.GetContent().(type) {
 		case *pb.OutputItem_Data:
-			next.Kind, next.Data = OutputData, content.Data
+			next.Kind, next.Data, next.Step = OutputData, content.Data, item.GetStep()
 		case *pb.OutputItem_Log:
 			next.Kind, next.Line = OutputLog, content.Log
 		case *pb.OutputItem_Progress:
@@ -133,7 +138,7 @@ func yieldItems(m *pb.ReadOutputResponse, yield func(OutputItem, error) bool) bo
 	next.Kind, next.Position = OutputNotice, m.GetPosition()
 	if t := m.GetTask(); t != nil {
 		next.Kind, next.Task = OutputEnd, new(infoOf(t))
-	} else if !next.Restarted && next.Skipped == 0 {
+	} else if !next.Restarted && next.RestartedStep == "" && next.Skipped == 0 {
 		return true
 	}
 	return yield(next, nil)

@@ -8,13 +8,13 @@ import (
 	"reparto/internal/wire/convert"
 )
 
-// WithSteps makes Get return what the task's handler has saved. The values come only together with
-// WithPayload.
+// WithSteps makes Get return what the task's handler has saved, and its signals. The values come only
+// together with WithPayload.
 func WithSteps() GetOption {
 	return func(o *getOptions) { o.steps = true }
 }
 
-// Step is a step, a checkpoint or a sleep that a handler has saved.
+// Step is a step, a checkpoint, a sleep or a receive that a handler has saved.
 type Step struct {
 	Name string   `json:"name"`
 	Kind StepKind `json:"kind"`
@@ -35,7 +35,22 @@ const (
 	KindStep       StepKind = "STEP"
 	KindCheckpoint StepKind = "CHECKPOINT"
 	KindSleep      StepKind = "SLEEP"
+	KindReceive    StepKind = "RECEIVE" // what it has taken is in TaskInfo.Signals
+	KindCloseInbox StepKind = "CLOSE_INBOX"
 )
+
+// StepTry is a try of a step that has not ended. The zero value means that there is none.
+type StepTry struct {
+	Name string `json:"name"`
+	// Number is that of the try, from 1.
+	Number int `json:"try_number"`
+	// LastError is the error of the try before, if the caller may see it.
+	LastError string `json:"last_error,omitempty"`
+}
+
+func stepTryOf(t *pb.StepTry) StepTry {
+	return StepTry{Name: t.GetName(), Number: int(t.GetTryNumber()), LastError: t.GetLastError()}
+}
 
 // StateCount is a number of tasks in one state.
 type StateCount struct {

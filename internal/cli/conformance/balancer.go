@@ -40,6 +40,8 @@ type balancer struct {
 	waits       []*unary[pb.WaitTaskRequest, pb.WaitTaskResponse]
 	answers     []*unary[pb.AnswerTaskRequest, pb.AnswerTaskResponse]
 	reschedules []*unary[pb.RescheduleTaskRequest, pb.RescheduleTaskResponse]
+	signals     []*unary[pb.SendSignalRequest, pb.SendSignalResponse]
+	retries     []*unary[pb.RetryTaskRequest, pb.RetryTaskResponse]
 	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch

@@ -95,14 +95,15 @@ type session struct {
 	ack      *pb.Ack
 	accepted bool
 
-	register   *pb.Register
-	results    map[uint64]*pb.TaskResult
-	progress   []*pb.Progress
-	output     map[uint64][]*pb.OutputItem // by token
-	saves      []*pb.Save                  // that the row has not taken yet
-	heartbeats int
-	draining   bool
-	lastFrame  time.Time
+	register     *pb.Register
+	results      map[uint64]*pb.TaskResult
+	progress     []*pb.Progress
+	output       map[uint64][]*pb.OutputItem // by token
+	saves        []*pb.Save                  // that the row has not taken yet
+	runningSteps map[uint64]*pb.RunningStep  // the last report, by token
+	heartbeats   int
+	draining     bool
+	lastFrame    time.Time
 }
 
 // registration waits for the worker's next stream and its first frame.
@@ -112,6 +113,7 @@ func (x *scene) registration() *session {
 		ReconnectWindowMs: 1000, ClaimWindowMs: 400, // short, so that the worker's backoff is
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxFrameTasks: 256},
 	}}
+	s.runningSteps = map[uint64]*pb.RunningStep{}
 	s.read(s.record)
 	s.until("register", func() bool { return s.register != nil })
 	equal(x, "worker_id", s.register.WorkerId, workerID)
@@ -138,6 +140,9 @@ func (s *session) record(f *pb.WorkRequest) {
 	x.check(len(f.Saves) == 0 || s.ack.Saves, "the worker sent a save without ack.saves")
 	s.saves = append(s.saves, f.Saves...)
 	s.progress = append(s.progress, f.Progress...)
+	for _, step := range f.GetRunningSteps() {
+		s.runningSteps[step.GetToken()] = step
+	}
 	s.draining = s.draining || f.Drain != nil
 	if f.Heartbeat != nil {
 		s.heartbeats++

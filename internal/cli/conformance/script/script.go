@@ -50,6 +50,9 @@ type Call struct {
 	Follow      bool              `json:"follow,omitempty"`
 	Manual      bool              `json:"manual,omitempty"`
 	Reason      string            `json:"reason,omitempty"`
+	Signal      string            `json:"signal,omitempty"`
+	SignalID    string            `json:"signal_id,omitempty"`
+	From        string            `json:"from,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.
@@ -63,32 +66,42 @@ type Action struct {
 	File    string `json:"file,omitempty"`
 	Size    int    `json:"size,omitempty"`
 	Hang    bool   `json:"hang,omitempty"`
-	// Calls are those of the action run. Only they have Name and Swallow.
-	Calls   []Action `json:"calls,omitempty"`
-	Name    string   `json:"name,omitempty"`
-	Swallow bool     `json:"swallow,omitempty"`
+	// Calls are those of the action run, or of a step. Only they have the fields below.
+	Calls      []Action `json:"calls,omitempty"`
+	Name       string   `json:"name,omitempty"`
+	Swallow    bool     `json:"swallow,omitempty"`
+	Catch      bool     `json:"catch,omitempty"`
+	TimeoutMs  int64    `json:"timeout_ms,omitempty"`
+	Attempts   int      `json:"attempts,omitempty"`
+	BackoffMs  int64    `json:"backoff_ms,omitempty"`
+	Signal     string   `json:"signal,omitempty"`
+	OmitResult bool     `json:"omit_result,omitempty"`
+	Manual     bool     `json:"manual,omitempty"`
+	JSON       bool     `json:"json,omitempty"`
 }
 
 // Event is a report from the driver to the runner.
 type Event struct {
-	Ev           string            `json:"ev"`
-	SDK          string            `json:"sdk,omitempty"`
-	Features     []string          `json:"features,omitempty"`
-	Skips        map[string]string `json:"skips,omitempty"`
-	Task         string            `json:"task,omitempty"`
-	Attempt      int               `json:"attempt,omitempty"`
-	Cause        string            `json:"cause,omitempty"`
-	Error        string            `json:"error,omitempty"`
-	Call         int               `json:"call,omitempty"`
-	Result       string            `json:"result,omitempty"`
-	Kind         string            `json:"kind,omitempty"`
-	Code         int               `json:"code,omitempty"`
-	Reason       string            `json:"reason,omitempty"`
-	Message      string            `json:"message,omitempty"`
-	RetryAfterMs float64           `json:"retry_after_ms,omitempty"`
-	N            float64           `json:"n,omitempty"`
-	Position     string            `json:"position,omitempty"`
-	Text         string            `json:"text,omitempty"`
-	Restarted    bool              `json:"restarted,omitempty"`
-	Skipped      int               `json:"skipped,omitempty"`
+	Ev            string            `json:"ev"`
+	SDK           string            `json:"sdk,omitempty"`
+	Features      []string          `json:"features,omitempty"`
+	Skips         map[string]string `json:"skips,omitempty"`
+	Task          string            `json:"task,omitempty"`
+	Attempt       int               `json:"attempt,omitempty"`
+	Cause         string            `json:"cause,omitempty"`
+	Error         string            `json:"error,omitempty"`
+	Call          int               `json:"call,omitempty"`
+	Result        string            `json:"result,omitempty"`
+	Kind          string            `json:"kind,omitempty"`
+	Code          int               `json:"code,omitempty"`
+	Reason        string            `json:"reason,omitempty"`
+	Message       string            `json:"message,omitempty"`
+	RetryAfterMs  float64           `json:"retry_after_ms,omitempty"`
+	N             float64           `json:"n,omitempty"`
+	Position      string            `json:"position,omitempty"`
+	Text          string            `json:"text,omitempty"`
+	Restarted     bool              `json:"restarted,omitempty"`
+	Skipped       int               `json:"skipped,omitempty"`
+	Step          string            `json:"step,omitempty"`
+	RestartedStep string            `json:"restarted_step,omitempty"`
 }

@@ -1,0 +1,96 @@
+package conformance
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli/conformance/script"
+)
+
+var cleanUpRows = []Row{
+	{
+		"clean-up/on-abort",
+		"A clean-up is a child with `on_abort`. It is sent once, and the handler does not wait for it.",
+		may | announced, cleanUpIsRegistered,
+	},
+	{
+		"clean-up/older-balancer",
+		"Without `clean-up` in `ack`, it fails with FEATURE_MISSING.",
+		may | announced, func(x *scene) { x.refusedByName(release) },
+	},
+	{
+		"clean-up/journal-outdated",
+		"With `journal_outdated` the handler does not run. The journal is replaced, and keeps only the failures " +
+			"after which something began that the task still has.",
+		may | announced, outdatedJournalIsCut,
+	},
+	{
+		"clean-up/retry-from",
+		"A client retries a task from a name. A refusal is an error.",
+		may | announced, taskIsRetriedFromAName,
+	},
+	{
+		"clean-up/older-balancer-of-client",
+		"A balancer that does not announce `retry-from` gets no such call. It fails with FEATURE_MISSING.",
+		may | announced, func(x *scene) {
+			x.balancer.features = []string{"keys"}
+			x.connect()
+			x.refused(x.call("retry", "a", script.Call{From: "charge"}), codes.Unimplemented, reason.FeatureMissing)
+			equal(x, "the number of RetryTask calls", len(x.balancer.retries), 0)
+		},
+	},
+}
+
+var release = script.Action{Do: "on_abort", Name: "release", Value: "order"}
+
+func cleanUpIsRegistered(x *scene) {
+	r := x.currentWorker().newRun(release, nap)
+	r.waits("sleep nap")
+	r.wake("nap")
+	r.returns("-,-")
+	equal(x, "the number of children", len(r.children), 1)
+	c, t := r.children[0], r.children[0].GetTask()
+	got := []string{c.GetName(), t.GetFunction(), string(t.GetPayload()) + t.GetText()}
+	equal(x, "the name, function and payload", got, []string{"release", "exam.child", "order"})
+	x.check(c.GetOnAbort() && t.GetAfter() == nil, "want on_abort without after, got {%v}", c)
+}
+
+func outdatedJournalIsCut(x *scene) {
+	r := x.currentWorker().newRun(
+		swallowed(failingStep("a")), stepCall("b", "two"), swallowed(failingStep("c")), stepCall("d", "four"),
+		failingStep("e"))
+	r.fails(declined)
+	r.wantRan("a", "b", "c", "d", "e")
+
+	r.saved.Steps = slices.DeleteFunc(r.saved.GetSteps(), func(s *pb.Step) bool { return s.GetName() == "d" })
+	r.saved.JournalOutdated = true
+	r.assign()
+	result := r.finish()
+	givenBack := r.s.failed(r.last, reason.Cancelled).GetRetry() && len(result.GetSuspend()) == 0
+	x.check(givenBack && result.GetReplacesJournal(), "want retry and replaces_journal, got {%v}", result)
+	r.wantRan()
+
+	r.saved.JournalOutdated = false
+	r.calls[0], r.calls[2] = swallowed(stepCall("a", "one")), swallowed(stepCall("c", "three"))
+	r.calls[4] = stepCall("e", "five")
+	r.returns("swallowed,two,three,four,five")
+	r.wantRan("c", "d", "e")
+}
+
+func taskIsRetriedFromAName(x *scene) {
+	x.balancer.features = []string{"retry-from"}
+	x.connect()
+	c := x.call("retry", "a", script.Call{From: "charge"})
+	retry := next(x, "RetryTask", &x.balancer.retries)
+	equal(x, "the id and name", []string{retry.request.GetTaskId(), retry.request.GetFromName()}, []string{"a", "charge"})
+	retry.end(x.refusal(codes.FailedPrecondition, reason.StepNotFound))
+	x.refused(c, codes.FailedPrecondition, reason.StepNotFound)
+}
+
+func (s services) RetryTask(ctx context.Context, q *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
+	return serveUnary(ctx, s.x, &s.x.balancer.retries, q)
+}

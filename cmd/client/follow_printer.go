@@ -69,7 +69,13 @@ func (p *outputPrinter) print(item *client.OutputItem) error {
 		return p.printJSON(item)
 	}
 	p.hideBar()
-	if item.Restarted {
+	if step := item.RestartedStep; step != "" {
+		p.endLine()
+		if item.Restarted {
+			p.digest.Reset()
+		}
+		p.printLine(p.c.stderr, "[the step "+withoutControls(step, "")+" runs again; its output above is from an earlier try]")
+	} else if item.Restarted {
 		p.endLine()
 		p.digest.Reset()
 		p.bar = ""
@@ -168,10 +174,14 @@ type itemObject struct {
 	Restarted bool              `json:"restarted"`
 	Skipped   uint64            `json:"skipped"`
 	Task      *client.TaskInfo  `json:"task"`
+	// Step has sent the data, and RestartedStep runs again from here.
+	Step          string `json:"step,omitempty"`
+	RestartedStep string `json:"restarted_step,omitempty"`
 }
 
 func (p *outputPrinter) printJSON(item *client.OutputItem) error {
 	o := itemObject{Kind: item.Kind, Position: item.Position, Attempt: item.Attempt, Restarted: item.Restarted, Skipped: item.Skipped, Task: item.Task}
+	o.Step, o.RestartedStep = item.Step, item.RestartedStep
 	switch {
 	case item.Kind == client.OutputData && utf8.Valid(item.Data):
 		o.Text = new(string(item.Data))

@@ -50,6 +50,7 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 			return err
 		}
 		o.reader, o.owner = s.backend.OpenOutput(o.id, selected), r.Owner
+		o.resumed = selected.After != output.Position{}
 		defer o.reader.Close()
 		return o.run(ctx, r, req.GetFollow())
 	})
@@ -132,6 +133,9 @@ type outputStream struct {
 	// attempt and firstSave are those of the task as it was last seen.
 	attempt, firstSave int
 	position           string // that of the last response
+	// history has the steps of the client's data. While resumed is set, it lacks those from before this call.
+	history output.History
+	resumed bool
 }
 
 // run sends the output. r is the task's present state.
@@ -165,25 +169,30 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		from := o.reader.Position()
 		b, ok, err := o.reader.Next(ctx)
 		if err != nil {
-			if _, store := errors.AsType[*dispatch.StoreError](err); !store && ctx.Err() == nil {
-				err = &dispatch.StoreError{Cause: err}
-			}
-			return failed(ctx, o.s.log.log, err)
+			return o.readFailed(ctx, err)
 		}
 		if !ok {
-			return o.rest()
+			return o.rest(ctx)
 		}
 		if b.Restarted {
 			if b.Restarted, err = o.restarts(ctx, int(from.Attempt)); err != nil {
 				return failed(ctx, o.s.log.log, err)
 			}
 		}
+		if o.resumed && !b.Restarted && b.Begins() != "" {
+			o.reader.Rewind(from)
+			if err := o.readHistory(ctx, b.Items[0].Position); err != nil {
+				return err
+			}
+			continue
+		}
 		// A few lines fit into what the stream has anyway.
 		encoded := output.MemoryBytes(b.Items)
 		need := max(streamBytes-fewBytes+o.queued+o.reader.Buffered()+encoded+len(b.Items)*itemBytes, streamBytes)
+		need += o.history.Bytes()
 		if o.held.Resize(need) != nil {
 			o.reader.Rewind(from)
-			if err := o.rest(); err != nil {
+			if err := o.rest(ctx); err != nil {
 				return err
 			}
 			if err := pace(ctx, o.held, need); err != nil {
@@ -191,23 +200,19 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 			}
 			continue
 		}
-		if err := o.put(&pb.ReadOutputResponse{Items: itemsToWire(b.Items), Restarted: b.Restarted, Skipped: b.Skipped}); err != nil {
+		if err := o.put(o.responseOf(b)); err != nil {
 			return err
 		}
 		o.queued = encoded
 	}
 }
 
-// restarts reports whether the attempt after the given one begins anew, and not after saved steps.
-func (o *outputStream) restarts(ctx context.Context, attempt int) (bool, error) {
-	if o.firstSave == 0 && o.attempt <= attempt { // its items have come before the change of the task
-		r, err := o.s.backend.Task(ctx, o.id)
-		if err != nil {
-			return false, err
-		}
-		o.attempt, o.firstSave = r.LastAttempt().Number, r.Run().FirstSave
+// readFailed returns the error of the call after one of a cursor.
+func (o *outputStream) readFailed(ctx context.Context, err error) error {
+	if _, store := errors.AsType[*dispatch.StoreError](err); !store && ctx.Err() == nil {
+		err = &dispatch.StoreError{Cause: err}
 	}
-	return o.firstSave == 0 || 0 < attempt && attempt < o.firstSave, nil
+	return failed(ctx, o.s.log.log, err)
 }
 
 // sendWindow is how many bytes gRPC queues for a stream before a send blocks.
@@ -215,14 +220,14 @@ const sendWindow = 64 << 10
 
 // rest gives back the memory for responses. A large one may still be queued for the client; an empty one
 // can only be sent once that has gone.
-func (o *outputStream) rest() error {
+func (o *outputStream) rest(ctx context.Context) error {
 	if o.queued > sendWindow {
 		if err := o.put(&pb.ReadOutputResponse{}); err != nil {
 			return err
 		}
 	}
 	o.queued = 0
-	return o.held.Resize(streamBytes)
+	return pace(ctx, o.held, streamBytes+o.history.Bytes())
 }
 
 // wait blocks until there may be further items. It returns the task if that has changed.
@@ -319,6 +324,7 @@ func itemsToWire(items []output.Item) []*pb.OutputItem {
 			to.Content = &pb.OutputItem_Progress{Progress: progressToWire(it)}
 		default:
 			to.Content = &pb.OutputItem_Data{Data: it.Body}
+			to.Step, to.Begins = it.Step, it.Begins
 		}
 	}
 	return list

@@ -43,8 +43,9 @@ func (t *tail) add(more []byte) {
 // copy of the one before, so it reads only the new items.
 type outputTails struct {
 	position string
-	// log has the lines of all attempts, data that of the last one.
-	log, data tail
+	// log has the lines of all attempts, data that which still counts.
+	log  tail
+	data stepTail
 	// logAttempt is the attempt of the last line, and skipped the number of missing items.
 	logAttempt int32
 	skipped    uint64
@@ -53,12 +54,13 @@ type outputTails struct {
 // add takes a response. heading is the format of the line above the log of a later attempt.
 func (o *outputTails) add(resp *pb.ReadOutputResponse, heading string) {
 	if resp.GetRestarted() {
-		o.data = tail{}
+		o.data = stepTail{}
 	}
+	o.data.discard(resp.GetRestartedStep())
 	for _, item := range resp.GetItems() {
 		switch c := item.GetContent().(type) {
 		case *pb.OutputItem_Data:
-			o.data.add(c.Data)
+			o.data.add(item.GetStep(), c.Data)
 		case *pb.OutputItem_Log:
 			if item.GetAttempt() != o.logAttempt && item.GetAttempt() > 1 {
 				o.log.add(fmt.Appendf(nil, heading, item.GetAttempt()))
@@ -106,6 +108,7 @@ func (p *page) output(id string) (d outputData) {
 	if last := p.earlier; last != nil {
 		o = *last
 		o.log.bytes, o.data.bytes = slices.Clip(o.log.bytes), slices.Clip(o.data.bytes) // other viewers continue it too
+		o.data.steps = slices.Clone(o.data.steps)
 	}
 	heading := "── " + p.T["Attempt"] + " %d ──\n"
 	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, After: o.position}, func(resp *pb.ReadOutputResponse) { o.add(resp, heading) })
@@ -142,18 +145,21 @@ func dataText(data []byte) string {
 	return clean(string(text))
 }
 
-// downloadOutput sends all that a task keeps of its log, or of the data of its last attempt.
+// downloadOutput sends all that a task keeps of its log, or of the data that still counts.
 func (p *page) downloadOutput(w http.ResponseWriter, id, part string) {
 	kind := pb.OutputKind_OUTPUT_KIND_DATA
 	if part == "log" {
 		kind = pb.OutputKind_OUTPUT_KIND_LOG
 	}
 	var content []byte
+	var steps stepSpans
 	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, Kinds: []pb.OutputKind{kind}}, func(resp *pb.ReadOutputResponse) {
 		if resp.GetRestarted() && part != "log" {
-			content = nil
+			content, steps = nil, nil
 		}
+		content = steps.discard(content, resp.GetRestartedStep())
 		for _, item := range resp.GetItems() {
+			steps.add(item.GetStep(), len(item.GetData()))
 			if content = append(content, item.GetData()...); part == "log" {
 				content = append(append(content, item.GetLog()...), '\n')
 			}

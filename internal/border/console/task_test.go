@@ -71,3 +71,18 @@ func TestOutputTails_LongOutputOfTwoAttempts_KeepTheEnd(t *testing.T) {
 		t.Errorf("the log is %q, the data %.50q", log, text)
 	}
 }
+
+func TestOutputTails_StepRunsAgain_DropOnlyItsData(t *testing.T) {
+	data := func(step, text string) *pb.OutputItem {
+		return &pb.OutputItem{Step: step, Content: &pb.OutputItem_Data{Data: []byte(text)}}
+	}
+	var o outputTails
+	o.add(&pb.ReadOutputResponse{Items: []*pb.OutputItem{
+		data("b", "cut"), data("a", strings.Repeat("x", maxTail)), data("b", "1"), data("a", "x"), data("", "2"),
+	}}, "")
+	o.add(&pb.ReadOutputResponse{RestartedStep: "a", Items: []*pb.OutputItem{data("a", "3")}}, "")
+	o.add(&pb.ReadOutputResponse{RestartedStep: "b", Items: []*pb.OutputItem{data("b", "4")}}, "")
+	if got := string(o.data.bytes); got != "234" {
+		t.Errorf("the data is %.50q", got)
+	}
+}

@@ -51,6 +51,7 @@ func itemFromWire(from *pb.OutputItem) (it output.Item) {
 	case *pb.OutputItem_Data:
 		if len(c.Data) <= output.MaxItem {
 			it.Kind, it.Body = output.Data, bytes.Clone(c.Data) // it may be part of a large frame
+			it.SetStep(from.GetStep(), from.GetBegins())
 		}
 	case *pb.OutputItem_Log:
 		it.Kind, it.Body = output.Log, []byte(api.Cut(c.Log, output.MaxItem))

@@ -131,7 +131,8 @@ paths:
           description: |
             The ID of an event is its position, and its data is one line of JSON. The types are:
             data, with text, or with base64 if it is not UTF-8; log, with text; progress, with percent and message;
-            restarted, with the attempt that begins; skipped, with the number of missing items;
+            restarted_step, with a step that runs again, whose earlier data is void (data names its step in step);
+            restarted, with the attempt from which on all earlier data is void; skipped, with the number of missing items;
             task, the last one, with a TaskState; end, which says why the stream ends early.
           content: {text/event-stream: {schema: {type: string}}}
         "204": {description: The client has seen the outcome.}

@@ -63,9 +63,11 @@ func outputRequest(r *http.Request) (*pb.ReadOutputRequest, error) {
 type (
 	textEvent struct {
 		Text string `json:"text"`
+		Step string `json:"step,omitempty"`
 	}
 	bytesEvent struct {
 		Base64 []byte `json:"base64"`
+		Step   string `json:"step,omitempty"`
 	}
 	progressEvent struct {
 		Percent float64 `json:"percent"`
@@ -73,6 +75,7 @@ type (
 	}
 	restartedEvent struct {
 		Attempt json.Number `json:"attempt"`
+		Step    string      `json:"step,omitempty"`
 	}
 	skippedEvent struct {
 		Items uint64 `json:"items"`
@@ -93,13 +96,22 @@ func (s *events) output(m *pb.ReadOutputResponse) error {
 		s.seen = id
 	}
 	attempt, _, _ := strings.Cut(m.GetPosition(), ":")
-	if m.GetRestarted() {
-		add(attempt+":0", "restarted", restartedEvent{json.Number(attempt)})
+	beforeItems := m.GetPosition()
+	if items := m.GetItems(); len(items) > 0 {
+		beforeItems = attempt + ":" + strconv.FormatUint(items[0].GetNumber()-1, 10)
 	}
-	if n, items := m.GetSkipped(), m.GetItems(); n > 0 && len(items) > 0 {
-		add(attempt+":"+strconv.FormatUint(items[0].GetNumber()-1, 10), "skipped", skippedEvent{n})
-	} else if n > 0 {
-		add(m.GetPosition(), "skipped", skippedEvent{n})
+	restart := restartedEvent{json.Number(attempt), m.GetRestartedStep()}
+	if m.GetRestarted() && restart.Step == "" {
+		add(attempt+":0", "restarted", restart)
+	}
+	if n := m.GetSkipped(); n > 0 {
+		add(beforeItems, "skipped", skippedEvent{n})
+	}
+	if restart.Step != "" {
+		add(beforeItems, "restarted_step", restart)
+		if m.GetRestarted() {
+			add(beforeItems, "restarted", restart)
+		}
 	}
 	for _, it := range m.GetItems() {
 		name, data := itemEvent(it)
@@ -115,12 +127,12 @@ func (s *events) output(m *pb.ReadOutputResponse) error {
 func itemEvent(it *pb.OutputItem) (name string, data any) {
 	switch c := it.GetContent().(type) {
 	case *pb.OutputItem_Log:
-		return "log", textEvent{c.Log}
+		return "log", textEvent{Text: c.Log}
 	case *pb.OutputItem_Progress:
 		return "progress", progressEvent{c.Progress.GetPercent(), c.Progress.GetMessage()}
 	}
 	if !utf8.Valid(it.GetData()) {
-		return "data", bytesEvent{it.GetData()}
+		return "data", bytesEvent{it.GetData(), it.GetStep()}
 	}
-	return "data", textEvent{string(it.GetData())}
+	return "data", textEvent{string(it.GetData()), it.GetStep()}
 }

@@ -101,8 +101,10 @@ func (o *owner) fillOutput(m *linkpb.Results) {
 		out := &linkpb.Output{Token: token, Offer: f.share.offer.Id}
 		m.Output = append(m.Output, out)
 		for _, it := range f.transit.Unsent() {
-			out.Items = append(out.Items, &linkpb.OutputItem{Number: it.Number, Kind: uint32(it.Kind), Body: it.Body})
-			if items, size = items+1, size+len(it.Body); items == maxMessageItems || size >= dispatch.MaxFrameBytes {
+			out.Items = append(out.Items, &linkpb.OutputItem{
+				Number: it.Number, Kind: uint32(it.Kind), Body: it.Body, Step: it.Step, Begins: it.Begins,
+			})
+			if items, size = items+1, size+len(it.Body)+len(it.Step); items == maxMessageItems || size >= dispatch.MaxFrameBytes {
 				return
 			}
 		}
@@ -124,6 +126,7 @@ func outputFromWire(from *linkpb.Output) dispatch.Output {
 	for i, it := range from.Items {
 		if o.Items[i].Number = it.Number; it.Kind > uint32(output.Mark) && it.Kind <= uint32(output.Progress) && len(it.Body) <= output.MaxItem {
 			o.Items[i].Kind, o.Items[i].Body = output.Kind(it.Kind), bytes.Clone(it.Body) // it may be part of a large message
+			o.Items[i].SetStep(it.Step, it.Begins)
 		}
 	}
 	return o

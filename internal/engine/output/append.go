@@ -116,7 +116,7 @@ func (s *Streams) add(st *stream, it Item) {
 	}
 	st.tail = append(st.tail, it)
 	w.unwritten += it.storedBytes()
-	s.stats.Bytes += len(it.Body) + memoryOverhead
+	s.stats.Bytes += it.memoryBytes()
 }
 
 // admit counts an item of a task with this many unwritten bytes. It returns a Mark in its place if

@@ -7,6 +7,9 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"reparto/internal/core/task"
 )
 
 // MaxItem is the largest Body of an Item, in bytes.
@@ -84,7 +87,19 @@ func ParsePosition(text string) (Position, error) {
 type Item struct {
 	Position
 	Kind Kind
+	// Begins says that it is the first item of one call of Step's function. It is never set without Step.
+	Begins bool
+	// Step is the step of the handler that has sent it, or empty. Only Data has one.
+	Step string
 	Body []byte
+}
+
+// SetStep sets the step of an item of data, as a worker or a peer has named it. It ignores a name that no step
+// can have. The item does not keep name in memory.
+func (it *Item) SetStep(name string, begins bool) {
+	if it.Kind == Data && name != "" && len(name) <= task.MaxStepName && utf8.ValidString(name) {
+		it.Step, it.Begins = strings.Clone(name), begins
+	}
 }
 
 // percentBytes is the size of the percentage that begins the Body of a Progress.
@@ -107,7 +122,7 @@ func (it *Item) Progress() (percent float64, message string) {
 	return percent, string(it.Body[percentBytes:])
 }
 
-// The bytes that an item takes beside its Body: in a note, at most, and in memory.
+// The bytes that an item takes beside its Body and Step: in a note, at most, and in memory.
 const (
 	storedOverhead = 4
 	memoryOverhead = 64
@@ -115,10 +130,12 @@ const (
 
 func (it *Item) storedBytes() int { return len(it.Body) + storedOverhead }
 
+func (it *Item) memoryBytes() int { return len(it.Body) + len(it.Step) + memoryOverhead }
+
 // MemoryBytes returns the memory that items take.
 func MemoryBytes(items []Item) (n int) {
 	for i := range items {
-		n += len(items[i].Body) + memoryOverhead
+		n += items[i].memoryBytes()
 	}
 	return n
 }

@@ -82,10 +82,12 @@ func encode(items []Item) []byte {
 		size += items[i].storedBytes()
 	}
 	b := binary.AppendUvarint(append(make([]byte, 0, size), noteVersion), uint64(items[0].Attempt))
+	b, steps := appendSteps(b, items)
 	var before uint64
 	for i := range items {
 		it := &items[i]
-		b = binary.AppendUvarint(append(b, byte(it.Kind)), it.Number-before)
+		b = binary.AppendUvarint(b, headOf(it, steps))
+		b = binary.AppendUvarint(b, it.Number-before)
 		b = append(binary.AppendUvarint(b, uint64(len(it.Body))), it.Body...)
 		before = it.Number
 	}
@@ -103,14 +105,24 @@ func decode(items []Item, b []byte) ([]Item, error) {
 	number() // the version
 	attempt := number()
 	at := Position{Attempt: int32(min(attempt, math.MaxInt32))}
+	var steps []string
 	for len(b) > 0 && !bad {
-		kind := Kind(number() & math.MaxUint8)
+		head := number()
 		at.Number += number()
 		size := number()
 		if size > uint64(len(b)) {
 			return nil, errDamaged
 		}
-		items, b = append(items, Item{at, kind, b[:size:size]}), b[size:]
+		it := Item{Position: at, Kind: Kind(head & math.MaxUint8), Body: b[:size:size]}
+		b = b[size:]
+		if it.listsSteps() {
+			steps = decodeSteps(it.Body)
+			continue
+		}
+		if !it.setStoredStep(head, steps) {
+			return nil, errDamaged
+		}
+		items = append(items, it)
 	}
 	if bad {
 		return nil, errDamaged
@@ -140,3 +152,6 @@ func pageOf(id, from string) task.NoteQuery {
 
 // pageBytes is how much of a task's output is read at a time.
 const pageBytes = 256 << 10
+
+// PageMemory is about the memory that a Reader needs for a page, in bytes. Very small items need more.
+const PageMemory = 2 * pageBytes

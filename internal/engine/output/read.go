@@ -21,7 +21,7 @@ type Request struct {
 	Follow bool
 }
 
-// Batch is consecutive items of one attempt, without those of other kinds.
+// Batch is consecutive items of one attempt, without those of other kinds. Only the first may have Begins.
 type Batch struct {
 	Items []Item
 	// Restarted says that a later attempt begins with it.
@@ -153,7 +153,7 @@ func (r *Reader) batch() (b Batch) {
 		if it.Kind != Mark && missing > 0 {
 			missing--
 		}
-		if missing > 0 && len(b.Items) > 0 {
+		if (missing > 0 || it.Begins) && len(b.Items) > 0 {
 			break
 		}
 		b.Skipped, r.pos = b.Skipped+missing, it.Position

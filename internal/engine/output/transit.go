@@ -32,7 +32,7 @@ func (t *Transit) Add(worker Acker, token uint64, items []Item) {
 			continue
 		}
 		t.items, t.bytes = append(t.items, it), t.bytes+it.storedBytes()
-		t.s.stats.Bytes += len(it.Body) + memoryOverhead
+		t.s.stats.Bytes += it.memoryBytes()
 	}
 	if repeated && t.acked > 0 {
 		worker.AckOutput(token, t.acked)

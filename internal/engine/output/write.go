@@ -112,6 +112,9 @@ func (p *part) encode(noteBytes int) (notes []task.Note) {
 		n, bytes := 0, 0
 		for ; n < len(rest) && bytes < noteBytes && rest[n].Attempt == rest[0].Attempt; n++ {
 			bytes += rest[n].storedBytes()
+			if n == 0 || rest[n].Step != rest[n-1].Step {
+				bytes += len(rest[n].Step)
+			}
 		}
 		name, body := nameOf(rest[:n]), encode(rest[:n])
 		notes, p.added = append(notes, task.Note{Name: name.String(), Body: body}), append(p.added, indexedOf(name, body))

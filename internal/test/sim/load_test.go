@@ -318,19 +318,27 @@ func (b *batch) follow(s *story) {
 	}
 }
 
-// read reads output as the manual says: it discards its text when another attempt begins.
+// read reads output as the manual says: it discards its text when another attempt begins, and that of a step
+// which runs again.
 func (c *caller) read(s *story) {
 	var r reading
+	var kept []client.OutputItem
 	for item, err := range c.Output(c.w.ctx, s.id, client.OutputOptions{Follow: true}) {
 		if err != nil {
 			return
 		}
 		if item.Restarted {
-			r = reading{}
+			r, kept = reading{}, nil
 		}
-		r.text += strings.TrimSpace(string(item.Data))
+		if step := item.RestartedStep; step != "" {
+			kept = slices.DeleteFunc(kept, func(earlier client.OutputItem) bool { return earlier.Step == step })
+		}
+		kept = append(kept, item)
 		r.skipped += int(item.Skipped)
 		if item.Kind == client.OutputEnd {
+			for _, item := range kept {
+				r.text += strings.TrimSpace(string(item.Data))
+			}
 			r.task = *item.Task
 			c.w.history.locked(func() { s.readings = append(s.readings, r) })
 		}

@@ -178,9 +178,14 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 	}
 }
 
-// checkOutputOfRun: the output of a run has that of each saved step, and ends with that of its last attempt.
+// checkOutputOfRun: the output of a run has that of each saved step and of no other try of it, and ends with that of
+// its last attempt.
 func (f *findings) checkOutputOfRun(s *story, r reading, last string) {
 	lacks := func(c namedCall) bool { return c.kind == step && c.err == nil && !strings.Contains(r.text, c.value) }
+	repeats := func(c namedCall) bool { return c.kind == step && strings.Count(r.text, c.name+"@") > 1 }
+	if r.skipped == 0 && slices.ContainsFunc(s.calls, repeats) {
+		f.report(wholeOutput, []*story{s}, "a reader of the run has %q, with two tries of one step", r.text)
+	}
 	if r.skipped == 0 && (!strings.HasSuffix(r.text, last) || slices.ContainsFunc(s.calls, lacks)) {
 		f.report(wholeOutput, []*story{s}, "a reader of the run has %q, and was shown no gap", r.text)
 	}

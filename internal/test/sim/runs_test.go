@@ -171,6 +171,9 @@ func (r mover) stepBody(ctx context.Context, m move) (string, error) {
 		case !sleep(ctx, m.Takes):
 			return "", ctx.Err()
 		case r.attempt <= r.story.script.Retries:
+			if r.story.script.Items > 0 {
+				_ = worker.Emit(ctx, []byte(value)) // the step fails anyway
+			}
 			return "", worker.Retry(errors.New("the step has failed"), 0)
 		case r.story.script.Items > 0:
 			return value, worker.Emit(ctx, []byte(value))

@@ -40,7 +40,7 @@ func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *E
 // Connect registers, and claims the last assignment.
 func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	e.t.Helper()
-	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1}
+	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true}
 	if a := e.Task; a != nil {
 		r.Running = []*pb.RunningTask{{TaskId: a.GetTaskId(), Attempt: a.GetAttempt(), Token: a.GetToken()}}
 	}
@@ -101,7 +101,8 @@ func (e *Emitter) Frame(f *pb.WorkRequest) {
 }
 
 // Send sends items with the numbers from first on. A text that begins with "log " is a log line, one
-// such as "50% half" is progress, and any other is data.
+// such as "50% half" is progress, and any other is data. Data such as "s> text" is of the step s, and with "s>> text"
+// that step begins.
 func (e *Emitter) Send(first uint64, texts ...string) {
 	e.t.Helper()
 	o := &pb.Output{Token: e.Task.GetToken()}
@@ -112,6 +113,10 @@ func (e *Emitter) Send(first uint64, texts ...string) {
 			it.Content = &pb.OutputItem_Log{Log: line}
 		} else if percent, err := strconv.ParseFloat(number, 64); err == nil && message != "" {
 			it.Content = &pb.OutputItem_Progress{Progress: &pb.TaskProgress{Percent: percent, Message: message}}
+		}
+		if step, data, ok := strings.Cut(text, "> "); ok && it.GetData() != nil {
+			it.Step, it.Begins = strings.CutSuffix(step, ">")
+			it.Content = &pb.OutputItem_Data{Data: []byte(data)}
 		}
 		o.Items, first = append(o.Items, it), first+1
 	}
@@ -129,7 +134,7 @@ func (e *Emitter) Finish(items uint64, f *pb.Failure) {
 }
 
 // Transcript reads a call of ReadOutput as lines: "1:2 TEXT" with a text as in Emitter.Send,
-// "restarted", "skipped 3", the state of the finished task such as "SUCCEEDED", and "end".
+// "restarted", "restarted STEP", "skipped 3", the state of the finished task such as "SUCCEEDED", and "end".
 type Transcript struct {
 	// Position is that of the last response.
 	Position string
@@ -190,8 +195,16 @@ func linesOf(m *pb.ReadOutputResponse) (lines []string) {
 	if n := m.GetSkipped(); n > 0 {
 		lines = append(lines, fmt.Sprint("skipped ", n))
 	}
+	if step := m.GetRestartedStep(); step != "" {
+		lines = append(lines, "restarted "+step)
+	}
 	for _, it := range m.GetItems() {
 		text := string(it.GetData())
+		if it.GetBegins() {
+			text = it.GetStep() + ">> " + text
+		} else if it.GetStep() != "" {
+			text = it.GetStep() + "> " + text
+		}
 		switch c := it.GetContent().(type) {
 		case *pb.OutputItem_Log:
 			text = "log " + c.Log

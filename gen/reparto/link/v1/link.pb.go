@@ -1963,6 +1963,8 @@ type OutputItem struct {
 	Kind uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Progress is the percentage as a little-endian double, and then the message.
 	Body          []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
+	Step          string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	Begins        bool   `protobuf:"varint,5,opt,name=begins,proto3" json:"begins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2016,6 +2018,20 @@ func (x *OutputItem) GetBody() []byte {
 		return x.Body
 	}
 	return nil
+}
+
+func (x *OutputItem) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *OutputItem) GetBegins() bool {
+	if x != nil {
+		return x.Begins
+	}
+	return false
 }
 
 // OutputAck says that the owner has stored the items of a task up to `number`, or has dropped them.
@@ -2231,6 +2247,7 @@ type Failure struct {
 	// As in reparto.v1.Failure.
 	Stack         string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
 	ErrorType     string `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	Status        []byte `protobuf:"bytes,35,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2304,6 +2321,13 @@ func (x *Failure) GetStack() string {
 func (x *Failure) GetErrorType() string {
 	if x != nil {
 		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *Failure) GetStep() string {
+	if x != nil {
+		return x.Step
 	}
 	return ""
 }
@@ -2440,12 +2464,16 @@ func (x *Lost) GetCounted() bool {
 
 // Progress is how far a running task is.
 type Progress struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
-	Offer         uint32                 `protobuf:"varint,2,opt,name=offer,proto3" json:"offer,omitempty"`
-	Percent       float64                `protobuf:"fixed64,3,opt,name=percent,proto3" json:"percent,omitempty"`
-	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	WorkerId      string                 `protobuf:"bytes,5,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Token    uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Offer    uint32                 `protobuf:"varint,2,opt,name=offer,proto3" json:"offer,omitempty"`
+	Percent  float64                `protobuf:"fixed64,3,opt,name=percent,proto3" json:"percent,omitempty"`
+	Message  string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	WorkerId string                 `protobuf:"bytes,5,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	// As `name`, `try_number` and `last_error` of reparto.v1.RunningStep.
+	Step          string `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
+	StepTry       int32  `protobuf:"varint,7,opt,name=step_try,json=stepTry,proto3" json:"step_try,omitempty"`
+	StepError     string `protobuf:"bytes,8,opt,name=step_error,json=stepError,proto3" json:"step_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2511,6 +2539,27 @@ func (x *Progress) GetMessage() string {
 func (x *Progress) GetWorkerId() string {
 	if x != nil {
 		return x.WorkerId
+	}
+	return ""
+}
+
+func (x *Progress) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *Progress) GetStepTry() int32 {
+	if x != nil {
+		return x.StepTry
+	}
+	return 0
+}
+
+func (x *Progress) GetStepError() string {
+	if x != nil {
+		return x.StepError
 	}
 	return ""
 }
@@ -2956,12 +3005,14 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06Output\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x121\n" +
-	"\x05items\x18\x03 \x03(\v2\x1b.reparto.link.v1.OutputItemR\x05items\"L\n" +
+	"\x05items\x18\x03 \x03(\v2\x1b.reparto.link.v1.OutputItemR\x05items\"x\n" +
 	"\n" +
 	"OutputItem\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
-	"\x04body\x18\x03 \x01(\fR\x04body\"9\n" +
+	"\x04body\x18\x03 \x01(\fR\x04body\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x16\n" +
+	"\x06begins\x18\x05 \x01(\bR\x06begins\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb2\x04\n" +
@@ -2984,7 +3035,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -2992,7 +3043,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\x12\x14\n" +
 	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x1d\n" +
 	"\n" +
-	"error_type\x18\x06 \x01(\tR\terrorType\x12\x16\n" +
+	"error_type\x18\x06 \x01(\tR\terrorType\x12\x12\n" +
+	"\x04step\x18\a \x01(\tR\x04step\x12\x16\n" +
 	"\x06status\x18# \x01(\fR\x06status\"6\n" +
 	"\bReturned\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
@@ -3001,13 +3053,17 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x1b\n" +
 	"\tworker_id\x18\x03 \x01(\tR\bworkerId\x12\x18\n" +
-	"\acounted\x18\x04 \x01(\bR\acounted\"\x87\x01\n" +
+	"\acounted\x18\x04 \x01(\bR\acounted\"\xd5\x01\n" +
 	"\bProgress\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x18\n" +
 	"\apercent\x18\x03 \x01(\x01R\apercent\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1b\n" +
-	"\tworker_id\x18\x05 \x01(\tR\bworkerId\"g\n" +
+	"\tworker_id\x18\x05 \x01(\tR\bworkerId\x12\x12\n" +
+	"\x04step\x18\x06 \x01(\tR\x04step\x12\x19\n" +
+	"\bstep_try\x18\a \x01(\x05R\astepTry\x12\x1d\n" +
+	"\n" +
+	"step_error\x18\b \x01(\tR\tstepError\"g\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05offer\x18\x01 \x01(\rR\x05offer\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x05R\x04free\x12\x18\n" +

@@ -160,6 +160,7 @@ type failureObject struct {
 	RetryAfter int64  `json:"retry_after_ms,omitempty"`
 	Stack      string `json:"stack,omitempty"`
 	ErrorType  string `json:"error_type,omitempty"`
+	Step       string `json:"step,omitempty"`
 }
 
 // errorObject is why there is no result, as the API's Error. Without a code it repeats a failure.
@@ -199,7 +200,7 @@ func (p *printer) object(e *entry) *object {
 // cancelled or expired.
 func failureOf(err error) *failureObject {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok {
-		return &failureObject{failed.Reason, failed.Message, failed.Retry, failed.RetryAfter.Milliseconds(), failed.Stack, failed.ErrorType}
+		return &failureObject{failed.Reason, failed.Message, failed.Retry, failed.RetryAfter.Milliseconds(), failed.Stack, failed.ErrorType, failed.Step}
 	}
 	e := errorOf(err)
 	return &failureObject{Reason: e.Reason, Message: e.Message}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -36,6 +37,33 @@ func runFields(t *client.TaskInfo) (all [][2]string) {
 		all = append(all, [2]string{"children", strings.Join(counts, ", ")})
 	}
 	return all
+}
+
+// inStep begins the text of a failure with its step, which may be empty.
+func inStep(name string) string {
+	if name == "" {
+		return ""
+	}
+	return "step " + name + ": "
+}
+
+// stepTry formats the step that a handler is in.
+func (c *caller) stepTry(t client.StepTry) string {
+	text := t.Name
+	if t.Number > 1 {
+		text += fmt.Sprint(", try ", t.Number)
+	}
+	if t.LastError != "" {
+		text += ", after: " + t.LastError
+	}
+	return c.short(text, 300)
+}
+
+// noteFailedStep names the step of a task's failure on standard error. Programs read standard output.
+func (c *caller) noteFailedStep(err error) {
+	if failed, ok := errors.AsType[*client.TaskError](err); ok && failed.Step != "" {
+		c.notef("%s has failed in the step %s", clean(failed.TaskID), clean(failed.Step))
+	}
 }
 
 var stepColumns = []column{{head: "STEP", least: 12}, {head: "KIND"}, {head: "ATTEMPT", rank: 2}, {head: "STARTED", rank: 1}, {head: "TOOK"}, {head: "VALUE", least: 12}}

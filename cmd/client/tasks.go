@@ -146,6 +146,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	add("key", clean(t.Key), t.Key != "")
 	add("manual", "yes", t.Manual)
 	add("progress", progressText(t.Progress), t.Progress != nil)
+	add("in step", c.stepTry(t.RunningStep), t.RunningStep.Name != "")
 	add("may run", at(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
 	add("expires", at(t.ExpireAt), t.Finished.IsZero())
 	add("finished", at(t.Finished), !t.Finished.IsZero())
@@ -202,7 +203,7 @@ func (c *caller) failure(err error, most int) string {
 	if e.ErrorType != "" {
 		e.Message += " (" + e.ErrorType + ")"
 	}
-	return c.short(e.Reason+": "+e.Message, most)
+	return c.short(inStep(e.Step)+e.Reason+": "+e.Message, most)
 }
 
 // data formats bytes as text if they are UTF-8, and with their number.

@@ -131,6 +131,7 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		if details = f.GetReason(); f.GetMessage() != "" {
 			details += ": " + f.GetMessage()
 		}
+		details = inStep(f.GetStep()) + details
 	}
 	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, span(r.Length(t.now)), t.bars(r.Spans), t.short(details, 100)})
 	for i, below := range r.Rows {

@@ -36,7 +36,7 @@ func rowObjects(rows []*runs.Row) (all []rowObject) {
 			o.ID, o.Function, o.Name, o.After = n.ID, n.Function, n.Name, idsOfNodes(n.After)
 		}
 		if f := r.Failure; f != nil {
-			o.Failure = &failureObject{Reason: f.GetReason(), Message: f.GetMessage(), ErrorType: f.GetErrorType()}
+			o.Failure = &failureObject{Reason: f.GetReason(), Message: f.GetMessage(), ErrorType: f.GetErrorType(), Step: f.GetStep()}
 		}
 		all = append(all, o)
 	}

@@ -159,6 +159,7 @@ func (c *caller) outcome(id string, result []byte, failure error) (bool, error) 
 	}
 	if failure != nil {
 		c.printf("ERROR: %s\n", clean(failure.Error()))
+		c.noteFailedStep(failure)
 		return false, nil
 	}
 	if !bytes.HasSuffix(result, []byte("\n")) {

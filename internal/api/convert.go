@@ -128,7 +128,7 @@ func failureToWire(f *task.Failure) *pb.Failure {
 	if f == nil {
 		return nil
 	}
-	return &pb.Failure{Reason: Cut(f.Reason, task.MaxFailureReason), Message: Cut(f.Message, task.MaxFailureMessage), Retry: f.Retry, RetryAfterMs: f.RetryAfter.Milliseconds(), ErrorType: f.ErrorType}
+	return &pb.Failure{Reason: Cut(f.Reason, task.MaxFailureReason), Message: Cut(f.Message, task.MaxFailureMessage), Retry: f.Retry, RetryAfterMs: f.RetryAfter.Milliseconds(), ErrorType: f.ErrorType, Step: f.Step}
 }
 
 // KnownID returns a peer's task ID, or "" if it is too long to be valid.
@@ -163,6 +163,7 @@ func FailureFromWire(f *pb.Failure) *task.Failure {
 	return &task.Failure{
 		Reason: Cut(why, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
 		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()), Stack: f.GetStack(), ErrorType: f.GetErrorType(),
+		Step: f.GetStep(),
 	}
 }
 

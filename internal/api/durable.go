@@ -64,6 +64,7 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 		return nil, err
 	}
 	t.Progress = progress[r.ID]
+	t.RunningStep = s.runningStep(ctx, r)
 	if err := s.completeAfter(ctx, t, r); err != nil {
 		return nil, err
 	}

@@ -46,5 +46,8 @@ func explainBackoff(r *task.Record) string {
 	} else if f != nil && f.Reason != "" {
 		why = " with " + f.Reason
 	}
+	if f := last.Failure; f != nil {
+		why += inStep(f.Step)
+	}
 	return fmt.Sprintf("It waits until %s, after attempt %d failed%s.", clock(r.Due), last.Number, why)
 }

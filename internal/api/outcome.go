@@ -21,7 +21,7 @@ type Answer struct {
 func (a *Answer) Size() int {
 	n := len(a.Outcome.Result) + task.MetadataBytes(a.Outcome.Metadata)
 	if f := a.Outcome.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.ErrorType)
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.ErrorType) + len(f.Step)
 	}
 	return n
 }

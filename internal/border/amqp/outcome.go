@@ -26,6 +26,7 @@ type failure struct {
 	Message   string `json:"message"`
 	TaskID    string `json:"task_id"`
 	ErrorType string `json:"error_type,omitempty"`
+	Step      string `json:"step,omitempty"`
 }
 
 func reasonOf(err error) string {
@@ -55,7 +56,7 @@ func withoutResult(err error) bool {
 func failureOf(id string, err error) (f failure, ok bool) {
 	f = failure{State: string(client.Failed), Reason: reasonOf(err), Message: err.Error(), TaskID: id}
 	if t, failed := errors.AsType[*client.TaskError](err); failed {
-		f.Reason, f.ErrorType = t.Reason, t.ErrorType
+		f.Reason, f.ErrorType, f.Step = t.Reason, t.ErrorType, t.Step
 		return f, true
 	}
 	switch e, _ := errors.AsType[*client.Error](err); {

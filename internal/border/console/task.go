@@ -99,7 +99,7 @@ func (p *page) task() (any, error) {
 	p.Title, p.Subtitle = t.Function, t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
 	if t.Failure != nil {
-		d.Failure, d.NoRetry = &named{cause(t.Failure.Reason, t.Failure.ErrorType), clean(t.Failure.Message)}, p.noRetry(t)
+		d.Failure, d.NoRetry = &named{p.causeOf(t.Failure), clean(t.Failure.Message)}, p.noRetry(t)
 	}
 	d.Facts, d.Attempts = append(p.waitFacts(x), p.facts(t)...), p.attempts(t)
 	d.Stack = p.lastStack(d.Attempts)

@@ -31,7 +31,7 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		start, f := a.GetStartTime().AsTime(), a.GetFailure()
 		row := attemptRow{
 			Number: a.GetAttempt(), Worker: a.GetWorkerId(), Started: moment(a.GetStartTime()), Took: p.duration(end(a).Sub(start)), Class: "succeeded",
-			Reason: cause(f.GetReason(), f.GetErrorType()), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
+			Reason: p.causeOf(f), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
 		}
 		switch {
 		case a.GetEndTime() == nil:
@@ -46,6 +46,15 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// causeOf formats the reason of a failure, with the type of its error and its step.
+func (p *page) causeOf(f *pb.Failure) string {
+	text := cause(f.GetReason(), f.GetErrorType())
+	if f.GetStep() != "" {
+		text += " · " + p.T["StepRow"] + " " + short(f.GetStep(), 128)
+	}
+	return text
 }
 
 // lastStack moves the stack of the last attempt that has ended out of rows, for the top of the page.

@@ -101,7 +101,7 @@ func (p *page) search(req *pb.ListTasksRequest, n int, keep func(*pb.Task) bool)
 func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
 	row := taskRow{
 		ID: t.TaskId, Function: t.Function, Name: t.ChildName, Key: t.Key, State: p.stateOf(t), When: p.ago(t.EnqueueTime),
-		Reason: cause(t.Failure.GetReason(), t.Failure.GetErrorType()), Message: short(t.Failure.GetMessage(), 200), Payload: preview(t.PayloadPreview),
+		Reason: p.causeOf(t.Failure), Message: short(t.Failure.GetMessage(), 200), Payload: preview(t.PayloadPreview),
 	}
 	if byFinish {
 		row.When = p.ago(t.FinishTime)

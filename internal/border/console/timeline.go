@@ -86,7 +86,7 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		row.Took = p.duration(r.Length(p.now()))
 	}
 	if f := r.Failure; f != nil && r.State != runs.Cancelled && (n != focus || r.Kind != runs.TaskRow) {
-		row.Reason, row.Note = cause(f.GetReason(), f.GetErrorType()), short(f.GetMessage(), 200)
+		row.Reason, row.Note = p.causeOf(f), short(f.GetMessage(), 200)
 	}
 	switch r.Kind {
 	case runs.TaskRow:

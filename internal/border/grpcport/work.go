@@ -112,7 +112,7 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if r == nil {
 		return nil, api.Invalid("register", "is missing from the first frame; register before anything else")
 	}
-	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput())+len(f.frame.GetSaves()) > 0 {
+	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput())+len(f.frame.GetSaves())+len(f.frame.GetRunningSteps()) > 0 {
 		return nil, api.Invalid("register", "came with something else; the first frame holds the registration alone")
 	}
 	address := ""
@@ -170,6 +170,9 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 		for _, p := range frame.GetProgress() {
 			ses.Progress(p.GetToken(), progressFromWire(p))
 		}
+		for _, r := range frame.GetRunningSteps() {
+			ses.RunningStep(r.GetToken(), task.StepTry{Name: r.GetName(), Number: r.GetTryNumber(), LastError: r.GetLastError()})
+		}
 		results = results[:0]
 		for _, r := range frame.GetTaskResults() {
 			results = append(results, dispatch.Result{
@@ -196,7 +199,7 @@ func clearResults(frame *pb.WorkRequest) {
 	for _, r := range frame.TaskResults {
 		r.Result, r.Failure, r.ResultMetadata, r.Suspend, r.Journal = nil, nil, nil, nil, nil
 	}
-	frame.Progress, frame.Saves = nil, nil
+	frame.Progress, frame.Saves, frame.RunningSteps = nil, nil, nil
 }
 
 // maxProgressMessage is the length to which progress messages are cut, in bytes.

@@ -50,6 +50,7 @@ type problem struct {
 	Message   string `json:"message"`
 	TaskID    string `json:"task_id,omitempty"`
 	ErrorType string `json:"error_type,omitempty"`
+	Step      string `json:"step,omitempty"`
 }
 
 // statusOf maps codes to HTTP as Connect does.

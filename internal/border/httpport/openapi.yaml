@@ -230,6 +230,7 @@ components:
         code: {type: string, description: "One of Connect's codes; absent if the task failed."}
         reason: {type: string, description: "For programs, such as QUEUE_FULL; see proto/reparto/v1/reason.proto."}
         error_type: {type: string, description: "Of a failed task: the type of the handler's error, such as KeyError."}
+        step: {type: string, description: "Of a failed task: the handler's step whose error this is."}
         message: {type: string, description: For people.}
         task_id: {type: string}
     TaskState:
@@ -247,7 +248,7 @@ components:
         function: {type: string}
         state: {type: string, examples: [TASK_STATE_SUCCEEDED]}
         result: {type: string, contentEncoding: base64}
-        failure: {type: object, properties: {reason: {type: string}, message: {type: string}, error_type: {type: string}}}
+        failure: {type: object, properties: {reason: {type: string}, message: {type: string}, error_type: {type: string}, step: {type: string}}}
         attempt: {type: integer, description: The number of the last attempt.}
         start_time: {type: string, format: date-time, description: When that began.}
         progress: {type: object, properties: {percent: {type: number}, message: {type: string}}}

@@ -159,7 +159,7 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if (t.GetFailedAttempts() > 0 || t.GetHasSaves()) && r.URL.Query().Has(waitParameter.name) { // WaitTask returns neither stacks nor children
+	if (t.GetFailedAttempts() > 0 || t.GetHasSaves() || t.GetState() == pb.TaskState_TASK_STATE_RUNNING) && r.URL.Query().Has(waitParameter.name) { // WaitTask returns no stacks, children or running step
 		if whole, _ := b.taskNow(r, t.GetTaskId()); whole.GetState() == t.GetState() {
 			t = whole
 		}

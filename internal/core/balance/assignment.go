@@ -1,6 +1,10 @@
 package balance
 
-import "time"
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
 
 // assignment is one attempt of a task at a session. It occupies a slot until the worker
 // answers or leaves, even if the answer is not needed any more.
@@ -80,6 +84,8 @@ type Progress struct {
 	Message string
 	// WorkerID is for remote sessions: the worker of the other balancer that runs the task.
 	WorkerID string
+	// Step is set only by State.SetRunningStep.
+	Step task.StepTry
 }
 
 // cancelAssignment detaches an assignment from its task and asks the worker to stop.

@@ -134,6 +134,8 @@ type Explanation struct {
 	// PeerWorker runs the task if Session is remote; empty if that is not known.
 	PeerWorker string
 	Unsent     bool
+	// Step is the one that the handler is in, if its worker has reported one.
+	Step task.StepTry
 	// WaitsFor is what keeps the task from its queue. If it is empty, the task runs, or waits in the queue.
 	WaitsFor task.Waits
 	// Suspect says that a worker was lost while it ran the task, which therefore waits
@@ -187,6 +189,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		x.Unsent = e.unsent()
 		if e.current.extra != nil {
 			x.PeerWorker = e.current.extra.progress.WorkerID
+			x.Step = e.current.extra.progress.Step
 		}
 	}
 	return x, true

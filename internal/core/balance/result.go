@@ -339,6 +339,8 @@ func (s *State) timeOut(now time.Time, e *entry) {
 // Progress records the progress that a worker reports. It ignores an unknown token.
 func (s *State) Progress(ses *Session, token uint64, p Progress) {
 	if a := s.assignments.find(ses, token); a != nil {
-		a.ensureExtra().progress = p
+		extra := a.ensureExtra()
+		p.Step = extra.progress.Step
+		extra.progress = p
 	}
 }

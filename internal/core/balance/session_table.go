@@ -72,6 +72,8 @@ func (t *sessionTable) workers() int { return len(t.all) - len(t.freeIndices) - 
 
 // assignmentTable owns the assignments, and finds them by token.
 type assignmentTable struct {
+	stepBytes int // the sum of Progress.Step.Bytes of the assignments in use
+
 	all    []*assignment // by the low half of their decrypted token
 	unused []uint32      // free indices of all
 	tokens token.Cipher  // encrypt the numbers of assignments
@@ -118,6 +120,7 @@ func (t *assignmentTable) giveToken(a *assignment, generation uint32) {
 // free keeps an assignment for reuse.
 func (t *assignmentTable) free(a *assignment) {
 	if a.extra != nil {
+		t.stepBytes -= a.extra.progress.Step.Bytes()
 		*a.extra = assignmentExtra{}
 	}
 	*a = assignment{index: a.index, extra: a.extra}

@@ -19,6 +19,9 @@ type Run struct {
 	Retried bool
 	// Journal is not part of the Saves: a task may have one without HasSaves.
 	Journal RunJournal
+	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it tells
+	// other balancers that the holder may know of a running step.
+	ReportsSteps bool
 }
 
 // StoredBytes returns what the task's Saves and its journal count against its owner's quota.

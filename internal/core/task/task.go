@@ -182,7 +182,7 @@ type Outcome struct {
 func (o *Outcome) Bytes() int {
 	n := overhead + len(o.Result) + MetadataBytes(o.Metadata)
 	if o.Failure != nil {
-		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack) + len(o.Failure.ErrorType)
+		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack) + len(o.Failure.ErrorType) + len(o.Failure.Step)
 	}
 	return n
 }
@@ -213,6 +213,8 @@ type Failure struct {
 	Stack string
 	// ErrorType is the type of the handler's error in the worker's language; see CleanErrorType.
 	ErrorType string
+	// Step is the handler's step, or other named call, whose error this is; see CleanStepName.
+	Step string `json:",omitempty"`
 }
 
 // Reasons of failures and cancellations, as they are sent to clients and workers.

@@ -82,6 +82,8 @@ type Explanation struct {
 	// payload's size, and PeerSlots is how many free slots they have.
 	Peers, PeerSlots int
 	Paused           bool
+	// Step is the one that the handler is in, if its worker has reported one.
+	Step task.StepTry `json:",omitzero"`
 	// Stopping says that its balancer drains.
 	Stopping bool `json:",omitempty"`
 	// StoreDown is why durable tasks are not assigned; nil if the store works.

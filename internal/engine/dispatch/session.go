@@ -50,6 +50,8 @@ type Session interface {
 	Results(results []Result)
 	// Progress records the worker's progress with an assignment.
 	Progress(token uint64, p Progress)
+	// RunningStep records the step that the handler of an assignment is in.
+	RunningStep(token uint64, step task.StepTry)
 	// Output accepts the output of assignments; call it before Results with their answers. A later frame
 	// acknowledges the items: at once if they are dropped, and otherwise once they are on disk. The
 	// caller keeps the slices, but not the bodies of the items.
@@ -221,9 +223,10 @@ func (s *session) Results(results []Result) {
 		} else if f := r.Failure; f != nil {
 			f.Reason, f.Message = cut(f.Reason, task.MaxFailureReason), cut(f.Message, task.MaxFailureMessage)
 			f.Stack, f.ErrorType = task.BoundStack(f.Stack), task.CleanErrorType(f.ErrorType)
+			f.Step = task.CleanStepName(f.Step)
 		}
 		if s.d.logTasks {
-			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
+			s.logResult(r)
 		}
 		if len(r.Suspend) > 0 || !r.Journal.IsZero() {
 			s.d.runs.prepareResult(s, r)

@@ -230,7 +230,7 @@ func (f *foreign) finish(o *task.Outcome) {
 	default:
 		f.answer.Failure = &linkpb.Failure{
 			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status), Stack: x.Stack,
-			ErrorType: x.ErrorType,
+			ErrorType: x.ErrorType, Step: x.Step,
 		}
 		f.end(&f.answer)
 	}

@@ -184,7 +184,10 @@ func (o *owner) reportProgress() {
 		for i, p := range o.l.backend.Progress(tickets[n:end]) {
 			if f := running[n+i]; p != f.progress {
 				f.progress = p
-				changed = append(changed, &linkpb.Progress{Token: f.token, Offer: f.share.offer.Id, Percent: p.Percent, Message: p.Message, WorkerId: p.WorkerID})
+				changed = append(changed, &linkpb.Progress{
+					Token: f.token, Offer: f.share.offer.Id, Percent: p.Percent, Message: p.Message, WorkerId: p.WorkerID,
+					Step: p.Step.Name, StepTry: p.Step.Number, StepError: p.Step.LastError,
+				})
 			}
 		}
 	}

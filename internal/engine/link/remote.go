@@ -221,6 +221,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 	for _, x := range m.Progress {
 		if find(x.Offer) {
 			r.ses.Progress(x.Token, dispatch.Progress{Percent: x.Percent, Message: x.Message, WorkerID: x.WorkerId})
+			r.ses.RunningStep(x.Token, task.StepTry{Name: x.Step, Number: x.StepTry, LastError: x.StepError})
 		}
 	}
 	for _, x := range m.Slots {
@@ -274,7 +275,7 @@ func failureFromWire(f *linkpb.Failure) *task.Failure {
 	}
 	return &task.Failure{
 		Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond, Status: string(f.Status), Stack: f.Stack,
-		ErrorType: f.ErrorType,
+		ErrorType: f.ErrorType, Step: f.Step,
 	}
 }
 

@@ -121,7 +121,7 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 		r.Outcome.Blob = d.blob()
 	}
 	if flags&hasErrorTypes != 0 {
-		d.errorTypes(r, want)
+		d.errorTypes(r, flags, want)
 	}
 	return flags&hasResultApart != 0, d.err
 }

@@ -50,10 +50,11 @@ const (
 	isDelayed       // Durable.Delayed; no part follows, and an older balancer ignores it
 	hasPayloadBlob  // since blobEncoding, like hasResultBlob
 	hasResultBlob
-	hasCallback   // since callbackEncoding; it follows the other fields of Durable
-	hasOutput     // like isDelayed, so that an older balancer still reads a task with output
-	hasErrorTypes // they end the value; see appendErrorTypes
-	isSubmitted   // Durable.Submitted; like isDelayed
+	hasCallback    // since callbackEncoding; it follows the other fields of Durable
+	hasOutput      // like isDelayed, so that an older balancer still reads a task with output
+	hasErrorTypes  // they end the value; see appendErrorTypes
+	isSubmitted    // Durable.Submitted; like isDelayed
+	hasFailedSteps // they are part of the types of errors, so hasErrorTypes is set too
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -165,7 +166,7 @@ func Append(b []byte, r *task.Record, resultApart bool) []byte {
 		b = appendBlob(b, r.Outcome.Blob)
 	}
 	if flags&hasErrorTypes != 0 {
-		b = appendErrorTypes(b, r)
+		b = appendErrorTypes(b, r, flags)
 	}
 	return b
 }
@@ -207,6 +208,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.OnFinish() != nil, hasCallback},
 		{r.HasOutput, hasOutput},
 		{anyErrorType(r), hasErrorTypes},
+		{anyFailedStep(r), hasErrorTypes | hasFailedSteps},
 	} {
 		if f.set {
 			flags |= f.bit

@@ -48,6 +48,7 @@ func runFields(c *coder, run *task.Run) {
 	number(c, 19|maySkip, &run.Journal.Bytes)
 	number(c, 20|maySkip, &run.Journal.Attempt)
 	number(c, 21|maySkip, &run.Journal.Save)
+	flag(c, 40|maySkip, &run.ReportsSteps)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

@@ -177,14 +177,14 @@ func Full(id string, state task.State) *task.Record {
 		FailedAttempts: 2, LostAttempts: 1, CountedLost: 1, PayloadBytes: len("payload\x00\xff"),
 		Attempts: []task.Attempt{
 			{Number: 1, Token: 1<<64 - 1, WorkerID: "w@10.0.0.1:9", Started: Epoch, Ended: Epoch.Add(1),
-				Failure: &task.Failure{Reason: "R", Message: "mm", ErrorType: "OSError", Retry: true, RetryAfter: time.Second}},
+				Failure: &task.Failure{Reason: "R", Message: "mm", ErrorType: "OSError", Step: "reserve", Retry: true, RetryAfter: time.Second}},
 			{Number: 2, Token: 9, WorkerID: "w2", Started: Epoch.Add(2)},
 		},
 	}
 	r.Fingerprint = r.Content()
 	if state.Terminal() {
 		r.Outcome = task.Outcome{State: state, Result: []byte("result"), Attempt: 2, WorkerID: "w2", WasRunning: true,
-			Failure: &task.Failure{Reason: "X", Message: "why", ErrorType: "KeyError", Retry: true, RetryAfter: time.Minute}}
+			Failure: &task.Failure{Reason: "X", Message: "why", ErrorType: "KeyError", Step: "charge", Retry: true, RetryAfter: time.Minute}}
 		r.Finished, r.ForgetAt = Epoch.Add(time.Hour), Epoch.Add(25*time.Hour)
 	}
 	return r
@@ -199,11 +199,11 @@ func Small(id string, state task.State) *task.Record {
 	return r
 }
 
-// Untyped removes the types of r's errors, which old fixtures lack.
+// Untyped removes the types and steps of r's errors, which old fixtures lack.
 func Untyped(r *task.Record) *task.Record {
-	r.Attempts[0].Failure.ErrorType = ""
+	r.Attempts[0].Failure.ErrorType, r.Attempts[0].Failure.Step = "", ""
 	if f := r.Outcome.Failure; f != nil {
-		f.ErrorType = ""
+		f.ErrorType, f.Step = "", ""
 	}
 	return r
 }

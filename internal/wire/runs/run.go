@@ -143,7 +143,7 @@ func brief(f *pb.Failure) *pb.Failure {
 	if len(message) > maxMessage {
 		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
 	}
-	return &pb.Failure{Reason: f.GetReason(), ErrorType: f.GetErrorType(), Message: message}
+	return &pb.Failure{Reason: f.GetReason(), ErrorType: f.GetErrorType(), Step: f.GetStep(), Message: message}
 }
 
 func timeOf(t *timestamppb.Timestamp) time.Time {

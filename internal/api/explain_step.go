@@ -1,0 +1,93 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// runningStepLimit is how long GetTask waits for the balancer that holds a task to name its step.
+const runningStepLimit = time.Second
+
+// runningStep returns the step that a task's handler is in. It returns nil if there is none, or if the task's
+// balancer does not answer: GetTask must not depend on that one.
+func (s *Tasks) runningStep(ctx context.Context, r *task.Record) *pb.StepTry {
+	if r.State != task.Running || !r.HasSaves && !r.Run().ReportsSteps {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, runningStepLimit)
+	defer cancel()
+	x, err := s.backend.ExplainTask(ctx, r.ID)
+	if err != nil || x.Record.Owner != r.Owner || x.Attempt != r.LastAttempt().Number {
+		return nil
+	}
+	return stepTryToWire(x.Step)
+}
+
+func stepTryToWire(t task.StepTry) *pb.StepTry {
+	if t.Name == "" {
+		return nil
+	}
+	return &pb.StepTry{Name: t.Name, TryNumber: t.Number, LastError: t.LastError}
+}
+
+// inStep continues a sentence about a failure with its step, which may be empty.
+func inStep(name string) string {
+	if name == "" {
+		return ""
+	}
+	return " in the step " + name
+}
+
+// explainStep names the step that a task's handler is in, or the call that its sleep belongs to.
+func (s *Tasks) explainStep(ctx context.Context, resp *pb.ExplainTaskResponse, x *dispatch.Explanation) {
+	resp.RunningStep = stepTryToWire(x.Step)
+	switch step := x.Step; {
+	case step.LastError != "":
+		const text = " It is in the step %s, try %d; the try before failed with: %s."
+		resp.Explanation += fmt.Sprintf(text, step.Name, step.Number, step.LastError)
+	case step.Number > 1:
+		resp.Explanation += fmt.Sprintf(" It is in the step %s, try %d.", step.Name, step.Number)
+	case step.Name != "":
+		resp.Explanation += fmt.Sprintf(" It is in the step %s.", step.Name)
+	case x.Waits().Has(task.WaitSleep) && x.Record.HasSaves:
+		resp.Explanation = explainSleep(s.currentSleep(ctx, x.Record)) + resp.Explanation
+	}
+}
+
+// currentSleep returns the name of the sleep at whose end a suspended task continues, or "" if it finds none.
+func (s *Tasks) currentSleep(ctx context.Context, r *task.Record) (name string) {
+	saves, err := s.backend.StoredSaves(ctx, task.StepNotes(r.ID))
+	if err != nil {
+		return "" // the explanation is right without the name
+	}
+	nearest := time.Second // the due time follows a clock that is adjusted
+	for _, step := range saves.Steps {
+		if apart := step.Ended.Sub(r.Due).Abs(); step.Kind == task.Sleep && apart < nearest {
+			name, nearest = step.Name, apart
+		}
+	}
+	return name
+}
+
+// The names that the SDKs give to their own sleeps; see TIMEOUTS in worker.proto.
+var (
+	retrySleep   = regexp.MustCompile(`^(.+)~retry/(\d+)$`)
+	timeoutSleep = regexp.MustCompile(`^(.+)~timeout(/\d+)?$`)
+)
+
+// explainSleep returns a sentence and a space for a sleep that an SDK has begun, and "" for any other name.
+func explainSleep(name string) string {
+	if m := retrySleep.FindStringSubmatch(name); m != nil {
+		return fmt.Sprintf("The step %s waits for its next try, after try %s has failed. ", m[1], m[2])
+	}
+	if m := timeoutSleep.FindStringSubmatch(name); m != nil {
+		return fmt.Sprintf("It waits for %s, with a timeout. ", m[1])
+	}
+	return ""
+}

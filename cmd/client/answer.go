@@ -16,7 +16,8 @@ func newAnswer() *cobra.Command {
 	var body payloadFlags
 	cmd := &cobra.Command{
 		Use: "answer [flags] ID [RESULT]", Short: "Give a manual task its result, or fail it", Args: cobra.RangeArgs(1, 2), DisableFlagsInUseLine: true,
-		Long:    "Give a manual task its result, or fail it.\n\nThe first answer wins: a repeat of it succeeds, and another one is refused.",
+		Long: "Give a manual task its result, or fail it.\n\nThe first answer wins: a repeat of it succeeds, and another one is refused.\n" +
+			"If RESULT is -, it is read from standard input, whole and unchanged.",
 		Example: "  client answer ok-7 yes\n  client answer --fail REJECTED ok-7 'too expensive'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			fails := cmd.Flags().Changed("fail")
@@ -27,6 +28,9 @@ func newAnswer() *cobra.Command {
 				return cli.Usagef("a task has one answer: give RESULT or one --file")
 			case n == 0 && !fails:
 				return cli.Usagef("the answer is missing: give RESULT, which may be '', or --file or --fail")
+			}
+			if len(args) == 2 && args[1] == "-" {
+				body.given, args = []givenPayload{{text: "-", inFile: true}}, args[:1]
 			}
 			texts, err := body.read(cmd.Context(), cmd.InOrStdin())
 			if err != nil {

@@ -21,6 +21,9 @@ func TestAnswer_ResultFileOrFailure_EndsAManualTask(t *testing.T) {
 	if code, _, note := b.asked(t, "yes", "answer", "--file", "-", "ok-1"); code != cli.OK {
 		t.Errorf("a repeat from a file: exit code %d, %q", code, note)
 	}
+	if code, _, note := b.asked(t, "yes", "answer", "ok-1", "-"); code != cli.OK {
+		t.Errorf("a repeat from standard input: exit code %d, %q", code, note)
+	}
 	b.want(t, cli.OK, `ok-2 FAILED\n`, "answer", "ok-2", "--fail", "REJECTED", "too much")
 	if code, _, note := b.asked(t, "", "answer", "ok-2", "yes"); code != cli.Failed || !strings.Contains(note, "REJECTED (too much)") {
 		t.Errorf("another answer: exit code %d, %q", code, note)

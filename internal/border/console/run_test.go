@@ -87,6 +87,31 @@ func TestApprovals_Rights_DecideWhoSeesAndAnswers(t *testing.T) {
 	s.await("approvals", "No manual task waits")
 }
 
+func TestApprovals_QuestionThatWantsJSON_StaysOpenForOtherText(t *testing.T) {
+	s := open(t, memory.New(), map[string]string{"shop": "submit: ['*']", "clerk": "answer: ['*']"})
+	typed := map[string]string{"answer-format": "json"}
+	s.enqueue("shop",
+		&pb.EnqueueTask{TaskId: "yes", Function: "ok", Manual: true, Metadata: typed},
+		&pb.EnqueueTask{TaskId: "no", Function: "ok", Manual: true, Metadata: typed},
+		&pb.EnqueueTask{TaskId: "plain", Function: "ok", Manual: true})
+	_, _, page := s.post("signin", "token", s.tokens["clerk"], "back", "/console/approvals")
+	if n := strings.Count(page, "To approve, give JSON"); n != 2 {
+		t.Errorf("%d forms ask for JSON; want 2", n)
+	}
+	for _, text := range []string{"", " ", "yes", "{", "true true", "\"\xff\""} {
+		code, _, page := s.post("tasks/yes/answer", "do", "approve", "answer", text)
+		if shows(t, page, "It is still open"); code != http.StatusBadRequest {
+			t.Errorf("%q: status %d", text, code)
+		}
+	}
+	_, _, page = s.post("tasks/yes/answer", "do", "approve", "answer", "true")
+	shows(t, page, "The task is approved.")
+	_, _, page = s.post("tasks/no/answer", "do", "reject", "answer", "too much")
+	shows(t, page, "REJECTED too much")
+	_, _, page = s.post("tasks/plain/answer", "do", "approve")
+	shows(t, page, "The task is approved.")
+}
+
 func TestTasks_Tabs_CountWhatTheFilterSelectsUpToALimit(t *testing.T) {
 	store, changes := memory.New(), []task.Change{ended("x", "mail", task.Failed, 0)}
 	for i := range countedTasks + 1 {

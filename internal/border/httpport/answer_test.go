@@ -12,7 +12,7 @@ func TestAnswer_BodyOrFail_IsTheOutcome(t *testing.T) {
 	if got := p.do("POST", "/v1/functions/sum", "1,2", "Reparto-Manual: 1"); got.code != 400 {
 		t.Errorf("without Prefer: %d %s", got.code, got.body)
 	}
-	for _, id := range []string{"a", "b"} {
+	for _, id := range []string{"a", "b", "json"} {
 		p.do("POST", "/v1/functions/sum", "1,2", "Idempotency-Key: "+id, "Prefer: respond-async", "Reparto-Manual: 1")
 	}
 	for _, c := range []struct {
@@ -20,9 +20,16 @@ func TestAnswer_BodyOrFail_IsTheOutcome(t *testing.T) {
 		code       int
 		want       string
 	}{
-		{"a/answer?source=shop", "yes", 200, `"yes"`},
+		{"a/answer?rejected", "no", 400, "looks like a verdict"},
+		{"a/answer?failed=REJECTED", "no", 400, "?fail=REASON"},
+		{"a/answer?approve=false", "", 400, "?fail=REASON"},
+		{"a/answer?isApproved=0", "", 400, "looks like a verdict"},
+		{"a/answer?status=DENIED", "", 400, "looks like a verdict"},
+		{"a/answer?decision=later", "", 400, "looks like a verdict"},
+		{"a/answer?source=shop&approver=ann&state=x7", "yes", 200, `"yes"`},
 		{"a/answer", "yes", 200, "SUCCEEDED"},
 		{"a/answer", "no", 409, "TASK_FINISHED"},
+		{"json/answer", `{"fail":"REJECTED","approved":false}`, 200, "SUCCEEDED"},
 		{"c/answer", "yes", 404, "TASK_NOT_FOUND"},
 		{"b/answer?reason=REJECTED", "", 400, "?fail=REASON"},
 		{"b/answer?fail", "", 400, "failure.reason"},

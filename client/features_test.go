@@ -263,9 +263,10 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.pages": ability, "reparto.v1.Save.page": "it follows a next_page",
 	"reparto.v1.Save.receive": acknowledged, "reparto.v1.Suspend.signal": acknowledged,
 	"reparto.v1.Child.on_abort": acknowledged, "reparto.v1.Child.omit_result": acknowledged,
-	"reparto.v1.Save.traceparent": "the run then has several traces", "reparto.v1.WorkRequest.running_steps": "it is only shown",
-	"reparto.v1.Failure.step":    "the failure is complete without it",
-	"reparto.v1.OutputItem.step": "readers get the items as before", "reparto.v1.OutputItem.begins": "as step",
+	"reparto.v1.Save.traceparent":          "the run then has several traces",
+	"reparto.v1.WorkRequest.running_steps": "it is only shown",
+	"reparto.v1.Failure.step":              "the failure is complete without it",
+	"reparto.v1.OutputItem.step":           "readers get the items as before", "reparto.v1.OutputItem.begins": "as step",
 
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
@@ -54,13 +55,14 @@ func (c *Client) Send(ctx context.Context, taskID string, s Signal) (Sent, error
 	}
 	unanswered := false
 	send := func(ctx context.Context, req *pb.SendSignalRequest, o ...grpc.CallOption) (*pb.SendSignalResponse, error) {
-		resp, err := c.tasks.SendSignal(ctx, req, o...)
-		unanswered = unanswered || mayHaveArrived(err)
+		var to peer.Peer // it stays empty without a connection
+		resp, err := c.tasks.SendSignal(ctx, req, append(o, grpc.Peer(&to))...)
+		unanswered = unanswered || to.Addr != nil && mayHaveArrived(err)
 		return resp, err
 	}
 	req := &pb.SendSignalRequest{TaskId: taskID, Name: s.Name, Value: s.Value, SignalId: s.ID}
 	resp, err := callWithRetry(ctx, c, taskID, send, req)
-	if unanswered && mayHaveArrived(err) {
+	if unanswered && !isVerdict(err) {
 		err = withUnknownFate(err)
 	}
 	return Sent{ID: s.ID, Existed: resp.GetExisted()}, err
@@ -70,6 +72,13 @@ func (c *Client) Send(ctx context.Context, taskID string, s Signal) (Sent, error
 func mayHaveArrived(err error) bool {
 	code := status.Code(err)
 	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled
+}
+
+// isVerdict reports whether the balancer has looked into the inbox, where it finds the signal of an earlier try.
+func isVerdict(err error) bool {
+	code := status.Code(err)
+	return code == codes.OK || code == codes.FailedPrecondition || code == codes.AlreadyExists ||
+		code == codes.InvalidArgument
 }
 
 // check refuses what can't be encoded. The balancer checks the rest.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -161,6 +162,47 @@ func TestGuide_Output_HasOnlyTheLastAttempt(t *testing.T) {
 	}
 }
 
+func readItems(ctx context.Context, c *client.Client, id string, text *strings.Builder) error {
+	var items []client.OutputItem
+	for item, err := range c.Output(ctx, id, client.OutputOptions{Follow: true}) {
+		if err != nil {
+			return err
+		}
+		if item.Restarted {
+			items = nil
+		} else if step := item.RestartedStep; step != "" {
+			items = slices.DeleteFunc(items, func(old client.OutputItem) bool { return old.Step == step })
+		}
+		items = append(items, item)
+	}
+	for _, item := range items {
+		text.Write(item.Data)
+	}
+	return nil
+}
+
+func TestGuide_OutputOfSteps_HasTheLastTryOfEach(t *testing.T) {
+	b := repartotest.Start(t)
+	b.Work(worker.Handlers{"steps": func(ctx context.Context, _ worker.Task) (_ []byte, err error) {
+		tries := 0
+		emit := func(ctx context.Context) (int, error) {
+			tries++
+			return 0, errors.Join(worker.Emit(ctx, fmt.Append(nil, tries)), []error{nil, io.EOF}[tries%2])
+		}
+		for _, name := range []string{"a", "b"} {
+			_, failed := worker.StepWith(ctx, name, worker.StepOptions{Attempts: 2, Backoff: time.Millisecond}, emit)
+			err = errors.Join(err, failed)
+		}
+		return nil, err
+	}}, worker.Options{})
+	c := b.Client()
+	id, err := c.Enqueue(t.Context(), client.DurableTask{Function: "steps"})
+	var text strings.Builder
+	if err = errors.Join(err, readItems(t.Context(), c, id, &text)); err != nil || text.String() != "24" {
+		t.Errorf("got %q, %v", &text, err)
+	}
+}
+
 func TestGuide_StepsAndChildren(t *testing.T) {
 	count := typed.Define[string, int]("count")
 	fetch := func(context.Context) ([]string, error) { return []string{"one", "three"}, nil }
@@ -206,6 +248,24 @@ func TestGuide_CaughtErrorOfAStep_PassesCheckReplay(t *testing.T) {
 	}
 }
 
+func TestGuide_StepWithTries_GetsTheSecondResult(t *testing.T) {
+	tries := 0
+	charge := func(context.Context) (int, error) {
+		if tries++; tries == 1 {
+			return 0, os.ErrDeadlineExceeded
+		}
+		return tries, nil
+	}
+	result, err := new(workertest.Run).Call(t.Context(), func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		options := worker.StepOptions{Attempts: 5, Backoff: 2 * time.Second, Timeout: 30 * time.Second}
+		receipt, err := worker.StepWith(ctx, "charge", options, charge)
+		return fmt.Append(nil, receipt), err
+	}, worker.Task{})
+	if err != nil || string(result) != "2" {
+		t.Errorf("got %q, %v", result, err)
+	}
+}
+
 func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 	read := func(name string) string {
 		content, err := os.ReadFile(name)
@@ -214,7 +274,7 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 		}
 		return strings.ReplaceAll(string(content), "\t", "")
 	}
-	source := read("guide_test.go")
+	source := read("guide_test.go") + read("../worker/example_chat_test.go")
 	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(read("../docs/guides/go.md")+read("../docs/guides/output.md"), -1)
 	if len(blocks) == 0 {
 		t.Error("the guide has no code")

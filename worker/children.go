@@ -35,6 +35,8 @@ type ChildTask struct {
 	Manual bool
 	// Detach lets the child continue after its parent has ended. Otherwise it is cancelled then.
 	Detach bool
+	// OmitResult keeps the child's result out of the parent, which gets its state and failure, but an empty result.
+	OmitResult bool
 }
 
 // Backoff has the fields of client.Backoff, which can be assigned to it.
@@ -52,14 +54,15 @@ type Callback = struct {
 }
 
 // wire copies the task, because a cancelled Start may return while its frame is being encoded.
-func (t ChildTask) wire(name string) *pb.Child {
+func (t ChildTask) wire(ctx context.Context, name string) *pb.Child {
 	t.OnFinish.Metadata = maps.Clone(t.OnFinish.Metadata)
 	durable := convert.PlainDurable{
-		Function: t.Function, Payload: slices.Clone(t.Payload), Metadata: maps.Clone(t.Metadata), RunAt: t.RunAt, Delay: t.Delay,
+		Function: t.Function, Payload: slices.Clone(t.Payload), Metadata: childMetadata(ctx, t.Metadata),
+		RunAt: t.RunAt, Delay: t.Delay,
 		Priority: t.Priority, Key: t.Key, MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout,
 		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
 	}
-	c := &pb.Child{Name: name, Task: &pb.EnqueueTask{}, Detach: t.Detach}
+	c := &pb.Child{Name: name, Task: &pb.EnqueueTask{}, Detach: t.Detach, OmitResult: t.OmitResult}
 	durable.Enqueue(c.Task)
 	return c
 }
@@ -78,7 +81,7 @@ func Start(ctx context.Context, name string, t ChildTask) (Child, error) {
 	if err != nil {
 		return Child{}, err
 	}
-	if err := run.Start(ctx, t.wire(name), false); err != nil {
+	if err := run.Start(ctx, t.wire(ctx, name), false); err != nil {
 		return Child{}, err
 	}
 	return childOf(run, name), nil
@@ -98,7 +101,7 @@ func StartAll(ctx context.Context, name string, tasks []ChildTask) ([]Child, err
 	}
 	children := make([]*pb.Child, len(tasks))
 	for i, t := range tasks {
-		children[i] = t.wire(fmt.Sprintf("%s/%d", name, i))
+		children[i] = t.wire(ctx, fmt.Sprintf("%s/%d", name, i))
 	}
 	if err := run.StartAll(ctx, name, children); err != nil {
 		return nil, err
@@ -110,27 +113,45 @@ func StartAll(ctx context.Context, name string, tasks []ChildTask) ([]Child, err
 	return started, nil
 }
 
-// Call starts a child as Start does, and returns its Result.
+// OnAbort registers a clean-up: a child that runs once the task has failed, was cancelled or has expired, and not if
+// it succeeds. Call it before the step that it undoes. Names are as for Step, and t can't be Manual.
+//
+// The clean-up's only input is the task's outcome. Clean-ups have no order, and must accept that the step has done
+// nothing. Once they have begun, the task can only be retried from a name; see client.RetryOptions.
+func OnAbort(ctx context.Context, name string, t ChildTask) error {
+	run, err := runOf(ctx, name)
+	if err != nil {
+		return err
+	}
+	if t.Manual {
+		return steps.Misuse(name, reason.InvalidStep, "a clean-up can't be manual: let its handler start the question")
+	}
+	cleanUp := t.wire(ctx, name)
+	cleanUp.OnAbort = true
+	return run.Start(ctx, cleanUp, false)
+}
+
+// Call starts a child as Start does, and returns its Result. After ErrWaitTimeout, the same call waits again.
 func Call(ctx context.Context, name string, t ChildTask) ([]byte, error) {
 	run, err := runOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := run.Start(ctx, t.wire(name), true); err != nil {
+	if err := run.Start(ctx, t.wire(ctx, name), true); err != nil {
 		return nil, err
 	}
 	return childOf(run, name).Result(awaited(ctx))
 }
 
 // Result returns the child's result, a *ChildError if it has ended without one, or ErrSuspended if it
-// has not ended.
+// has not ended. WithWaitTimeout limits the wait.
 func (c Child) Result(ctx context.Context) ([]byte, error) {
-	run, err := await(ctx, false, c)
+	run, err := await(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	result, err := c.load(ctx, run.Child(c.Name))
-	return result, run.Failed(ctx, err)
+	return result, run.Failed(ctx, c.Name, err)
 }
 
 // load returns the result of a child that has ended.

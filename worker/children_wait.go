@@ -23,7 +23,7 @@ func WaitAll[C Started[T], T any](ctx context.Context, children ...C) ([]T, erro
 	if len(children) == 0 {
 		return []T{}, nil
 	}
-	_, err := await(ctx, false, children...)
+	_, err := await(ctx, children...)
 	ctx = awaited(ctx)
 	results := make([]T, len(children))
 	for i := 0; err == nil && i < len(children); i++ {
@@ -42,9 +42,17 @@ func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...
 	if len(children) == 0 {
 		return none, steps.Misuse(name, reason.InvalidStep, "WaitAny needs at least one child")
 	}
-	winner, err := Step(ctx, name, func(ctx context.Context) (string, error) {
-		run, err := await(ctx, true, children...)
+	run, err := runOf(ctx, name)
+	if err != nil {
+		return none, err
+	}
+	timeout := run.Timeout(ctx, name)
+	winner, err := step(ctx, name, StepOptions{}, func(ctx context.Context) (string, error) {
+		names, err := namesOf(run, children)
 		if err != nil {
+			return "", err
+		}
+		if err := run.Wait(ctx, names, true, timeout); err != nil {
 			return "", err
 		}
 		for _, c := range children {
@@ -63,12 +71,21 @@ func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...
 	return none, steps.Misuse(name, reason.StepValueInvalid, fmt.Sprintf("the saved winner %.128q is not among the children: a wait for other children needs a new name", winner))
 }
 
-// await waits for one or more children: for all, or for the first.
-func await[C interface{ child() Child }](ctx context.Context, first bool, children ...C) (*steps.Run, error) {
+// await waits for all of one or more children.
+func await[C interface{ child() Child }](ctx context.Context, children ...C) (*steps.Run, error) {
 	run, err := runOf(ctx, children[0].child().Name)
 	if err != nil {
 		return nil, err
 	}
+	names, err := namesOf(run, children)
+	if err != nil || ctx.Value(awaitedKey{}) != nil {
+		return run, err
+	}
+	return run, run.Wait(ctx, names, false, run.Timeout(ctx, slices.Min(names)))
+}
+
+// namesOf returns the names of children, or an error if one is not the task's own.
+func namesOf[C interface{ child() Child }](run *steps.Run, children []C) ([]string, error) {
 	names := make([]string, len(children))
 	for i, c := range children {
 		names[i] = c.child().Name
@@ -76,10 +93,7 @@ func await[C interface{ child() Child }](ctx context.Context, first bool, childr
 			return nil, steps.Misuse(names[i], reason.InvalidStep, "the task has no such child: wait for one that Start has returned")
 		}
 	}
-	if ctx.Value(awaitedKey{}) != nil {
-		return run, nil
-	}
-	return run, run.Wait(ctx, names, first)
+	return names, nil
 }
 
 type awaitedKey struct{}

@@ -44,12 +44,13 @@ func (f *frame) reset() {
 	clear(progress)
 	clear(f.jobs)
 	f.pb.TaskResults, f.pb.Progress = results[:0], progress[:0]
-	f.pb.Heartbeat, f.pb.Drain, f.pb.Output, f.pb.Saves = nil, nil, nil, nil
+	f.pb.Heartbeat, f.pb.Drain, f.pb.Output, f.pb.Saves, f.pb.RunningSteps = nil, nil, nil, nil, nil
 	f.jobs = f.jobs[:0]
 }
 
 func (f *frame) empty() bool {
-	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
+	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil &&
+		len(f.pb.RunningSteps) == 0
 }
 
 // take moves saves and finished answers into the frame, as many as fit, each after its job's output, then
@@ -83,7 +84,7 @@ func (p *pool) take(f *frame, lim limits) {
 		f.pb.TaskResults = append(f.pb.TaskResults, &j.answer)
 	}
 	p.output.Take(&room)
-	p.takeProgress(f, lim, room.Size)
+	p.takeProgress(f, lim, p.runningSteps.take(f, lim, room.Size))
 }
 
 // enforce replaces a result that is too large for this balancer with a failure. The limit
@@ -116,7 +117,7 @@ func (p *pool) putBack(f *frame) {
 func answerBytes(a *pb.TaskResult) int {
 	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + len(a.Journal) + 48
 	if f := a.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + 56
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + len(f.Step) + 60
 	}
 	if len(a.Journal) > 0 || a.ReplacesJournal {
 		n += 8

@@ -34,6 +34,8 @@ type job struct {
 	takesSaves      bool
 	priority        int32
 	steps           atomic.Pointer[steps.Run] // nil until the task has saves
+	// traceparent is for Save.traceparent. It is set before the handler begins.
+	traceparent string
 
 	// Guarded by pool.mu.
 	state      state
@@ -82,9 +84,7 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	j.takesSaves = t.GetTakesSaves()
-	if _, children := splitInputs(t); len(t.Steps)+len(children)+len(t.Journal) > 0 {
-		j.steps.Store(steps.NewRun(j.host(), t.Steps, children, t.Journal))
-	}
+	j.restore(t)
 	return j
 }
 
@@ -118,6 +118,9 @@ type jobKey struct{}
 func (j *job) Value(key any) any {
 	if key == (jobKey{}) {
 		return j
+	}
+	if key == (steps.RunKey{}) {
+		return j.steps.Load()
 	}
 	j.mu.Lock()
 	var real context.Context
@@ -192,20 +195,27 @@ func (j *job) run() (abandon error) {
 	var ctx context.Context = j
 	if j.pool.tracing != nil {
 		ctx = j.pool.tracing.Begin(j, &j.answer, j.function, j.metadata)
+		if j.takesSaves {
+			j.traceparent = newTraceparent(ctx, j.metadata)
+		}
 	}
 	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), LastAttempt: j.lastAttempt, Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
 	var err error
+	var step string
 	var returned, suspended bool
 	defer func() {
 		if !returned {
 			value := recover() // nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow
-			if suspended, _ = j.endSteps(steps.PanicError(value)); !suspended {
+			if suspended, step, _ = j.endSteps(steps.PanicError(value)); !suspended {
 				err = j.recordPanic(value)
 			}
 		}
 		f := j.answer.Failure
 		if suspended || snoozes(f) {
 			f, err = nil, nil
+		}
+		if f != nil {
+			f.Step = step
 		}
 		if err != nil && j.pool.onError != nil {
 			j.callOnError(ctx, t, err)
@@ -216,7 +226,7 @@ func (j *job) run() (abandon error) {
 	}()
 	var result []byte
 	steps.Handle(func() { result, err = j.handler(ctx, t) })
-	suspended, err = j.endSteps(err)
+	suspended, step, err = j.endSteps(err)
 	if err == nil && !suspended {
 		err = j.checkResultSize(result)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 	"reparto/worker/internal/steps"
 )
 
@@ -23,7 +24,7 @@ func runOf(ctx context.Context, name string) (*steps.Run, error) {
 		return nil, steps.Misuse(name, reason.NotDurable, "the context is not that of a handler: in a test, use package workertest")
 	case j.takesSaves:
 		if j.steps.Load() == nil {
-			j.steps.CompareAndSwap(nil, steps.NewRun(j.host(), nil, nil, nil))
+			j.steps.CompareAndSwap(nil, steps.NewRun(j.host(), steps.State{}))
 		}
 		return j.steps.Load(), nil
 	case !j.pool.balancerSaves.Load():
@@ -41,13 +42,18 @@ func splitInputs(t *pb.AssignTask) (dependencies, children []*pb.Input) {
 }
 
 func (j *job) host() steps.Host {
-	return steps.Host{Attempt: j, Save: j.save, Contact: j.awaitContact, Warn: j.warn, Journals: j.pool.balancerJournals.Load()}
+	return steps.Host{
+		Attempt: j, Save: j.save, Contact: j.awaitContact, Warn: j.warn, Running: j.reportRunning,
+		Journals: j.pool.balancerJournals.Load(), Features: feature.Set(j.pool.balancerFeatures.Load()),
+	}
 }
 
 // warn logs each kind of warning once for each function.
 func (j *job) warn(w steps.Warning) {
-	if _, logged := j.pool.warned.LoadOrStore([3]string{j.function, w.Message, w.Detail}, true); logged {
-		return
+	if !w.Always {
+		if _, logged := j.pool.warned.LoadOrStore([3]string{j.function, w.Message, w.Detail}, true); logged {
+			return
+		}
 	}
 	attrs := []any{"task_id", j.answer.TaskId, "function", j.function, "name", w.Name}
 	if w.Detail != "" {
@@ -58,6 +64,18 @@ func (j *job) warn(w steps.Warning) {
 
 // save is steps.Host.Save.
 func (j *job) save(ctx context.Context, s *pb.Save) (*pb.Saved, error) {
+	if len(s.GetSteps())+len(s.GetChildren()) > 0 || s.GetReceive() != nil || s.GetWait() != nil {
+		s.Traceparent = j.traceparent
+	}
+	answer, err := j.exchange(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return answer, steps.Saver(j.exchange).Complete(ctx, answer)
+}
+
+// exchange sends one save, and returns its answer.
+func (j *job) exchange(ctx context.Context, s *pb.Save) (*pb.Saved, error) {
 	p := j.pool
 	p.mu.Lock()
 	if j.state != running {
@@ -91,25 +109,25 @@ func (p *pool) saved(answers []*pb.Saved) {
 }
 
 // endSteps is called when the handler has returned err, or has panicked. If the task is suspended, it
-// stores that answer. It returns the error that counts.
-func (j *job) endSteps(err error) (suspended bool, _ error) {
+// stores that answer. It returns the error that counts, and the name of the call that has caused it.
+func (j *job) endSteps(err error) (suspended bool, step string, _ error) {
 	run := j.steps.Load()
 	if run == nil {
-		return false, err
+		return false, "", err
 	}
 	end := run.End(err)
 	j.answer.Journal, j.answer.ReplacesJournal = end.Journal, end.Replaces
 	if !end.GivesBack() && end.Err == nil {
-		return false, err
+		return false, end.Step, err
 	}
 	j.answer.ResultRef = ""
 	if end.Err != nil {
-		return false, end.Err
+		return false, end.Step, end.Err
 	}
 	if j.answer.Failure = givenBack("the handler waits"); end.Again {
 		j.answer.Failure.RetryAfterMs = 1
 	} else {
 		j.answer.Suspend = end.Waits
 	}
-	return true, err
+	return true, "", err
 }

@@ -8,6 +8,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/steps"
 )
 
 // MaxEmit is the most that one call of Emit takes, in bytes.
@@ -16,6 +17,8 @@ const MaxEmit = output.MaxItem
 // Emit adds a partial result to the output of an enqueued task, which clients read with
 // client.Client.Output. It copies data. ctx must be the handler's context or derived from it.
 // With any other context, for a submitted task and beside an older balancer, Emit drops the data.
+//
+// Inside a step, the data has the step's name. If the step runs again, readers learn that they must discard it.
 //
 // Emit blocks while 256 KiB of the task's output wait to be stored; a broken connection loses
 // nothing. It returns an error if data has more than MaxEmit bytes, or if ctx has ended. Any
@@ -27,8 +30,9 @@ func Emit(ctx context.Context, data []byte) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	output.RecorderIn(ctx).Emit(data)
-	return streamOf(ctx).Emit(ctx, data)
+	from := steps.RunIn(ctx).Source(ctx)
+	output.RecorderIn(ctx).Emit(from, data)
+	return streamOf(ctx).Emit(ctx, from, data)
 }
 
 // Log adds each line of text to the task's output, and to no other log. It does nothing where Emit

@@ -42,6 +42,8 @@ type pool struct {
 	balancerSnoozes, snoozeWarned atomic.Bool
 	// balancerSaves and balancerJournals are Ack.saves and Ack.journals of the last session.
 	balancerSaves, balancerJournals atomic.Bool
+	// balancerFeatures is Ack.features of the last session, as a feature.Set.
+	balancerFeatures atomic.Uint64
 	// warned has the warnings about steps that were logged; see job.warn.
 	warned sync.Map
 
@@ -54,6 +56,7 @@ type pool struct {
 	epoch        uint32 // rises whenever the balancer may have given up the running jobs
 	finished     list
 	withProgress []*job // jobs with unsent progress
+	runningSteps runningSteps
 	output       output.Queue
 	saves        steps.Queue
 	watchers     map[*job][]func() // see whenFinished
@@ -257,6 +260,7 @@ func (p *pool) finish(j *job) {
 	j.state = finished
 	j.payload, j.metadata, j.answer.OutputItems = nil, nil, j.output.Close()
 	p.saves.Drop(j.answer.Token)
+	p.runningSteps.drop(j)
 	if p.finished.first == nil {
 		p.signal()
 	}

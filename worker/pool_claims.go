@@ -1,6 +1,9 @@
 package worker
 
-import pb "reparto/gen/reparto/v1"
+import (
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
+)
 
 // maxClaims is how many claims a registration may contain.
 const maxClaims = 131072
@@ -51,7 +54,8 @@ func (p *pool) beginSession(acknowledges bool) {
 			p.finished.push(*j)
 		}
 	}
-	p.saves.Rewind(p.balancerSaves.Load())
+	p.saves.Rewind(p.balancerSaves.Load(), feature.Set(p.balancerFeatures.Load()))
+	p.runningSteps.rewind()
 	p.sent = 0
 	for j := later.pop(); j != nil; j = later.pop() {
 		p.finished.push(j)

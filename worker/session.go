@@ -17,6 +17,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/internal/wire/feature"
 	"reparto/worker/internal/names"
 )
 
@@ -133,6 +134,7 @@ func (r *runner) open(ctx context.Context, s *session, openBy time.Time) (*pb.Wo
 	r.pool.acked(first.GetAckedTokens()) // before unacknowledged answers are sent again
 	r.pool.balancerSaves.Store(ack.GetSaves())
 	r.pool.balancerJournals.Store(ack.GetJournals())
+	r.pool.balancerFeatures.Store(uint64(feature.Parse(ack.GetFeatures())))
 	r.pool.beginSession(ack.GetAcknowledgesResults())
 	r.pool.beginContact(s.interval, s.registered)
 	r.pool.balancerSnoozes.Store(ack.GetSnoozes())
@@ -191,7 +193,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots), StopsElsewhere: true,
 		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
 		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, Notes: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
-		Saves: !r.opt.Text && !r.opt.NoSteps,
+		Saves: !r.opt.Text && !r.opt.NoSteps, Pages: !r.opt.Text && !r.opt.NoSteps,
 	}})
 	if err != nil && err != io.EOF { // for EOF, Recv returns the reason
 		return nil, err
@@ -249,7 +251,7 @@ func (s *session) receive(frame *pb.WorkResponse) error {
 // dropPayloads drops references to payloads and metadata, because the frame is reused.
 func dropPayloads(frame *pb.WorkResponse) {
 	for _, t := range frame.AssignTasks {
-		t.Payload, t.Metadata, t.Inputs, t.Steps, t.Journal = nil, nil, nil, nil, nil
+		t.Payload, t.Metadata, t.Inputs, t.Steps, t.Journal, t.Signals = nil, nil, nil, nil, nil, nil
 	}
 }
 

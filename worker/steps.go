@@ -36,25 +36,11 @@ type StepError = steps.Error
 // If ctx is cancelled with the error of another call, as by an errgroup, f's context ends 10 s later, so
 // that f can finish.
 //
-// A name has 1 to 128 bytes. A handler uses it once, for a step, a sleep or a child; the order of
-// these calls may change between its runs. They may be concurrent. Calls inside f must use its context.
-func Step[T any](ctx context.Context, name string, f func(context.Context) (T, error)) (zero T, _ error) {
-	run, err := runOf(ctx, name)
-	if err != nil {
-		return zero, err
-	}
-	saved, err := run.Step(ctx, name, func(ctx context.Context) ([]byte, error) {
-		value, err := f(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return steps.Encode(run, name, value)
-	})
-	if err != nil {
-		return zero, err
-	}
-	value, err := steps.Decode[T](name, saved)
-	return value, run.Failed(ctx, err)
+// A name has 1 to 128 bytes. A handler uses it once, for a step, a sleep, a receive or a child; the
+// order of these calls may change between its runs. They may be concurrent. Calls inside f must use its
+// context. StepWith also gives a step tries and a timeout.
+func Step[T any](ctx context.Context, name string, f func(context.Context) (T, error)) (T, error) {
+	return StepWith(ctx, name, StepOptions{}, f)
 }
 
 // Checkpoint saves a value, such as a cursor, as JSON. It replaces the earlier one of that name, and
@@ -85,7 +71,7 @@ func Saved[T any](ctx context.Context, name string) (zero T, _ error) {
 }
 
 // Sleep returns nil once d has passed since the task first called it with this name, and until then
-// ErrSuspended. The task's time to live includes the sleep.
+// ErrSuspended. The sleep extends a default time to live, but not one that the task's sender has set.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	run, err := runOf(ctx, name)
 	if err != nil {

@@ -3,6 +3,7 @@ package typed
 import (
 	"cmp"
 	"context"
+	"maps"
 
 	"reparto/client"
 	"reparto/gen/reason"
@@ -14,13 +15,15 @@ import (
 // for children of different types, pass them the embedded values.
 type Child[Out any] struct{ worker.Child }
 
-// Result decodes what worker.Child.Result returns. A result that is no Out is STEP_VALUE_INVALID.
+// Result decodes what worker.Child.Result returns. A result that is no Out is STEP_VALUE_INVALID. With
+// OmitResult, it is the zero value.
 func (c Child[Out]) Result(ctx context.Context) (Out, error) {
 	result, err := c.Child.Result(ctx)
-	return childResult[Out](c.Name, result, err)
+	return childResult[Out](ctx, c.Name, result, err)
 }
 
-// Start starts a child of the handler's task, as worker.Start does.
+// Start starts a child of the handler's task, as worker.Start does. A manual child is marked as a question whose
+// answer must be JSON, unless Out is struct{}.
 func (f Function[In, Out]) Start(ctx context.Context, name string, in In, t worker.ChildTask) (c Child[Out], err error) {
 	if t, err = f.childTask(name, in, t); err == nil {
 		c.Child, err = worker.Start(ctx, name, t)
@@ -49,8 +52,20 @@ func (f Function[In, Out]) Call(ctx context.Context, name string, in In, t worke
 		return out, err
 	}
 	result, err := worker.Call(ctx, name, t)
-	return childResult[Out](name, result, err)
+	return childResult[Out](ctx, name, result, err)
 }
+
+// OnAbort registers a clean-up, as worker.OnAbort does.
+func (f Function[In, Out]) OnAbort(ctx context.Context, name string, in In, t worker.ChildTask) error {
+	t, err := f.childTask(name, in, t)
+	if err != nil {
+		return err
+	}
+	return worker.OnAbort(ctx, name, t)
+}
+
+// answerFormat is the key in a question's metadata that tells the console what the answer must be.
+const answerFormat = "answer-format"
 
 func (f Function[In, Out]) childTask(name string, in In, t worker.ChildTask) (worker.ChildTask, error) {
 	payload, err := f.encode(in, t.Function, t.Payload)
@@ -60,11 +75,16 @@ func (f Function[In, Out]) childTask(name string, in In, t worker.ChildTask) (wo
 	t.Function, t.Payload = f.name, payload
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	t.Backoff = cmp.Or[client.Backoff](t.Backoff, f.defaults.Backoff)
+	if _, chosen := t.Metadata[answerFormat]; t.Manual && !t.OmitResult && !chosen && !isEmpty(*new(Out)) {
+		metadata := map[string]string{answerFormat: "json"}
+		maps.Copy(metadata, t.Metadata)
+		t.Metadata = metadata
+	}
 	return t, nil
 }
 
-func childResult[Out any](name string, result []byte, err error) (none Out, _ error) {
-	if err != nil || len(result) == 0 && isEmpty(none) {
+func childResult[Out any](ctx context.Context, name string, result []byte, err error) (none Out, _ error) {
+	if err != nil || len(result) == 0 && (isEmpty(none) || steps.RunIn(ctx).OmitsResult(name)) {
 		return none, err
 	}
 	return steps.Decode[Out](name, result)

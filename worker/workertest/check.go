@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 	"reparto/worker"
 	"reparto/worker/internal/steps"
 )
@@ -39,7 +40,7 @@ func (c callName) String() string { return fmt.Sprintf("the %s %q", c.kind, c.na
 
 // point is a moment at which the handler could have been interrupted.
 type point struct {
-	state   state
+	state   steps.State
 	attempt int
 	begun   []callName
 }
@@ -49,14 +50,14 @@ func newCheck(h worker.Handler, t worker.Task) *check {
 	return &check{handler: h, task: t, contents: map[callName]map[uint64]bool{}}
 }
 
-func (c *check) beginPass(attempt int, s state) {
+func (c *check) beginPass(attempt int, s steps.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.begun = nil
 	c.points = append(c.points, point{state: s, attempt: attempt})
 }
 
-func (c *check) noteSave(s state, refused bool) {
+func (c *check) noteSave(s steps.State, refused bool) {
 	if c == nil {
 		return
 	}
@@ -64,8 +65,8 @@ func (c *check) noteSave(s state, refused bool) {
 	defer c.mu.Unlock()
 	c.refused = c.refused || refused
 	last := c.points[len(c.points)-1]
-	if len(s.steps)+len(s.inputs) != len(last.state.steps)+len(last.state.inputs) ||
-		len(s.records) != len(last.state.records) {
+	if len(s.Steps)+len(s.Children) != len(last.state.Steps)+len(last.state.Children) ||
+		len(s.Records) != len(last.state.Records) {
 		c.points = append(c.points, point{s, last.attempt, c.begun})
 	}
 }
@@ -135,11 +136,11 @@ func (c *check) replay(ctx context.Context, p point) replayed {
 		f()
 	}
 	out.run = steps.NewRun(steps.Host{
-		Attempt: ctx, Hurries: true, Dry: true,
+		Attempt: ctx, Hurries: true, Dry: true, Features: feature.All,
 		Save:    func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
 		Warn:    func(w steps.Warning) { locked(func() { out.warning = &w }) },
 		Observe: func(o steps.Observed) { locked(func() { out.calls = append(out.calls, o) }) },
-	}, p.state.steps, p.state.inputs, p.state.records)
+	}, p.state)
 	done := make(chan struct{})
 	go func() { // it outlives the check only if the handler is stuck for good
 		defer close(done)

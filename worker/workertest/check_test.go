@@ -168,11 +168,10 @@ func TestRun_AboveALimit_FailsAsWithABalancer(t *testing.T) {
 		maxPayload int
 		want       string
 	}{
-		"value":          {asHandler(saveLarge), 1000, "NOTES_TOO_LARGE"},
-		"child's result": {call(large[:990]), 1000, "NOTES_TOO_LARGE"},
-		"payload":        {call(large), 1000, "PAYLOAD_TOO_LARGE"},
-		"default":        {call(make([]byte, 3<<20+1)), 0, "PAYLOAD_TOO_LARGE"},
-		"result":         {returnLarge, 1000, "the result has 1001 bytes"},
+		"value":   {asHandler(saveLarge), 1000, "NOTES_TOO_LARGE"},
+		"payload": {call(large), 1000, "PAYLOAD_TOO_LARGE"},
+		"default": {call(make([]byte, 3<<20+1)), 0, "PAYLOAD_TOO_LARGE"},
+		"result":  {returnLarge, 1000, "the result has 1001 bytes"},
 		"names": {asHandler(func(ctx context.Context) error {
 			_, err := worker.StartAll(ctx, "a", slices.Repeat([]worker.ChildTask{{Function: "echo"}}, 10_000))
 			return errors.Join(err, step(ctx, "more", 1, nil))

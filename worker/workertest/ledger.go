@@ -15,24 +15,20 @@ import (
 // These are as in a balancer.
 const (
 	defaultMaxPayload = 3 << 20
+	maxSavedBytes     = 64 << 20
 	defaultTTL        = 7 * 24 * time.Hour
 	// nameOverhead is what a step or a child counts beside its name and content, in bytes.
 	nameOverhead = 24
 )
 
-// state is what an assignment carries. Its lists are only appended to or replaced, so a copy stays as it is. Of two
-// entries with one name, the later counts.
-type state struct {
-	steps   []*pb.Step
-	inputs  []*pb.Input
-	records [][]byte
-}
-
 // ledger is what a balancer would keep of a task. The mutex of its Run guards it.
 type ledger struct {
-	state
-	taskID              string
-	payload, maxPayload int // bytes
+	// State has lists that are only appended to or replaced, so a copy stays as it is.
+	steps.State
+	taskID     string
+	maxPayload int // bytes
+	// names are in the order in which they were first saved.
+	names []string
 	// sizes has what each name counts, and bytes their sum.
 	sizes map[string]int
 	bytes int
@@ -43,13 +39,22 @@ type ledger struct {
 	now time.Duration
 	// sleeps has the end of each, as a value of now.
 	sleeps map[string]time.Duration
+	inbox  inbox
+	// finished means that the task has its outcome, and cleanedUp that it had clean-ups then.
+	finished, cleanedUp bool
+	// failedStep is Failure.step of the last attempt.
+	failedStep string
 }
 
 type child struct {
 	task worker.Task
 	run  Run
 	// expires is a value of ledger.now; 0 unless the child is manual.
-	expires time.Duration
+	expires              time.Duration
+	cleanUp, omitsResult bool
+	// called means that its handler has run, and calledAt is the last ledger.now at which it did.
+	called   bool
+	calledAt time.Duration
 	// outcome is replaced when the child ends.
 	outcome *pb.Input
 }
@@ -60,14 +65,15 @@ func (l *ledger) beginAttempt(t worker.Task, maxPayload int) {
 	if l.sizes == nil {
 		l.sizes, l.children, l.sleeps = map[string]int{}, map[string]*child{}, map[string]time.Duration{}
 	}
-	l.taskID, l.payload, l.maxPayload = t.ID, len(t.Payload), maxPayload
+	l.taskID, l.maxPayload = t.ID, maxPayload
 }
 
-func (l *ledger) finishAttempt(record []byte, replaces bool) {
-	if replaces {
-		l.records, l.recordBytes = nil, 0
+func (l *ledger) finishAttempt(end steps.Ending) {
+	l.failedStep = end.Step
+	if end.Replaces {
+		l.Records, l.recordBytes = nil, 0
 	}
-	_ = l.addRecord(record) // a result's record is dropped if it does not fit
+	_ = l.addRecord(end.Journal) // a result's record is dropped if it does not fit
 }
 
 func refusal(why reason.Reason, format string, args ...any) *pb.Error {
@@ -87,7 +93,7 @@ func (l *ledger) addRecord(record []byte) *pb.Error {
 	if size > journal.MaxBytes {
 		return refusal(reason.JournalFull, "the journal has no room for the record")
 	}
-	l.records, l.recordBytes = append(l.records, record), size
+	l.Records, l.recordBytes = append(l.Records, record), size
 	return nil
 }
 
@@ -99,10 +105,14 @@ func (l *ledger) admit(name string, content int) *pb.Error {
 		return refusal(reason.TooManySteps,
 			"with %q, the task has more than %d steps, sleeps and children", name, steps.MaxNames)
 	}
-	if total := l.payload + l.bytes + size - before; size > before && total > l.maxPayload {
+	most := max(maxSavedBytes, l.maxPayload)
+	if total := l.bytes + l.inbox.bytes + size - before; size > before && total > most {
 		return refusal(reason.NotesTooLarge,
-			"with %q, the task's payload, steps and results of children have %d bytes; at most %d are allowed",
-			name, total, l.maxPayload)
+			"with %q, the task's steps, signals and results of children have %d bytes; at most %d are allowed",
+			name, total, most)
+	}
+	if !known {
+		l.names = append(l.names, name)
 	}
 	l.sizes[name] = size
 	l.bytes += size - before
@@ -115,12 +125,19 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 		return &pb.Saved{Error: refused}
 	}
 	for _, step := range s.GetSteps() {
+		if size := len(step.GetValue()); size > l.maxPayload {
+			return &pb.Saved{Error: refusal(reason.NotesTooLarge,
+				"the value of %q has %d bytes; at most %d are allowed", step.GetName(), size, l.maxPayload)}
+		}
 		if refused := l.admit(step.GetName(), len(step.GetValue())); refused != nil {
 			return &pb.Saved{Error: refused}
 		}
-		l.steps = append(l.steps, step)
+		l.Steps = append(l.Steps, step)
 	}
 	saved := &pb.Saved{}
+	if s.GetReceive() != nil {
+		l.receive(s.GetReceive(), saved)
+	}
 	for _, c := range s.GetChildren() {
 		refused := l.start(c)
 		var kept *pb.Input
@@ -153,6 +170,7 @@ func (l *ledger) start(c *pb.Child) *pb.Error {
 		return refused
 	}
 	started := &child{outcome: &pb.Input{Name: name, TaskId: id, Digest: steps.Digest(t)}}
+	started.cleanUp, started.omitsResult = c.GetOnAbort(), c.GetOmitResult()
 	started.task = worker.Task{
 		ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Metadata: t.GetMetadata(), Key: t.GetKey(),
 		Priority: int(t.GetPriority()),
@@ -161,7 +179,7 @@ func (l *ledger) start(c *pb.Child) *pb.Error {
 		started.expires = l.now + timeToLive(t)
 	}
 	l.children[name] = started
-	l.inputs = append(l.inputs, started.outcome)
+	l.Children = append(l.Children, started.outcome)
 	return nil
 }
 
@@ -175,25 +193,31 @@ func timeToLive(t *pb.EnqueueTask) time.Duration {
 	return defaultTTL
 }
 
-// end gives a child its outcome, unless the task has no room for that.
-func (l *ledger) end(c *child, outcome *pb.Input) error {
+// end gives a child its outcome. For the parent, a result that does not fit is a failure.
+func (l *ledger) end(c *child, outcome *pb.Input) {
 	outcome.Name, outcome.TaskId, outcome.Digest = c.outcome.GetName(), c.outcome.GetTaskId(), c.outcome.GetDigest()
+	if c.omitsResult {
+		outcome.Result = nil
+	}
 	if refused := l.admit(outcome.GetName(), len(outcome.GetTaskId())+len(outcome.GetResult())); refused != nil {
-		return steps.Refusal(outcome.GetName(), refused)
+		outcome.State, outcome.Result = pb.TaskState_TASK_STATE_FAILED, nil
+		outcome.Failure = &pb.Failure{Reason: string(reason.ResultTooLarge), Message: refused.GetMessage()}
 	}
 	c.outcome = outcome
-	l.inputs = append(l.inputs, outcome)
-	return nil
+	l.Children = append(l.Children, outcome)
 }
 
 // endSleep lets the time pass until the end of a sleep.
 func (l *ledger) endSleep(name string) {
 	l.now = max(l.now, l.sleeps[name])
-	l.steps = append(l.steps, &pb.Step{Name: name, Slept: true})
+	l.Steps = append(l.Steps, &pb.Step{Name: name, Slept: true})
 }
 
 // outcomes returns those of a wait's children, and whether the wait is over.
 func (l *ledger) outcomes(w *pb.Suspend) (inputs []*pb.Input, over bool) {
+	if signal := w.GetSignal(); signal != "" {
+		return nil, l.inbox.oldest(signal) != nil
+	}
 	for _, name := range w.GetChildren() {
 		if c := l.children[name]; c.ended() {
 			inputs = append(inputs, c.outcome)

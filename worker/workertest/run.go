@@ -7,12 +7,13 @@ import (
 	"sync"
 	"time"
 
+	"reparto/internal/wire/feature"
 	"reparto/worker"
 	"reparto/worker/internal/steps"
 )
 
-// Run keeps the steps, children and journal of one task in memory. The zero value works. It has a balancer's limits
-// on sizes, but no retries and no clock of its own: repartotest has those.
+// Run keeps the steps, children, signals and journal of one task in memory. The zero value works. It has a balancer's
+// limits on sizes, but no retries and no clock of its own: repartotest has those.
 //
 //	run := workertest.Run{Children: worker.Handlers{"approve": yes, "pay": fakePay}, CheckReplay: t}
 //	result, err := run.Call(t.Context(), refund, worker.Task{ID: "t", Payload: p})
@@ -48,10 +49,20 @@ type Reporter interface {
 
 // Call calls h until it has an outcome. As with a balancer, h begins again after each wait, so a test
 // notices effects outside of steps. Sleeps take no time. Call returns worker.ErrSuspended if h waits
-// for a child that has no handler. A later Call continues the task, as a retry or a new version would.
+// for a signal, or for a child that has no handler; the timeout of such a wait needs Advance. A later Call
+// continues the task, as a retry or a new version would.
+//
+// If h fails and asks for no retry, Call runs the clean-ups that have a handler, and adds their errors to that of h.
+// A task with clean-ups then continues only after RetryFrom.
 func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
+	var refused error
+	r.locked(func() { refused = r.ledger.reopen() })
+	if refused != nil {
+		return nil, refused
+	}
 	if r.CheckReplay == nil {
-		return r.call(ctx, h, t)
+		result, err := r.call(ctx, h, t)
+		return result, r.conclude(ctx, err)
 	}
 	r.CheckReplay.Helper()
 	c := newCheck(h, t)
@@ -61,7 +72,7 @@ func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 	for _, fault := range c.faults(ctx, result, err) {
 		r.CheckReplay.Errorf("workertest: CheckReplay: %s", fault)
 	}
-	return result, err
+	return result, r.conclude(ctx, err)
 }
 
 func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
@@ -73,7 +84,7 @@ func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 		var err error
 		steps.Handle(func() { result, err = h(run.In(ctx), t) })
 		end := run.End(err)
-		r.locked(func() { r.ledger.finishAttempt(end.Journal, end.Replaces) })
+		r.locked(func() { r.ledger.finishAttempt(end) })
 		switch {
 		case end.Err != nil:
 			return nil, end.Err
@@ -103,7 +114,7 @@ func (r *Run) Started() map[string]worker.Task {
 }
 
 // Advance lets time pass, as the handler's sleeps also do. A manual child without a handler expires when its time to
-// live is over, and the next Call gives the handler that failure.
+// live is over, and the next Call gives the handler that failure. The same holds for the timeout of a wait.
 func (r *Run) Advance(d time.Duration) {
 	r.locked(func() { r.ledger.now += max(d, 0) })
 }
@@ -124,25 +135,25 @@ func (r *Run) maxPayload() int {
 // begin returns the run of the next pass, which ends with ctx.
 func (r *Run) begin(ctx context.Context, t worker.Task) *steps.Run {
 	p := &pass{run: r, attempt: ctx, asked: map[string]time.Time{}}
-	host := steps.Host{Attempt: ctx, Save: p.save, Warn: r.warn, Journals: true, Hurries: true}
+	host := steps.Host{Attempt: ctx, Save: p.save, Warn: r.warn, Journals: true, Hurries: true, Features: feature.All}
 	r.mu.Lock()
 	if r.warned == nil {
 		r.warned = map[string]bool{}
 	}
 	r.ledger.beginAttempt(t, r.maxPayload())
-	s := r.ledger.state
+	s := r.ledger.State
 	if c := r.check; c != nil {
 		c.beginPass(t.Attempt, s)
 		host.Observe = c.observe
 	}
 	r.mu.Unlock()
-	return steps.NewRun(host, s.steps, s.inputs, s.records)
+	return steps.NewRun(host, s)
 }
 
 func (r *Run) warn(w steps.Warning) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.check != nil {
+	if r.check != nil && !w.Always {
 		r.check.warn(w)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker"
 	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
 )
 
 // longestSleep is how long a sleep takes at most while a step keeps its handler from being suspended.
@@ -27,7 +28,7 @@ type pass struct {
 // running, which may depend on it.
 func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 	r, w := p.run, s.GetWait()
-	key := w.GetSleepName() + "\n" + strings.Join(w.GetChildren(), "\n")
+	key := w.GetSleepName() + "\n" + w.GetSignal() + "\n" + strings.Join(w.GetChildren(), "\n")
 	var asked time.Time
 	refused := false
 	r.locked(func() {
@@ -36,7 +37,7 @@ func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 		for _, c := range saved.GetChildren() {
 			refused = refused || c.GetError() != nil
 		}
-		r.check.noteSave(r.ledger.state, refused)
+		r.check.noteSave(r.ledger.State, refused)
 		if asked = p.asked[key]; asked.IsZero() {
 			p.asked[key] = time.Now()
 		}
@@ -44,13 +45,14 @@ func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 	if w == nil || refused || asked.IsZero() {
 		return saved, nil
 	}
-	if err := r.play(p.attempt, w); err != nil {
-		return nil, err
-	}
+	r.play(p.attempt, w)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	saved.Inputs, saved.Ready = r.ledger.outcomes(w)
 	sleep := min(time.Duration(w.GetSleepMs())*time.Millisecond, longestSleep)
+	if steps.IsTimeout(w.GetSleepName()) && r.ledger.sleeps[w.GetSleepName()] > r.ledger.now {
+		sleep = time.Duration(w.GetSleepMs()) * time.Millisecond
+	}
 	if name := w.GetSleepName(); name != "" && time.Since(asked) >= sleep {
 		r.ledger.endSleep(name)
 		saved.Ready = true
@@ -59,23 +61,14 @@ func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 }
 
 // endFirst ends the first of some waits: children take no time, and then the time passes until the end of a sleep.
-// It returns worker.ErrSuspended if none can end.
+// No time passes for a timeout alone. It returns worker.ErrSuspended if none can end.
 func (r *Run) endFirst(ctx context.Context, waits []*pb.Suspend) error {
-	l := &r.ledger
 	for {
-		over, sleep := false, ""
 		for _, w := range waits {
-			if err := r.play(ctx, w); err != nil {
-				return err
-			}
-			r.locked(func() {
-				_, ended := l.outcomes(w)
-				over = over || ended
-				if name := w.GetSleepName(); name != "" && (sleep == "" || l.sleeps[name] < l.sleeps[sleep]) {
-					sleep = name
-				}
-			})
+			r.play(ctx, w)
 		}
+		over, sleep := false, ""
+		r.locked(func() { over, sleep = r.ledger.first(waits) })
 		switch {
 		case over:
 			return nil
@@ -85,6 +78,27 @@ func (r *Run) endFirst(ctx context.Context, waits []*pb.Suspend) error {
 			return nil
 		}
 	}
+}
+
+// first reports whether one of the waits for children or signals is over, and returns the sleep that ends next.
+func (l *ledger) first(waits []*pb.Suspend) (over bool, sleep string) {
+	passes := false
+	for _, w := range waits {
+		_, ended := l.outcomes(w)
+		over = over || ended
+		name := w.GetSleepName()
+		if name == "" {
+			continue
+		}
+		passes = passes || !steps.IsTimeout(name) || l.sleeps[name] <= l.now
+		if sleep == "" || l.sleeps[name] < l.sleeps[sleep] {
+			sleep = name
+		}
+	}
+	if !passes {
+		return over, ""
+	}
+	return over, sleep
 }
 
 // sleepUnlessExpiry ends a sleep and those that end with it, or lets the time pass until a child expires before.
@@ -106,7 +120,7 @@ func (r *Run) sleepUnlessExpiry(name string, waits []*pb.Suspend) (slept bool) {
 }
 
 // play ends the children of a wait, as far as it can and the wait needs it.
-func (r *Run) play(ctx context.Context, w *pb.Suspend) (err error) {
+func (r *Run) play(ctx context.Context, w *pb.Suspend) {
 	r.playing.Lock()
 	defer r.playing.Unlock()
 	for _, name := range w.GetChildren() {
@@ -118,15 +132,14 @@ func (r *Run) play(ctx context.Context, w *pb.Suspend) (err error) {
 		})
 		if !ended {
 			if outcome := r.outcomeOf(ctx, c, expired); outcome != nil {
-				r.locked(func() { err = r.ledger.end(c, outcome) })
+				r.locked(func() { r.ledger.end(c, outcome) })
 				ended = true
 			}
 		}
-		if err != nil || ended && w.GetAny() {
-			return err
+		if ended && w.GetAny() {
+			return
 		}
 	}
-	return nil
 }
 
 // outcomeOf runs a child, and returns nil if it does not end.
@@ -138,9 +151,7 @@ func (r *Run) outcomeOf(ctx context.Context, c *child, expired bool) *pb.Input {
 	} else if h == nil {
 		return nil
 	}
-	ctx, _ = Context(ctx) // its output is not its parent's
-	c.run.Children, c.run.MaxPayload = r.Children, r.MaxPayload
-	result, err := c.run.Call(ctx, h, c.task)
+	result, err := r.callChild(ctx, h, c)
 	switch {
 	case errors.Is(err, worker.ErrSuspended):
 		return nil
@@ -149,4 +160,16 @@ func (r *Run) outcomeOf(ctx context.Context, c *child, expired bool) *pb.Input {
 		return &pb.Input{State: pb.TaskState_TASK_STATE_FAILED, Failure: combined.Failure()}
 	}
 	return &pb.Input{State: pb.TaskState_TASK_STATE_SUCCEEDED, Result: result}
+}
+
+func (r *Run) callChild(ctx context.Context, h worker.Handler, c *child) ([]byte, error) {
+	ctx, _ = Context(ctx) // its output is not its parent's
+	c.run.Children, c.run.MaxPayload = r.Children, r.MaxPayload
+	var now time.Duration
+	r.locked(func() { now = r.ledger.now })
+	if c.called { // the child's timeouts pass with its parent's time
+		c.run.Advance(now - c.calledAt)
+	}
+	c.called, c.calledAt = true, now
+	return c.run.Call(ctx, h, c.task)
 }

@@ -27,7 +27,7 @@ func Context(parent context.Context) (context.Context, *Output) {
 	return new(Run).begin(ctx, worker.Task{ID: "task"}).In(ctx), o
 }
 
-// Data returns all data of worker.Emit, joined.
+// Data returns all data of worker.Emit, joined. Like a reader, it discards that of a step which has emitted again.
 func (o *Output) Data() []byte { return o.recorder.Recorded().Data }
 
 // Lines returns the lines of worker.Log, and those of worker.Logger in slog's text format.

@@ -100,7 +100,8 @@ func eachWaitTimesOut(x *scene) {
 	long := strings.Repeat("n", 125)
 	digest := sha256.Sum256([]byte(long))
 	hashed := fmt.Sprintf("%x~timeout", digest[:16])
-	r := x.currentWorker().newRun(startA, timedWait("wait_any", "first"), timedWait("wait_all", ""), timedWait("call", long))
+	r := x.currentWorker().newRun(
+		startA, timedWait("wait_any", "first"), timedWait("wait_all", ""), timedWait("call", long))
 	r.waits("child a", "sleep first~timeout")
 	r.wake("first~timeout")
 	r.waits("child a", "sleep a~timeout")

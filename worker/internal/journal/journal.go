@@ -61,10 +61,26 @@ type Failure struct {
 	Mode  Mode
 	// Eclipsed says whether an attempt has since ended with the error of an independent call.
 	Eclipsed Eclipse
+	// Decision means that the error is the timeout of a wait. With Acted, only Cut removes it.
+	Decision bool
+	// Next is set if the step is tried again, so that the handler does not get the error.
+	Next *NextTry
 
+	marks  int  // how many precede it
 	stored bool // a record may have it
 	queued bool // the next record will have it
 }
+
+// NextTry is the pause between a failed try of a step and the next one.
+type NextTry struct {
+	// Pause is at most LongestPause.
+	Pause time.Duration
+	// Sleep is N of the sleep NAME~retry/N; 0 if the handler pauses in its slot.
+	Sleep int
+}
+
+// LongestPause limits NextTry.Pause.
+const LongestPause = 10 * 365 * 24 * time.Hour
 
 // Call is a call with the digest of the children that it starts, or 0.
 type Call struct {
@@ -116,6 +132,7 @@ type Journal struct {
 	parallel bool
 	// received means that an event opReceived is queued or stored. Until then, no decision depends on the order.
 	received bool
+	marks    marks
 
 	// unconfirmed are the items that follow the confirmed ones, which the balancer has stored.
 	unconfirmed []item
@@ -167,6 +184,9 @@ func (j *Journal) apply(items []item) {
 			receivedAt[it.call] = len(j.events)
 			j.events = append(j.events, it)
 			j.received = true
+			j.marks.decide(it.marks)
+		case opBegun:
+			j.marks.add(it.call)
 		case opVoided:
 			if at, ok := receivedAt[it.call]; ok {
 				j.events[at].op = 0
@@ -174,6 +194,7 @@ func (j *Journal) apply(items []item) {
 		case opFailed:
 			it.failure.stored = true
 			j.failures[it.call] = it.failure
+			j.marks.decide(it.failure.marks)
 		case opForgotten:
 			delete(j.failures, it.call)
 		}
@@ -206,7 +227,10 @@ func (j *Journal) addEvent(event item) {
 
 func (j *Journal) queueEvent(event item) {
 	j.unconfirmed = append(j.unconfirmed, event)
-	j.received = j.received || event.op == opReceived
+	if event.op == opReceived {
+		j.received = true
+		j.marks.decide(len(j.marks.names))
+	}
 	if j.received {
 		j.needAll()
 	}
@@ -233,6 +257,8 @@ func (j *Journal) Fail(call, name ID, f *Failure) {
 	if streak.name != name {
 		streak.name, streak.needed = name, j.needed
 	}
+	f.marks = len(j.marks.names)
+	j.marks.decide(f.marks)
 	j.failures[call] = f
 	j.Changed(call)
 	j.streak = streak
@@ -303,6 +329,9 @@ func (j *Journal) Confirm(mark int) {
 // SetFull notes that the balancer has no room for a record.
 func (j *Journal) SetFull() { j.full = true }
 
+// Full reports whether SetFull was called.
+func (j *Journal) Full() bool { return j.full }
+
 // Last returns the record for the result of a pass. A pass that has failed needs none for its last items, since it
 // has begun nothing after them.
 func (j *Journal) Last(suspended bool) (_ []byte, replaces bool) {
@@ -323,7 +352,8 @@ func (j *Journal) Last(suspended bool) (_ []byte, replaces bool) {
 	return nil, false
 }
 
-// whole returns a record that replaces all others. If there is too much, it leaves out the order, and then failures.
+// whole returns a record that replaces all others. If there is too much, it leaves out marks, then the order, and
+// then failures.
 func (j *Journal) whole() (_ []byte, fits bool) {
 	var all record
 	room := MaxBytes - RecordOverhead
@@ -335,6 +365,11 @@ func (j *Journal) whole() (_ []byte, fits bool) {
 	for _, event := range j.events {
 		if j.parallel && event.op != 0 {
 			all.items = append(all.items, event)
+		}
+	}
+	if len(all.items) > 0 {
+		for _, name := range j.marks.names {
+			all.items = append(all.items, item{op: opBegun, call: name})
 		}
 	}
 	for fits = true; len(all.items) > 0; fits = false {

@@ -11,10 +11,10 @@ func TestLoad_EachItem_ComesBack(t *testing.T) {
 	f := &Failure{
 		Error: []byte("e"), Panicked: true, Cancel: TimedOut, Took: time.Minute, Then: 3, Acted: true, Mode: RunAgain,
 		Eclipsed: ByFailure, Rehearsed: true, Postponed: []byte("w"), Trail: []Call{{4, 5, true}, {6, 0, false}},
-		stored: true,
+		Decision: true, Next: &NextTry{Pause: time.Hour, Sleep: 2}, marks: 3, stored: true,
 	}
 	items := []item{
-		{op: opCalled, call: 1, inside: []ID{7, 8}}, {op: opReceived, call: 1}, {op: opVoided, call: 1},
+		{op: opCalled, call: 1, inside: []ID{7, 8}, marks: 2}, {op: opReceived, call: 1}, {op: opVoided, call: 1},
 		{op: opFailed, call: 1, failure: f}, {op: opFailed, call: 2, failure: f}, {op: opForgotten, call: 2},
 	}
 	j := Load([][]byte{record{0, items}.encode()})

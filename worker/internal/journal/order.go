@@ -109,7 +109,9 @@ func (o *Order) Call(call ID, inside []ID, own bool) (known bool) {
 func (o *Order) happen(event item, at int, known bool) {
 	if known {
 		o.past[at].passed = true
+		event.marks = o.journal.events[at].marks
 	} else {
+		event.marks = len(o.journal.marks.names)
 		o.journal.addEvent(event)
 	}
 	if len(o.past) > 0 {

@@ -9,23 +9,29 @@ import (
 // A record is what one save or result appends to the journal; see JOURNAL in worker.proto. Records are stored, so a
 // change of this format needs a new version, and the old one must stay readable. Numbers are unsigned varints.
 //
-//	record  = "G" 0x01 first item...
+//	record  = "G" 0x02 first item...
 //	item    = op call rest
 //	call    = the 8 bytes of an ID, big-endian
-//	rest    = for opCalled and opReceived: count call...     the steps around the call
-//	          for opFailed: flags mode cancel eclipsed took then size error
+//	rest    = for opCalled and opReceived: marks count call...     the steps around the call
+//	          for opFailed: flags mode cancel eclipsed marks took then size error
 //	              and with flagPostponed: size postponed
 //	              and with flagTrail: count (call content differed)...     content has 8 bytes; differed is 0 or 1
+//	              and with flagNext: pause sleep
 //	          otherwise nothing
 //
 // first is how many items precede the record, so that one which is sent twice changes nothing. A record whose first
-// is 0 begins the journal. flags has the constants below; took is in milliseconds; then is a call.
+// is 0 begins the journal. flags has the constants below; took and pause are in milliseconds; then is a
+// call; marks is how many opBegun precede the event or the failure.
 type record struct {
 	first int
 	items []item
 }
 
-const header = "G\x01"
+// Records of the first version lack marks, and are read as if these were 0.
+const header, firstHeader = "G\x02", "G\x01"
+
+// maxCount is above any number of items, marks or sleeps.
+const maxCount = 1 << 30
 
 type op byte
 
@@ -35,6 +41,7 @@ const (
 	opVoided    op = 3 // an earlier opReceived no longer holds
 	opFailed    op = 4 // the outcome is this failure; it replaces an earlier one
 	opForgotten op = 5 // an earlier opFailed no longer holds
+	opBegun     op = 6 // a call begins something; it has the digest of a name in place of the call
 )
 
 const (
@@ -43,6 +50,8 @@ const (
 	flagRehearsed = 1 << 2
 	flagPostponed = 1 << 3
 	flagTrail     = 1 << 4
+	flagDecision  = 1 << 5
+	flagNext      = 1 << 6
 )
 
 type item struct {
@@ -50,6 +59,8 @@ type item struct {
 	call    ID
 	inside  []ID
 	failure *Failure
+	// marks is how many precede an event.
+	marks int
 }
 
 func (r record) encode() []byte {
@@ -58,13 +69,14 @@ func (r record) encode() []byte {
 		b = appendID(append(b, byte(it.op)), it.call)
 		switch it.op {
 		case opCalled, opReceived:
+			b = binary.AppendUvarint(b, uint64(it.marks))
 			b = binary.AppendUvarint(b, uint64(len(it.inside)))
 			for _, id := range it.inside {
 				b = appendID(b, id)
 			}
 		case opFailed:
 			b = appendFailure(b, it.failure)
-		case opVoided, opForgotten:
+		case opVoided, opForgotten, opBegun:
 		}
 	}
 	return b
@@ -89,7 +101,14 @@ func appendFailure(b []byte, f *Failure) []byte {
 	if f.Trail != nil {
 		flags |= flagTrail
 	}
+	if f.Decision {
+		flags |= flagDecision
+	}
+	if f.Next != nil {
+		flags |= flagNext
+	}
 	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Eclipsed))
+	b = binary.AppendUvarint(b, uint64(f.marks))
 	b = binary.AppendUvarint(b, uint64(f.Took.Milliseconds()))
 	b = appendID(b, f.Then)
 	b = appendSized(b, f.Error)
@@ -98,6 +117,10 @@ func appendFailure(b []byte, f *Failure) []byte {
 	}
 	if f.Trail != nil {
 		b = appendTrail(b, f.Trail)
+	}
+	if f.Next != nil {
+		b = binary.AppendUvarint(b, uint64(f.Next.Pause.Milliseconds()))
+		b = binary.AppendUvarint(b, uint64(f.Next.Sleep))
 	}
 	return b
 }
@@ -119,12 +142,12 @@ func appendSized(b, content []byte) []byte {
 }
 
 func decode(b []byte) (_ record, ok bool) {
-	rest, ok := bytes.CutPrefix(b, []byte(header))
-	if !ok {
+	hasMarks := bytes.HasPrefix(b, []byte(header))
+	if !hasMarks && !bytes.HasPrefix(b, []byte(firstHeader)) {
 		return record{}, false
 	}
-	in := reader{rest: rest}
-	r := record{first: in.number(1 << 30)}
+	in := reader{rest: b[len(header):], hasMarks: hasMarks}
+	r := record{first: in.number(maxCount)}
 	for len(in.rest) > 0 {
 		r.items = append(r.items, in.item())
 	}
@@ -133,8 +156,16 @@ func decode(b []byte) (_ record, ok bool) {
 
 // reader returns zero values once it is broken.
 type reader struct {
-	rest   []byte
-	broken bool
+	rest     []byte
+	broken   bool
+	hasMarks bool
+}
+
+func (in *reader) marks() int {
+	if !in.hasMarks {
+		return 0
+	}
+	return in.number(maxCount)
 }
 
 func (in *reader) fail() { in.rest, in.broken = nil, true }
@@ -149,14 +180,20 @@ func (in *reader) bytes(n int) []byte {
 	return taken
 }
 
-func (in *reader) number(most int) int {
+func (in *reader) number(most int) int { return int(in.wide(int64(most))) }
+
+func (in *reader) duration(most time.Duration) time.Duration {
+	return time.Duration(in.wide(most.Milliseconds())) * time.Millisecond
+}
+
+func (in *reader) wide(most int64) int64 {
 	n, size := binary.Uvarint(in.rest)
 	if size <= 0 || n > uint64(most) {
 		in.fail()
 		return 0
 	}
 	in.rest = in.rest[size:]
-	return int(n)
+	return int64(n)
 }
 
 func (in *reader) sized() []byte { return in.bytes(in.number(len(in.rest))) }
@@ -164,15 +201,16 @@ func (in *reader) sized() []byte { return in.bytes(in.number(len(in.rest))) }
 func (in *reader) id() ID { return ID(binary.BigEndian.Uint64(in.bytes(8))) }
 
 func (in *reader) item() item {
-	it := item{op: op(in.number(int(opForgotten))), call: in.id()}
+	it := item{op: op(in.number(int(opBegun))), call: in.id()}
 	switch it.op {
 	case opCalled, opReceived:
+		it.marks = in.marks()
 		for range in.number(len(in.rest) / 8) {
 			it.inside = append(it.inside, in.id())
 		}
 	case opFailed:
 		it.failure = in.failure()
-	case opVoided, opForgotten:
+	case opVoided, opForgotten, opBegun:
 	default:
 		in.fail()
 	}
@@ -180,12 +218,14 @@ func (in *reader) item() item {
 }
 
 func (in *reader) failure() *Failure {
-	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed | flagTrail)
+	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed | flagTrail | flagDecision | flagNext)
 	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0, Rehearsed: flags&flagRehearsed != 0}
+	f.Decision = flags&flagDecision != 0
 	f.Mode = Mode(in.number(int(RunAgain)))
 	f.Cancel = Cancel(in.number(int(TimedOut)))
 	f.Eclipsed = Eclipse(in.number(int(ByFailure)))
-	f.Took = time.Duration(in.number(int(LongestTook.Milliseconds()))) * time.Millisecond
+	f.marks = in.marks()
+	f.Took = in.duration(LongestTook)
 	f.Then = in.id()
 	f.Error = in.sized()
 	if flags&flagPostponed != 0 {
@@ -195,6 +235,9 @@ func (in *reader) failure() *Failure {
 		for range in.number(len(in.rest)) {
 			f.Trail = append(f.Trail, Call{in.id(), binary.BigEndian.Uint64(in.bytes(8)), in.number(1) == 1})
 		}
+	}
+	if flags&flagNext != 0 {
+		f.Next = &NextTry{Pause: in.duration(LongestPause), Sleep: in.number(maxCount)}
 	}
 	return f
 }

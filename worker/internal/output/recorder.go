@@ -9,8 +9,17 @@ import (
 
 // Recorder keeps the output of a handler that a test calls without a worker. A nil Recorder drops it.
 type Recorder struct {
-	mu       sync.Mutex
+	mu sync.Mutex
+	// recorded lacks Data, which is in items.
 	recorded Recorded
+	items    []recordedItem
+	// latest has the source of each step's last item.
+	latest map[string]*Source
+}
+
+type recordedItem struct {
+	from *Source // nil outside steps
+	data []byte
 }
 
 // Recorded is what a Recorder has got so far.
@@ -42,9 +51,18 @@ func (r *Recorder) change(f func(*Recorded)) {
 	}
 }
 
-// Emit records data.
-func (r *Recorder) Emit(data []byte) {
-	r.change(func(to *Recorded) { to.Data = append(to.Data, data...) })
+// Emit records data. It voids what an earlier call of the same step has emitted, as a reader would discard that.
+func (r *Recorder) Emit(from *Source, data []byte) {
+	r.change(func(*Recorded) {
+		r.items = append(r.items, recordedItem{from, slices.Clone(data)})
+		if from == nil {
+			return
+		}
+		if r.latest == nil {
+			r.latest = map[string]*Source{}
+		}
+		r.latest[from.Step] = from
+	})
 }
 
 // Log records each line of text.
@@ -68,7 +86,12 @@ func (r *Recorder) Progress(percent float64, message string) {
 // Recorded returns a copy of what r has got.
 func (r *Recorder) Recorded() (all Recorded) {
 	r.change(func(from *Recorded) {
-		all = Recorded{slices.Clone(from.Data), slices.Clone(from.Lines), from.Percent, from.Message}
+		all = Recorded{nil, slices.Clone(from.Lines), from.Percent, from.Message}
+		for _, item := range r.items {
+			if item.from == nil || r.latest[item.from.Step] == item.from {
+				all.Data = append(all.Data, item.data...)
+			}
+		}
 	})
 	return all
 }

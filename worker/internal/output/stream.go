@@ -44,15 +44,25 @@ type Stream struct {
 	pause    *time.Timer      // runs for progressInterval after a report was added
 }
 
-// Emit adds a copy of data. It blocks while the stream is full, and returns the cause if ctx ends
-// meanwhile. After Close it drops the data.
-func (s *Stream) Emit(ctx context.Context, data []byte) error {
+// Source is one call of a step's function, as the origin of data.
+type Source struct {
+	Step string
+	// begun means that the stream has an item from it. The stream's mutex guards it.
+	begun bool
+}
+
+// Emit adds a copy of data, whose source is nil outside steps. It blocks while the stream is full, and returns the
+// cause if ctx ends meanwhile. After Close it drops the data.
+func (s *Stream) Emit(ctx context.Context, from *Source, data []byte) error {
 	if s == nil {
 		return nil
 	}
 	item := &pb.OutputItem{Content: &pb.OutputItem_Data{Data: slices.Clone(data)}}
+	if from != nil {
+		item.Step = from.Step
+	}
 	for {
-		room := s.addOrWait(item)
+		room := s.addOrWait(from, item)
 		if room == nil {
 			return nil
 		}
@@ -64,13 +74,16 @@ func (s *Stream) Emit(ctx context.Context, data []byte) error {
 	}
 }
 
-func (s *Stream) addOrWait(item *pb.OutputItem) (room <-chan struct{}) {
+func (s *Stream) addOrWait(from *Source, item *pb.OutputItem) (room <-chan struct{}) {
 	s.queue.Mu.Lock()
 	defer s.queue.Mu.Unlock()
 	switch {
 	case s.closed:
 		return nil
 	case s.fits(size(item)):
+		if from != nil {
+			item.Begins, from.begun = !from.begun, true
+		}
 		s.add(item)
 		return nil
 	case s.room == nil:
@@ -193,5 +206,6 @@ func (s *Stream) wakeEmitters() {
 }
 
 func size(item *pb.OutputItem) int {
-	return len(item.GetData()) + len(item.GetLog()) + len(item.GetProgress().GetMessage()) + itemBytes
+	content := len(item.GetData()) + len(item.GetLog()) + len(item.GetProgress().GetMessage())
+	return content + len(item.GetStep()) + itemBytes
 }

@@ -31,8 +31,14 @@ func Rebuild(saved []byte) *Copy {
 	}
 	c := &Copy{}
 	c.Err = c.rebuild(&n)
-	c.recognized.Store(n.Known > 0)
+	c.recognized.Store(n.Known > 0 || n.isStepError())
 	return c
+}
+
+// isStepError reports whether the error is the SDK's own, such as a timeout. Its wrapper is new each time, so only
+// errors.Is and errors.As can test even the original.
+func (n *node) isStepError() bool {
+	return n.Verdict != nil && n.Verdict.Type != nil && *n.Verdict.Type == failure.StepErrorType
 }
 
 func (c *Copy) rebuild(n *node) error {

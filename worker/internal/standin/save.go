@@ -38,6 +38,7 @@ var wellKnown = []error{
 	context.Canceled, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF, fs.ErrNotExist, fs.ErrExist,
 	fs.ErrPermission, fs.ErrClosed, os.ErrDeadlineExceeded, net.ErrClosed, errors.ErrUnsupported,
 	sql.ErrNoRows, sql.ErrTxDone, sql.ErrConnDone, fs.ErrInvalid, io.ErrClosedPipe,
+	failure.ErrWaitTimeout, failure.ErrStepTimeout, failure.ErrInvalidValue,
 }
 
 // node is one error of a tree. Its JSON is stored as a part of the journal's format.

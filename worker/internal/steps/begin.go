@@ -29,6 +29,8 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 	c.retries = r.triesAgainLater(c)
 	if c.retries {
 		except = c.group
+	} else {
+		r.mark(c)
 	}
 	if err := r.commit(c, except); err != nil {
 		return err
@@ -38,6 +40,14 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 	}
 	r.observe(c, true)
 	return nil
+}
+
+// mark notes in the journal that a call begins what it will save. A retry from a step's name removes that name, but
+// not its pauses, so these must not keep its tries.
+func (r *Run) mark(c *call) {
+	if c.kind != checkpoint && !c.pauses && len(c.names) > 0 {
+		r.journal.Begin(c.names[0])
+	}
 }
 
 // refused returns why an open call may not go on, or nil.
@@ -55,7 +65,7 @@ const shortestPause = 5 * time.Millisecond
 // triesAgainLater reports whether a loop repeats a failed step after a pause. Those failures are stored only when
 // the loop ends: to replay its pauses could use up each later attempt.
 func (r *Run) triesAgainLater(c *call) bool {
-	if c.kind != step || len(r.failures.all) == 0 {
+	if c.kind != step || c.try.before != nil || len(r.failures.all) == 0 {
 		return false
 	}
 	last := r.failures.all[len(r.failures.all)-1]

@@ -12,6 +12,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/output"
 	"reparto/worker/internal/standin"
 )
 
@@ -28,6 +29,13 @@ type call struct {
 	outer  *call
 	inside []journal.ID
 	origin origin
+	// try is set for a step, and source is for the data that its function emits.
+	try    *try
+	source output.Source
+	// pauses means that it is the sleep between two tries of a step.
+	pauses bool
+	// warned means that the balancer's warning about its wait is logged. Only the call's goroutine uses it.
+	warned bool
 
 	// The run's mutex guards the rest.
 
@@ -35,6 +43,7 @@ type call struct {
 	parent *call
 	// id is a Try of group. Both are 0 for a call that has no place in the journal.
 	id, group journal.ID
+	repeats   int // the argument of that Try
 	made      int // Run.clock
 	began     time.Time
 	ended     time.Time // only after a failure
@@ -49,6 +58,8 @@ type call struct {
 	waits int
 	// cancelled means that the end of its context has reached it.
 	cancelled bool
+	// taken are the names of the calls inside it.
+	taken []string
 	// failures are those that calls inside it have received.
 	failures []*received
 	// unfollowed are those of them, and not of deeper calls, after which its function has made no call.
@@ -56,7 +67,7 @@ type call struct {
 }
 
 // letters are a part of each journal.ID, and so are stored.
-var letters = map[kind]byte{step: 's', sleep: 'z', child: 'c', waitFor: 'w', checkpoint: 'k'}
+var letters = map[kind]byte{step: 's', sleep: 'z', child: 'c', waitFor: 'w', checkpoint: 'k', receive: 'r'}
 
 type callKey struct{}
 
@@ -66,6 +77,18 @@ func newCall(ctx context.Context, k kind, name string) *call {
 		c.inside = append(slices.Clip(c.outer.inside), c.outer.id)
 	}
 	return c
+}
+
+// path identifies one call of a step's function in all passes.
+func (c *call) path() string {
+	path := c.name
+	if c.repeats > 0 {
+		path = fmt.Sprint(path, "~", c.repeats+1)
+	}
+	if c.outer != nil {
+		path = c.outer.path() + "/" + path
+	}
+	return path
 }
 
 // depth returns how many open steps are around the call.
@@ -97,6 +120,9 @@ func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() err
 	}
 	if earlier != nil {
 		err = earlier.copy.Err
+		if c.try != nil {
+			c.try.next = replayed.Next
+		}
 	} else if !saved {
 		err = work()
 	}
@@ -132,7 +158,7 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	}
 	r.clock++
 	c.made, c.began, c.open = r.clock, time.Now(), true
-	c.parent = r.lineages.parentOf(c)
+	c.parent = r.lineages.around(c.outer)
 	r.firstRoot = cmp.Or(r.firstRoot, c.origin.root)
 	// The winner of a race may have its outcome before another goroutine makes a call.
 	if r.open > c.depth() || c.origin.root != r.firstRoot {
@@ -172,7 +198,8 @@ func (r *Run) identify(c *call) {
 	if c.kind == checkpoint && (r.resumed || r.tries[group] == orderedCheckpoints) {
 		return
 	}
-	c.group, c.id = group, group.Try(r.tries[group])
+	c.repeats = r.tries[group]
+	c.group, c.id = group, group.Try(c.repeats)
 	if c.kind == waitFor || c.kind == checkpoint {
 		r.tries[group]++
 	}
@@ -205,15 +232,25 @@ func (r *Run) claim(c *call) error {
 	for _, name := range c.names {
 		r.used[name] = c.kind != checkpoint
 	}
+	for outer := c.outer; outer != nil && c.kind != checkpoint; outer = outer.outer {
+		outer.taken = append(outer.taken, c.names...)
+	}
 	return nil
+}
+
+const nameRule = "a name has 1 to 128 bytes of UTF-8, without control characters"
+
+// ValidName reports whether a call or a signal may have this name.
+func ValidName(name string) bool {
+	return name != "" && len(name) <= maxNameLen && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, unicode.IsControl)
 }
 
 func (r *Run) checkName(name string, k kind) error {
 	e, saved := r.saved[name]
 	switch {
-	case name == "" || len(name) > maxNameLen || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return Misuse(name, reason.InvalidStep,
-			fmt.Sprintf("a name has 1 to %d bytes of UTF-8, without control characters", maxNameLen))
+	case !ValidName(name):
+		return Misuse(name, reason.InvalidStep, nameRule)
 	case saved && e.kind != k:
 		return Misuse(name, reason.StepNameReused,
 			fmt.Sprintf("the task has a %s of this name: give the %s another one", e.kind, k))
@@ -242,6 +279,9 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 	defer r.leave(c, o.err != nil)
 	if r.host.Attempt.Err() != nil {
 		r.order.Close() // others may wait for this outcome
+		if o.err != nil && c.kind == step {
+			r.cutOff = cmp.Or(r.cutOff, c.name)
+		}
 	}
 	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil }
 	if c.id != 0 && counts() {
@@ -255,7 +295,7 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 func (r *Run) leave(c *call, failed bool) {
 	if failed && c.kind != waitFor && c.kind != checkpoint {
 		r.tries[c.group]++
-		for _, name := range c.names {
+		for _, name := range slices.Concat(c.names, c.taken) { // the next try makes the inner calls again
 			delete(r.used, name)
 		}
 	}

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 )
 
 // Start starts a child, unless the task has one of its name. With waits, it returns nil only when that has finished.
@@ -16,9 +18,13 @@ func (r *Run) Start(ctx context.Context, one *pb.Child, waits bool) error {
 	name := one.GetName()
 	c := newCall(ctx, child, name)
 	c.names, c.content = []string{name}, Digest(one.GetTask())
+	var awaited *wait
+	if waits {
+		awaited = &wait{suspend: &pb.Suspend{Children: c.names}, timeout: r.Timeout(ctx, name)}
+	}
 	var swapped error
 	done := func() bool {
-		r.contents.setManual(one)
+		r.contents.noteOptions(one)
 		swapped = r.checkContent(name, c.content)
 		return swapped == nil && r.saved[name].child != nil && (!waits || r.finished(name))
 	}
@@ -26,24 +32,24 @@ func (r *Run) Start(ctx context.Context, one *pb.Child, waits bool) error {
 		if swapped != nil {
 			return swapped
 		}
-		return r.startOne(ctx, c, one, waits)
+		return r.startOne(ctx, c, one, awaited)
 	})
 }
 
-func (r *Run) startOne(ctx context.Context, c *call, one *pb.Child, waits bool) error {
-	wait := &pb.Suspend{Children: []string{c.name}}
+// startOne also waits for the child, unless w is nil.
+func (r *Run) startOne(ctx context.Context, c *call, one *pb.Child, w *wait) error {
 	if r.Child(c.name) != nil {
-		return r.awaitChildren(ctx, c, wait)
+		return r.awaitChildren(ctx, c, w)
 	}
-	saves, err := batch([]*pb.Child{one})
+	saves, err := r.batch([]*pb.Child{one})
 	if err != nil {
 		return err
 	}
 	if err := r.begin(ctx, c); err != nil {
 		return err
 	}
-	if waits {
-		saves[0].Wait = wait
+	if w != nil {
+		saves[0].Wait = w.suspend
 	}
 	answer, err := r.send(ctx, c.name, saves[0])
 	if err == nil {
@@ -51,10 +57,15 @@ func (r *Run) startOne(ctx context.Context, c *call, one *pb.Child, waits bool) 
 		err = r.checkContent(c.name, c.content)
 		r.mu.Unlock()
 	}
-	if !waits {
+	r.logWarning(c, answer)
+	if err != nil || w == nil || answer.GetReady() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		c.cancelled = w != nil && ctx.Err() != nil
 		return err
 	}
-	return r.afterAsking(ctx, c, wait, answer, err)
+	w.asked = true
+	return r.awaitChildren(ctx, c, w)
 }
 
 // StartAll starts those of the children that the task does not have. They come with the names name/0, name/1 and so
@@ -79,7 +90,7 @@ func (r *Run) startList(ctx context.Context, c *call, l *list) error {
 	r.mu.Lock()
 	missing := r.missing(l)
 	r.mu.Unlock()
-	saves, err := batch(missing)
+	saves, err := r.batch(missing)
 	if err != nil {
 		return err
 	}
@@ -97,9 +108,12 @@ func (r *Run) startList(ctx context.Context, c *call, l *list) error {
 }
 
 // batch divides children into saves that each fit into a frame.
-func batch(children []*pb.Child) (saves []*pb.Save, err error) {
+func (r *Run) batch(children []*pb.Child) (saves []*pb.Save, err error) {
 	room := 0
 	for _, c := range children {
+		if err := r.require(c.GetName(), needs(c)); err != nil {
+			return nil, err
+		}
 		encoded, err := proto.Marshal(c) // otherwise it would break the stream
 		if err != nil {
 			return nil, Misuse(c.GetName(), reason.StepValueInvalid, "the child can't be encoded: "+err.Error())
@@ -112,6 +126,14 @@ func batch(children []*pb.Child) (saves []*pb.Save, err error) {
 		last.Children = append(last.Children, c)
 	}
 	return saves, nil
+}
+
+// needs returns the features without which a balancer would ignore an option of these children.
+func needs(children ...*pb.Child) (needed feature.Set) {
+	for _, c := range children {
+		needed |= feature.CleanUp.If(c.GetOnAbort()) | feature.OmitResult.If(c.GetOmitResult())
+	}
+	return needed
 }
 
 // keepStarted keeps the children of a save, and returns the first refusal.
@@ -137,6 +159,13 @@ func (r *Run) Child(name string) *pb.Input {
 	return e.child
 }
 
+// OmitsResult reports whether the handler has started a child without asking for its result.
+func (r *Run) OmitsResult(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.contents.omitted[name]
+}
+
 // Finished reports whether the outcome of a child is known.
 func (r *Run) Finished(name string) bool {
 	r.mu.Lock()
@@ -149,7 +178,7 @@ func (r *Run) finished(name string) bool {
 }
 
 // Wait returns nil if all the children have finished, or with first, one of them.
-func (r *Run) Wait(ctx context.Context, children []string, first bool) error {
+func (r *Run) Wait(ctx context.Context, children []string, first bool, timeout Timeout) error {
 	name := slices.Min(children)
 	if len(children) > 1 {
 		name = fmt.Sprintf("%s and %d more", name, len(children)-1)
@@ -162,16 +191,20 @@ func (r *Run) Wait(ctx context.Context, children []string, first bool) error {
 	}
 	return r.do(ctx, c, done, func() error {
 		slices.Sort(open)
-		return r.awaitChildren(ctx, c, &pb.Suspend{Children: slices.Compact(open), Any: first})
+		suspend := &pb.Suspend{Children: slices.Compact(open), Any: first}
+		return r.awaitChildren(ctx, c, &wait{suspend: suspend, timeout: timeout})
 	})
 }
 
-func (r *Run) awaitChildren(ctx context.Context, c *call, wait *pb.Suspend) error {
+func (r *Run) awaitChildren(ctx context.Context, c *call, w *wait) error {
 	r.mu.Lock()
 	err := r.refused(ctx, c)
 	r.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return r.await(ctx, c, wait)
+	if err := r.race(ctx, c, w); !errors.Is(err, errTimeout) {
+		return err
+	}
+	return w.timeout.err()
 }

@@ -29,17 +29,23 @@ type contents struct {
 	moved map[uint64]string
 	// manual has the children that only an answer ends.
 	manual map[string]bool
+	// omitted has those whose results the task does not get.
+	omitted map[string]bool
 }
 
 func newContents() contents {
 	return contents{
 		digests: map[string]uint64{}, displaced: map[uint64]string{}, moved: map[uint64]string{}, manual: map[string]bool{},
+		omitted: map[string]bool{},
 	}
 }
 
-func (cs *contents) setManual(c *pb.Child) {
+func (cs *contents) noteOptions(c *pb.Child) {
 	if c.GetTask().GetManual() {
 		cs.manual[c.GetName()] = true
+	}
+	if c.GetOmitResult() {
+		cs.omitted[c.GetName()] = true
 	}
 }
 
@@ -119,7 +125,7 @@ func (r *Run) match(l *list) []string {
 			}
 		}
 		item.Name = names[i]
-		r.contents.setManual(item)
+		r.contents.noteOptions(item)
 	}
 	return names
 }

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/names"
 )
 
 // Ending is how a pass ends. Waits, Again and Err override the handler's result; at most one of them is set.
@@ -18,6 +20,8 @@ type Ending struct {
 	Again bool
 	// Err fails the attempt.
 	Err error
+	// Step is for the attempt's failure, if it has one: the name of the call whose error has escaped, or "".
+	Step string
 	// Journal and Replaces are for the TaskResult.
 	Journal  []byte
 	Replaces bool
@@ -29,8 +33,40 @@ func (e *Ending) GivesBack() bool { return e.Again || len(e.Waits) > 0 }
 // End is called once, when the handler has returned err or has panicked with it. It may block for the calls of other
 // goroutines: without a limit if the handler is unwound, and for at most grace after the failure of a call.
 func (r *Run) End(err error) Ending {
+	if r.outdated != nil {
+		return Ending{Again: true, Journal: r.outdated.CutJournal(), Replaces: true}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.running.timer != nil {
+		r.running.timer.Stop()
+	}
+	end := r.end(err)
+	if err = cmp.Or(end.Err, err); err != nil && !end.GivesBack() {
+		end.Step = names.Text(r.culprit(err), maxNameLen)
+	}
+	return end
+}
+
+// culprit returns the name of the call whose error this is, or "".
+func (r *Run) culprit(err error) string {
+	refusal, refused := errors.AsType[*Error](err)
+	for _, f := range r.failures.named(err, r.failures.all) {
+		switch {
+		case f.echo:
+		case refused && f.call != nil && f.call.kind != step: // of several children, it names one
+			return refusal.Name
+		default:
+			return f.name
+		}
+	}
+	if refused {
+		return refusal.Name
+	}
+	return r.cutOff
+}
+
+func (r *Run) end(err error) Ending {
 	wasUnwound := r.phase == unwound
 	r.enterPhase(returned)
 	escaped := r.failures.named(err, r.failures.all)
@@ -95,6 +131,9 @@ func (r *Run) suspension() (end Ending) {
 		if w.suspend != nil {
 			end.Waits = append(end.Waits, w.suspend)
 		}
+		if w.timeout.sleep != "" {
+			end.Waits = append(end.Waits, w.timeout.suspend())
+		}
 	}
 	if !r.waits.turnedAway {
 		r.order.Heal()
@@ -134,8 +173,9 @@ func (r *Run) forget(err error, among []*received) {
 	for _, f := range among {
 		switch {
 		case f.entry == nil || r.journal.Failure(f.call.id) != f.entry:
+		case f.entry.Decision && f.entry.Acted:
 		case all || r.goesWith(f, cause) || f.echo && forgotten:
-			r.journal.Forget(f.call.id)
+			r.forgetCall(f.call)
 			forgotten = true
 		case cause.independentOf(f):
 			f.entry.Eclipsed = eclipse

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/standin"
 )
@@ -16,6 +18,19 @@ import (
 type Error struct{ Name, Reason, Message string }
 
 func (e *Error) Error() string { return fmt.Sprintf("%.128q: %s: %s", e.Name, e.Reason, e.Message) }
+
+// Is reports whether the target stands for the error's reason.
+func (e *Error) Is(target error) bool {
+	switch reason.Reason(e.Reason) { //nolint:exhaustive // the other reasons have no such error
+	case reason.WaitTimeout:
+		return target == failure.ErrWaitTimeout
+	case reason.StepTimeout:
+		return target == failure.ErrStepTimeout || target == context.DeadlineExceeded
+	case reason.StepValueInvalid:
+		return target == failure.ErrInvalidValue
+	}
+	return false
+}
 
 // OnlySuspends reports whether err has ErrSuspended and no other cause. A failure beside it may end the attempt.
 func OnlySuspends(err error) bool {
@@ -30,9 +45,29 @@ func Misuse(name string, why reason.Reason, message string) error {
 	return Refusal(name, &pb.Error{Reason: string(why), Message: message})
 }
 
+// timedOut returns the error of a timeout, which a RetryPolicy may name.
+func timedOut(name string, why reason.Reason, message string) error {
+	f := failure.Error{Reason: string(why), Type: new(failure.StepErrorType)}
+	return failure.Wrap(&Error{name, string(why), message}, f)
+}
+
+// require returns the error of a call that needs features which the balancer lacks, or nil.
+func (r *Run) require(name string, needed feature.Set) error {
+	if missing := needed &^ r.host.Features; missing != 0 {
+		return Misuse(name, reason.FeatureMissing, tooOldFor(missing))
+	}
+	return nil
+}
+
+func tooOldFor(missing feature.Set) string {
+	f := missing.List()[0]
+	return fmt.Sprintf("the balancer is too old for %s (feature %q): update it and all that share its store",
+		f.Option, f.Name)
+}
+
 // Refusal returns the error of a call that the balancer has refused.
 func Refusal(name string, e *pb.Error) error {
-	f := failure.Error{Reason: e.GetReason(), Retry: failure.No, Type: new("*worker.StepError")}
+	f := failure.Error{Reason: e.GetReason(), Retry: failure.No, Type: new(failure.StepErrorType)}
 	if ms := e.GetRetryAfterMs(); ms > 0 {
 		f.Retry, f.After = failure.Yes, time.Duration(ms)*time.Millisecond
 	}

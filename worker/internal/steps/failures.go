@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
@@ -17,6 +18,8 @@ import (
 type received struct {
 	// call is nil for the failure of a child, which needs no entry in the journal.
 	call *call
+	// name is that of the call or the child.
+	name string
 	key  any // of its error
 	// text is that of its error, and root that of the innermost cause.
 	text, root string
@@ -40,6 +43,8 @@ type failures struct {
 	unfollowed []*received
 	// unacted are those whose entries lack Acted.
 	unacted []*received
+	// timeouts are those of them that are decisions, on which a sleep, a receive or a checkpoint acts too.
+	timeouts []*received
 	// doubts has, by Failure.Then, the replayed ones after which the handler has not yet made that call.
 	doubts map[journal.ID][]*received
 	// diverged means that it has done something else instead, so this pass must not go on.
@@ -101,15 +106,15 @@ func (r *Run) add(f *received, err error, outer *call) {
 }
 
 // Failed notes that a call gives the handler err for an outcome that the task has, such as the failure of a child.
-// It returns err.
-func (r *Run) Failed(ctx context.Context, err error) error {
+// name is that of the outcome. It returns err.
+func (r *Run) Failed(ctx context.Context, name string, err error) error {
 	if err == nil {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	outer, _ := ctx.Value(callKey{}).(*call)
-	r.add(&received{}, err, outer)
+	r.add(&received{name: name}, err, outer)
 	return err
 }
 
@@ -117,6 +122,10 @@ func (r *Run) Failed(ctx context.Context, err error) error {
 func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	if o.replay == nil && len(c.failures) > 0 {
 		r.forget(o.err, c.failures)
+	}
+	if c.try != nil && c.try.next != nil {
+		r.keepTry(c, savedError)
+		return
 	}
 	cancel := journal.NotCancelled
 	if o.replay != nil {
@@ -127,10 +136,11 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 		cancel = journal.Cancelled
 	}
 	f := &received{call: c, entry: r.journal.Failure(c.id), replay: o.replay, echo: cancel == journal.Cancelled}
-	f.resumed, c.ended = r.resumed, time.Now()
+	f.name, f.resumed, c.ended = c.name, r.resumed, time.Now()
 	r.add(f, o.err, c.outer)
 	if f.entry == nil && savedError != nil && c.kind != checkpoint {
 		f.entry = &journal.Failure{Error: savedError, Panicked: o.panicked, Cancel: cancel}
+		f.entry.Decision = errors.Is(o.err, failure.ErrWaitTimeout)
 		f.entry.Took = min(time.Since(c.began), journal.LongestTook)
 		r.journal.Fail(c.id, c.group, f.entry)
 	}
@@ -143,6 +153,9 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	}
 	if !f.entry.Acted {
 		r.failures.unacted = append(r.failures.unacted, f)
+	}
+	if !f.entry.Acted && f.entry.Decision {
+		r.failures.timeouts = append(r.failures.timeouts, f)
 	}
 	if then := f.entry.Then; then == 0 {
 		list := r.unfollowedIn(c.outer)
@@ -167,6 +180,11 @@ func (r *Run) follow(c *call, alive bool) {
 	}
 	if alive && c.kind != waitFor {
 		fs.calledAt = c.made
+		for _, f := range fs.timeouts {
+			f.entry.Acted = true
+			r.journal.Changed(f.call.id)
+		}
+		fs.timeouts = nil
 	}
 	if c.kind == checkpoint {
 		return
@@ -184,7 +202,7 @@ func (r *Run) follow(c *call, alive bool) {
 		r.journal.Changed(f.call.id)
 	}
 	*unfollowed = nil
-	if alive && (c.kind == step || c.kind == child) {
+	if alive && (c.kind == step || c.kind == child || c.kind == receive) {
 		r.act(c)
 	}
 }

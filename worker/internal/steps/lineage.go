@@ -39,11 +39,11 @@ func (r *Run) beginLineage(ctx context.Context, c *call) (end func()) {
 	}
 }
 
-// parentOf returns the innermost step around a call of the calling goroutine, or nil.
-func (known lineages) parentOf(c *call) *call {
+// around returns the innermost step around the calling goroutine, or nil. outer is that of its context.
+func (known lineages) around(outer *call) *call {
 	starter := known[goroutineLabels()]
-	if starter == nil || c.outer != nil && c.outer.made > starter.made {
-		return c.outer
+	if starter == nil || outer != nil && outer.made > starter.made {
+		return outer
 	}
 	return starter
 }

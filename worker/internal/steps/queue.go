@@ -10,6 +10,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 	"reparto/worker/internal/output"
 )
 
@@ -31,6 +32,8 @@ type Queue struct {
 	unsent  []*request
 	// refused answers all saves while the balancer takes none.
 	refused *pb.Error
+	// features are those of the session's balancer.
+	features feature.Set
 }
 
 // sender is an assignment that has made a save.
@@ -68,7 +71,7 @@ func (q *Queue) Take(f *output.Frame, maxMessage int) {
 		if from == nil {
 			continue
 		}
-		if e := cmp.Or(q.refused, r.tooLarge(maxMessage)); e != nil {
+		if e := cmp.Or(q.refused, q.lacksFeature(r.save), r.tooLarge(maxMessage)); e != nil {
 			r.answer <- &pb.Saved{Error: e}
 			continue
 		}
@@ -83,6 +86,15 @@ func (q *Queue) Take(f *output.Frame, maxMessage int) {
 		from.open[r.save.GetNumber()] = r
 		f.Saves, f.Size = append(f.Saves, r.save), f.Size+weight
 	}
+}
+
+// lacksFeature refuses a save whose call was made in a session with a newer balancer. This one would ignore a part.
+func (q *Queue) lacksFeature(s *pb.Save) *pb.Error {
+	needed := feature.Signals.If(s.GetReceive() != nil || s.GetWait().GetSignal() != "") | needs(s.GetChildren()...)
+	if missing := needed &^ q.features; missing != 0 {
+		return &pb.Error{Reason: string(reason.FeatureMissing), Message: tooOldFor(missing), RetryAfterMs: 1000}
+	}
+	return nil
 }
 
 func (r *request) tooLarge(maxMessage int) *pb.Error {
@@ -111,8 +123,9 @@ func (q *Queue) Drop(token uint64) { delete(q.senders, token) }
 // TooOld is the message of FEATURE_MISSING.
 const TooOld = "the balancer is too old for steps, children and sleeps: update it"
 
-// Rewind makes a new session send the unanswered saves first. takesSaves is Ack.saves.
-func (q *Queue) Rewind(takesSaves bool) {
+// Rewind makes a new session send the unanswered saves first. The arguments are Ack.saves and Ack.features.
+func (q *Queue) Rewind(takesSaves bool, features feature.Set) {
+	q.features = features
 	if q.refused = nil; !takesSaves { // the task's own balancer is newer, so another attempt can help
 		q.refused = &pb.Error{Reason: string(reason.FeatureMissing), Message: TooOld, RetryAfterMs: 1000}
 	}

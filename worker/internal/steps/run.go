@@ -10,10 +10,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 	"reparto/worker/internal/journal"
 )
 
@@ -33,8 +35,8 @@ var ErrReturned = errors.New("the task's handler has returned: wait for its goro
 type Host struct {
 	// Attempt ends when the assignment is over.
 	Attempt context.Context
-	// Save sends a save, and blocks until it is answered, or the context or the assignment ends.
-	Save func(context.Context, *pb.Save) (*pb.Saved, error)
+	// Save returns answers with all their pages.
+	Save Saver
 	// Contact blocks while the assignment may have been given to another worker. name is for an error.
 	// nil: that can't happen.
 	Contact func(ctx context.Context, name string) error
@@ -42,10 +44,14 @@ type Host struct {
 	Warn func(Warning)
 	// Journals means that the balancer stores records.
 	Journals bool
+	// Features are those of the balancer.
+	Features feature.Set
+	// Running, if not nil, gets each change of the step that the handler is in. It must not block.
+	Running func(*pb.RunningStep)
 
 	// The other fields are for a fake.
 
-	// Hurries means that a wait lingers for long only if the run is Parallel.
+	// Hurries means that a wait lingers for long only if the run is Parallel, and that a short pause takes no time.
 	Hurries bool
 	// Dry means that nothing begins: such a call waits for ever instead.
 	Dry bool
@@ -57,11 +63,13 @@ type Host struct {
 type Warning struct {
 	// Message is a constant, Name that of the call, and Detail may be empty.
 	Message, Name, Detail string
+	// Always means that it is about this task alone, so that an earlier one does not replace it.
+	Always bool
 }
 
 // Observed is a call, when it is made, and again when it begins something.
 type Observed struct {
-	// Kind is "step", "checkpoint", "sleep", "child" or "wait".
+	// Kind is "step", "checkpoint", "sleep", "child", "wait" or "receive".
 	Kind, Name string
 	// Content is a digest of a checkpoint's value, or of children in any order.
 	Content uint64
@@ -78,6 +86,7 @@ const (
 	sleep      kind = "sleep"
 	child      kind = "child"
 	waitFor    kind = "wait"
+	receive    kind = "receive"
 )
 
 // entry is what a task has saved under a name.
@@ -100,11 +109,17 @@ const (
 type Run struct {
 	host    Host
 	origins origins
+	// outdated is set by Outdated, and no other field is then.
+	outdated *State
 
 	mu    sync.Mutex
 	phase phase
 	saved map[string]entry
-	used  map[string]bool // by calls of this pass that have not failed
+	// signals has those that each receive has taken, by its name.
+	signals map[string][]*pb.Signal
+	// timeouts counts the waits with a timeout, by the name from which their sleeps derive.
+	timeouts map[string]int
+	used     map[string]bool // by calls of this pass that have not failed
 	// tries counts the calls that have had each result of journal.ID.Inner, and that may be made again.
 	tries map[journal.ID]int
 	// clock counts the calls that were made and the failures that were received.
@@ -127,9 +142,12 @@ type Run struct {
 	failures failures
 	trail    trail
 	waits    waits
+	running  running
 
 	// interrupted is why a call was ended by the end of the assignment.
 	interrupted error
+	// cutOff is the first step whose function has ended with the assignment.
+	cutOff string
 	// verdict, if not nil, fails the attempt whatever the handler returns.
 	verdict error
 	// advanced means that this pass has saved a step or a child, or has got a child's outcome.
@@ -138,21 +156,46 @@ type Run struct {
 	resumed bool
 }
 
-// NewRun returns the run of an assignment with these steps, children and records. Of two steps or children with one
-// name, the later counts.
-func NewRun(host Host, steps []*pb.Step, children []*pb.Input, records [][]byte) *Run {
+// State is what an assignment carries of earlier passes. Of two steps or children with one name, the later counts.
+type State struct {
+	Steps    []*pb.Step
+	Children []*pb.Input
+	Signals  []*pb.Signal
+	Records  [][]byte
+}
+
+// CutJournal returns the record that replaces Records after a retry has removed names.
+func (s State) CutJournal() []byte {
+	names := make([]string, 0, len(s.Steps)+len(s.Children))
+	for _, step := range s.Steps {
+		names = append(names, step.GetName())
+	}
+	for _, c := range s.Children {
+		names = append(names, c.GetName())
+	}
+	return journal.Cut(s.Records, names)
+}
+
+// Outdated returns the run of an assignment whose journal is outdated. Its handler must not be called: End cuts the
+// journal, and gives the task back.
+func Outdated(s State) *Run { return &Run{outdated: &s} }
+
+// NewRun returns the run of an assignment.
+func NewRun(host Host, s State) *Run {
 	r := &Run{
-		host: host, saved: make(map[string]entry, len(steps)+len(children)), used: make(map[string]bool, len(steps)),
-		tries: map[journal.ID]int{}, journal: journal.Load(records), lineages: lineages{}, contents: newContents(),
+		host: host, saved: make(map[string]entry, len(s.Steps)+len(s.Children)), used: make(map[string]bool, len(s.Steps)),
+		tries: map[journal.ID]int{}, journal: journal.Load(s.Records), lineages: lineages{}, contents: newContents(),
+		signals: map[string][]*pb.Signal{}, timeouts: map[string]int{},
 	}
 	r.origins.byPlace = map[uint64]origin{}
 	r.order = journal.NewOrder(&r.mu, r.journal)
-	for _, s := range steps {
-		r.keepStep(s)
+	for _, step := range s.Steps {
+		r.keepStep(step)
 	}
-	for _, c := range children {
+	for _, c := range s.Children {
 		r.keepChild(c)
 	}
+	r.keepSignals(s.Signals)
 	if r.journal.Unreadable() {
 		host.Warn(Warning{Message: "the task's journal is from another SDK or a newer version, and is ignored: " +
 			"steps that have failed run again"})
@@ -162,12 +205,22 @@ func NewRun(host Host, steps []*pb.Step, children []*pb.Input, records [][]byte)
 
 func (r *Run) keepStep(s *pb.Step) {
 	e := entry{kind: step, value: s.GetValue()}
-	if s.GetSlept() {
+	switch {
+	case s.GetSlept():
 		e.kind = sleep
-	} else if s.GetReplace() {
+	case s.GetReceived():
+		e.kind = receive
+	case s.GetReplace():
 		e.kind = checkpoint
 	}
 	r.saved[s.GetName()] = e
+	r.journal.Saved(s.GetName())
+}
+
+func (r *Run) keepSignals(signals []*pb.Signal) {
+	for _, s := range signals {
+		r.signals[s.GetTakenBy()] = append(r.signals[s.GetTakenBy()], s)
+	}
 }
 
 func (r *Run) keepChild(c *pb.Input) {
@@ -175,6 +228,7 @@ func (r *Run) keepChild(c *pb.Input) {
 		r.contents.digests[c.GetName()] = c.GetDigest()
 	}
 	r.saved[c.GetName()] = entry{kind: child, child: c}
+	r.journal.Saved(c.GetName())
 }
 
 func (r *Run) lookup(name string) (entry, bool) {
@@ -198,14 +252,15 @@ func (r *Run) Parallel() bool {
 	return r.journal.Parallel()
 }
 
-type runKey struct{}
+// RunKey is the key of a context's *Run.
+type RunKey struct{}
 
 // In returns a context for a handler that has no worker.
-func (r *Run) In(ctx context.Context) context.Context { return context.WithValue(ctx, runKey{}, r) }
+func (r *Run) In(ctx context.Context) context.Context { return context.WithValue(ctx, RunKey{}, r) }
 
-// RunIn returns the run of a context from In, or nil.
+// RunIn returns the run of a context, or nil if it has none yet.
 func RunIn(ctx context.Context) *Run {
-	r, _ := ctx.Value(runKey{}).(*Run)
+	r, _ := ctx.Value(RunKey{}).(*Run)
 	return r
 }
 
@@ -250,7 +305,8 @@ func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, err
 		return nil, fmt.Errorf("%q: the balancer answered for %d of %d children",
 			name, len(answer.GetChildren()), len(s.GetChildren()))
 	}
-	for _, saved := range s.GetSteps() {
+	r.keepSignals(answer.GetSignals())
+	for _, saved := range slices.Concat(s.GetSteps(), answer.GetSteps()) {
 		r.keepStep(saved)
 		r.advanced = r.advanced || !saved.GetReplace()
 	}

@@ -2,18 +2,39 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"time"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/standin"
 )
 
 // Step returns the value of a step. If there is none yet, it saves that of f.
-func (r *Run) Step(ctx context.Context, name string, f func(context.Context) ([]byte, error)) ([]byte, error) {
+func (r *Run) Step(ctx context.Context, name string, o Options, f Function) ([]byte, error) {
+	if err := o.validate(name); err != nil {
+		return nil, err
+	}
+	for t := (&try{options: &o, number: 1}); ; {
+		value, err := r.tryStep(ctx, name, t, f)
+		if t.next == nil {
+			return value, err
+		}
+		if err := r.sleepAfter(ctx, name, t); err != nil {
+			return nil, err
+		}
+		t = &try{options: &o, before: t, number: t.number + 1, lastError: standin.Text(err)}
+	}
+}
+
+// Function is the function of a step.
+type Function func(context.Context) ([]byte, error)
+
+func (r *Run) tryStep(ctx context.Context, name string, t *try, f Function) ([]byte, error) {
 	c := newCall(ctx, step, name)
-	c.names = []string{name}
+	c.names, c.try, c.source.Step = []string{name}, t, name
 	var value []byte
 	done := func() bool {
 		e, saved := r.saved[name]
@@ -28,24 +49,21 @@ func (r *Run) Step(ctx context.Context, name string, f func(context.Context) ([]
 }
 
 // perform calls the function of a step, and saves its value.
-func (r *Run) perform(ctx context.Context, c *call, f func(context.Context) ([]byte, error)) ([]byte, error) {
+func (r *Run) perform(ctx context.Context, c *call, f Function) ([]byte, error) {
 	if err := r.begin(ctx, c); err != nil {
+		return nil, err
+	}
+	untrack := r.track(c)
+	defer untrack()
+	if err := r.pauseBefore(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := r.awaitContact(ctx, c); err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	inner, release := r.shield(ctx)
-	defer release()
-	var value []byte
-	var err error
-	inStep(func() {
-		endLineage := r.beginLineage(ctx, c)
-		defer endLineage()
-		value, err = f(context.WithValue(inner, callKey{}, c))
-	})
-	if err := r.afterFunction(inner, c, err); err != nil {
+	value, err := r.callFunction(ctx, c, f)
+	if err != nil {
 		return nil, err
 	}
 	saved := &pb.Step{Name: c.name, Value: value, DurationMs: time.Since(began).Milliseconds()}
@@ -53,6 +71,32 @@ func (r *Run) perform(ctx context.Context, c *call, f func(context.Context) ([]b
 		return nil, err
 	}
 	return value, r.checkOutcome(c)
+}
+
+// callFunction returns the value that must be saved, or the error of this try.
+func (r *Run) callFunction(ctx context.Context, c *call, f Function) (value []byte, err error) {
+	shielded, release := r.shield(ctx)
+	defer release()
+	limited, cancel, late := c.try.limit(shielded, c.name)
+	defer cancel()
+	inStep(func() {
+		endLineage := r.beginLineage(ctx, c)
+		defer endLineage()
+		value, err = f(context.WithValue(limited, callKey{}, c))
+	})
+	isLate := late != nil && errors.Is(context.Cause(limited), late)
+	verdict := r.afterFunction(shielded, c, err)
+	if err == nil || errors.Is(verdict, ErrSuspended) || r.waits.over.Load() {
+		return value, verdict
+	}
+	if isLate {
+		r.mu.Lock()
+		r.forget(err, c.failures) // the timeout does not name them
+		r.mu.Unlock()
+		verdict = late
+	}
+	r.planNext(ctx, c, verdict)
+	return nil, verdict
 }
 
 func (r *Run) awaitContact(ctx context.Context, c *call) error {
@@ -89,6 +133,7 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 	c.saving = true
 	r.saving++
 	if c.retries { // otherwise a replay could give the value to an earlier try
+		r.mark(c)
 		return r.commit(c, 0)
 	}
 	return nil

@@ -29,17 +29,18 @@ const charge, release, other = "e&\xc0\x95'\xb7\x06\x92", "\xda\xcej<\xdc\xfc\x9
 
 func TestRun_StoredRecord_IsReplayed(t *testing.T) {
 	saved := []*pb.Step{{Name: "release", Value: []byte("1")}, {Name: "other", Value: []byte("2")}}
-	r := NewRun(Host{Attempt: t.Context(), Journals: true}, saved, nil, [][]byte{[]byte(storedRecord)})
+	r := NewRun(Host{Attempt: t.Context(), Journals: true}, State{Steps: saved, Records: [][]byte{[]byte(storedRecord)}})
 	never := func(context.Context) ([]byte, error) { return nil, errors.New("the step has run again") }
 	values := make(chan []byte, 1)
 	go func() {
-		value, _ := r.Step(t.Context(), "other", never)
+		value, _ := r.Step(t.Context(), "other", Options{}, never)
 		values <- value
 	}()
-	if _, err := r.Step(t.Context(), "charge", never); !errors.Is(err, errDeclined) || err.Error() != "bank: declined" {
+	_, err := r.Step(t.Context(), "charge", Options{}, never)
+	if !errors.Is(err, errDeclined) || err.Error() != "bank: declined" {
 		t.Errorf("got %v", err)
 	}
-	if _, err := r.Step(t.Context(), "release", never); err != nil || string(<-values) != "2" {
+	if _, err := r.Step(t.Context(), "release", Options{}, never); err != nil || string(<-values) != "2" {
 		t.Errorf("got %v", err)
 	}
 	if end := r.End(nil); end.Again || r.order.Replaying() || !r.Parallel() {
@@ -56,7 +57,7 @@ type receipt struct {
 
 // roundTrip returns what a step with this value returns, and the detail of its warning.
 func roundTrip[T any](t *testing.T, value T) (_ T, warning string) {
-	r := NewRun(Host{Warn: func(w Warning) { warning = w.Detail }}, nil, nil, nil)
+	r := NewRun(Host{Warn: func(w Warning) { warning = w.Detail }}, State{})
 	encoded, err := Encode(r, "a", value)
 	if err != nil || !json.Valid(encoded) {
 		t.Fatalf("got %q, %v", encoded, err)

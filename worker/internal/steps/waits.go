@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -19,13 +20,18 @@ const (
 	longSleep = time.Minute
 	// While steps keep the handler here, a wait asks again at intervals between these.
 	firstAsk, longestAsk = 50 * time.Millisecond, 30 * time.Second
+	// signalAsk is the shortest such interval of a wait for a signal, which also asks while the handler lingers.
+	signalAsk = 200 * time.Millisecond
 )
 
 // wait is a wait that is not over.
 type wait struct {
 	call *call
 	// suspend is nil for a call that can't go on in this pass.
-	suspend   *pb.Suspend
+	suspend *pb.Suspend
+	timeout Timeout
+	// asked means that a save has had suspend, and that it was not over then.
+	asked     bool
 	openEnded bool
 	// strays is how many steps are around it that only its stack shows: a tracer has replaced the goroutine's labels.
 	strays int
@@ -62,36 +68,86 @@ type waits struct {
 
 // Sleep returns nil if the sleep is over.
 func (r *Run) Sleep(ctx context.Context, name string, d time.Duration) error {
-	c := newCall(ctx, sleep, name)
-	c.names = []string{name}
+	return r.sleep(ctx, newCall(ctx, sleep, name), d)
+}
+
+func (r *Run) sleep(ctx context.Context, c *call, d time.Duration) error {
+	c.names = []string{c.name}
 	done := func() bool {
-		_, over := r.saved[name]
+		_, over := r.saved[c.name]
 		return over
 	}
 	return r.do(ctx, c, done, func() error {
 		if err := r.begin(ctx, c); err != nil {
 			return err
 		}
-		return r.await(ctx, c, &pb.Suspend{SleepName: name, SleepMs: convert.Millis(max(d, 0))})
+		suspend := &pb.Suspend{SleepName: c.name, SleepMs: convert.Millis(max(d, 0))}
+		if err := r.race(ctx, c, &wait{suspend: suspend}); err != nil {
+			return err
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.keepStep(&pb.Step{Name: c.name, Slept: true})
+		return nil
 	})
 }
 
-// await returns nil when a wait is over.
-func (r *Run) await(ctx context.Context, c *call, s *pb.Suspend) error {
-	answer, err := r.send(ctx, c.name, &pb.Save{Wait: s})
-	return r.afterAsking(ctx, c, s, answer, err)
-}
+// errTimeout is the result of a race that the timeout has won.
+var errTimeout = errors.New("the timeout is over")
 
-// afterAsking is the rest of await, given the result of a save with the wait.
-func (r *Run) afterAsking(ctx context.Context, c *call, s *pb.Suspend, answer *pb.Saved, err error) error {
+// race returns nil when a wait is over, and errTimeout if its timeout is over first.
+func (r *Run) race(ctx context.Context, c *call, w *wait) error {
+	over, err := r.ask(ctx, c, w)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil || answer.GetReady() {
-		c.cancelled = ctx.Err() != nil
+	if over || err != nil {
+		c.cancelled = ctx.Err() != nil && !errors.Is(err, errTimeout)
 		return err
 	}
 	r.order.Void(c.id)
-	return r.block(ctx, c, &wait{suspend: s, openEnded: r.openEnded(c, s)})
+	w.openEnded = r.openEnded(c, w.suspend) && (w.timeout.sleep == "" || w.timeout.length > longSleep)
+	return r.block(ctx, c, w)
+}
+
+// ask reports whether a wait is over. If only its timeout is, the error is errTimeout.
+func (r *Run) ask(ctx context.Context, c *call, w *wait) (over bool, err error) {
+	if !w.asked {
+		over, err = r.askFor(ctx, c, w.suspend)
+	}
+	w.asked = false
+	if over || err != nil || w.timeout.sleep == "" {
+		return over, err
+	}
+	late := r.isOver(w.timeout)
+	if !late {
+		late, err = r.askFor(ctx, c, w.timeout.suspend())
+	}
+	if late {
+		return false, errTimeout
+	}
+	return false, err
+}
+
+func (r *Run) askFor(ctx context.Context, c *call, s *pb.Suspend) (over bool, _ error) {
+	answer, err := r.send(ctx, c.name, &pb.Save{Wait: s})
+	r.logWarning(c, answer)
+	return err == nil && answer.GetReady(), err
+}
+
+// isOver reports whether the assignment shows that a timeout is over.
+func (r *Run) isOver(t Timeout) bool {
+	e, _ := r.lookup(t.sleep)
+	return e.kind == sleep
+}
+
+// logWarning passes on the first warning of the balancer about a call's wait.
+func (r *Run) logWarning(c *call, answer *pb.Saved) {
+	if answer.GetWarning() != "" && !c.warned {
+		c.warned = true
+		r.host.Warn(Warning{
+			Message: "the balancer warns about a wait", Name: c.name, Detail: answer.GetWarning(), Always: true,
+		})
+	}
 }
 
 func (r *Run) openEnded(c *call, s *pb.Suspend) bool {
@@ -100,7 +156,7 @@ func (r *Run) openEnded(c *call, s *pb.Suspend) bool {
 		return branches && s.GetSleepMs() > longSleep.Milliseconds()
 	}
 	isManual := func(name string) bool { return r.contents.manual[name] }
-	return (branches || !r.host.Hurries) && slices.ContainsFunc(s.GetChildren(), isManual)
+	return (branches || !r.host.Hurries) && (s.GetSignal() != "" || slices.ContainsFunc(s.GetChildren(), isManual))
 }
 
 // block releases r.mu until a wait is over, the handler is unwound or has returned, or ctx ends.
@@ -127,7 +183,8 @@ func (r *Run) block(ctx context.Context, c *call, w *wait) error {
 		if err := r.refused(ctx, c); err != nil {
 			return r.interruption(err)
 		}
-		if r.waits.running > r.waits.strays { // otherwise the handler is unwound soon
+		// Unless a step runs, the handler is unwound soon. A signal should not have to wait for that.
+		if r.waits.running > r.waits.strays || w.suspend.GetSignal() != "" {
 			if over, err := r.askAgain(ctx, w); over || err != nil {
 				return err
 			}
@@ -141,7 +198,10 @@ func (r *Run) nextAsk(w *wait, age time.Duration) <-chan time.Time {
 		return nil
 	}
 	pause := min(max(age/4, firstAsk, time.Duration(len(r.waits.open))*time.Millisecond), longestAsk)
-	if left := time.Duration(w.suspend.GetSleepMs())*time.Millisecond - age; left > 0 {
+	if w.suspend.GetSignal() != "" {
+		pause = max(pause, signalAsk)
+	}
+	if left := max(time.Duration(w.suspend.GetSleepMs())*time.Millisecond, w.timeout.length) - age; left > 0 {
 		pause = min(pause, left)
 	}
 	return time.After(pause)
@@ -150,12 +210,12 @@ func (r *Run) nextAsk(w *wait, age time.Duration) <-chan time.Time {
 func (r *Run) askAgain(ctx context.Context, w *wait) (over bool, _ error) {
 	r.waits.asking++
 	r.mu.Unlock()
-	answer, err := r.send(ctx, w.call.name, &pb.Save{Wait: w.suspend})
+	over, err := r.ask(ctx, w.call, w)
 	r.mu.Lock()
 	r.waits.asking--
-	if err != nil || answer.GetReady() {
-		w.call.cancelled = ctx.Err() != nil
-		return err == nil, err
+	if over || err != nil {
+		w.call.cancelled = ctx.Err() != nil && !errors.Is(err, errTimeout)
+		return over, err
 	}
 	r.settle()
 	return false, nil

@@ -41,6 +41,10 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		}
 	case "reschedule":
 		_, err = d.client.Reschedule(ctx, op.ID, client.NewTime{Delay: time.Duration(op.DelayMs) * time.Millisecond})
+	case "send":
+		_, err = d.client.Send(ctx, op.ID, client.Signal{Name: op.Signal, Value: []byte(op.Payload), ID: op.SignalID})
+	case "retry":
+		_, _, err = d.client.RetryTaskWith(ctx, op.ID, client.RetryOptions{From: op.From})
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
 		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID

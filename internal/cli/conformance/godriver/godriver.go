@@ -25,6 +25,12 @@ import (
 	"reparto/internal/cli/conformance/script"
 )
 
+// features are the announced groups of rows.
+var features = []string{
+	"steps", "journal", "manual", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
+	"questions",
+}
+
 type driver struct {
 	log      *slog.Logger
 	stop     context.CancelFunc
@@ -42,7 +48,7 @@ func Run(ctx context.Context, stdin io.Reader, stdout io.Writer, log *slog.Logge
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	d := &driver{log: log, stop: stop, events: json.NewEncoder(stdout), cancels: map[int]context.CancelFunc{}}
-	d.emit(script.Event{Ev: "hello", SDK: "Go", Features: []string{"steps", "journal", "manual", "reschedule"}, Skips: map[string]string{
+	d.emit(script.Event{Ev: "hello", SDK: "Go", Features: features, Skips: map[string]string{
 		"drain/cut-short-is-no-result": "a result without an error is a success, so a handler returns the error of its context",
 	}})
 	for ops := json.NewDecoder(stdin); ; {
@@ -70,7 +76,7 @@ func (d *driver) perform(ctx context.Context, op script.Op) error {
 		d.stop()
 	case "connect":
 		return d.connect(op.Connection)
-	case "submit", "enqueue", "answer", "reschedule", "chain", "map_join", "outbox_row", "wait", "output":
+	case "submit", "enqueue", "answer", "reschedule", "chain", "map_join", "outbox_row", "wait", "output", "send", "retry":
 		if d.client == nil {
 			return errors.New("there is no client: send connect first")
 		}

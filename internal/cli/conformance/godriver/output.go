@@ -37,6 +37,7 @@ func (d *driver) readOutput(ctx context.Context, op script.Op) error {
 			d.emit(script.Event{
 				Ev: "item", Call: op.Number, Position: item.Position, Kind: string(item.Kind), Restarted: item.Restarted, Skipped: int(item.Skipped),
 				Text: string(item.Data) + item.Line + item.Progress.Message, N: item.Progress.Percent,
+				Step: item.Step, RestartedStep: item.RestartedStep,
 			})
 		}
 	}

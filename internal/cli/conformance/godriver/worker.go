@@ -97,7 +97,7 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 	case "hang":
 		return hang(ctx, a, released)
 	case "run":
-		return d.runCalls(ctx, t.ID, a.Calls)
+		return d.newRun(t.ID, released).calls(ctx, a.Calls)
 	case "program":
 		return nil, d.runProgram(ctx, t.ID)
 	case "ignore_cancel":

@@ -1,0 +1,56 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/worker"
+	"reparto/worker/typed"
+	"reparto/worker/workertest"
+)
+
+var closeTicket = typed.Define[string, struct{}]("tickets.close")
+
+// chat answers messages until none comes for an hour. If it fails or is cancelled, its ticket is closed.
+func chat(ctx context.Context, _ worker.Task, user string) (turns int, _ error) {
+	if err := closeTicket.OnAbort(ctx, "close", user, worker.ChildTask{}); err != nil {
+		return 0, err
+	}
+	for ; ; turns++ {
+		patient := worker.WithWaitTimeout(ctx, time.Hour)
+		text, err := worker.ReceiveJSON[string](patient, fmt.Sprint("message/", turns), "message")
+		if errors.Is(err, worker.ErrWaitTimeout) {
+			return turns, nil
+		} else if err != nil {
+			return 0, err
+		}
+		options := worker.StepOptions{Attempts: 5, Timeout: time.Minute}
+		_, err = worker.StepWith(ctx, fmt.Sprint("reply/", turns), options, func(ctx context.Context) (bool, error) {
+			return true, worker.Emit(ctx, []byte("You asked: "+text))
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// A program would call client.Client.SendJSON where this test calls Send.
+func ExampleReceiveJSON() {
+	ctx, out := workertest.Context(context.Background())
+	task := worker.Task{ID: "chat-7", Payload: []byte(`"ada"`)}
+	var run workertest.Run
+
+	fmt.Println(run.Send(worker.Signal{Name: "message", Value: []byte(`"Where is my parcel?"`)}))
+	_, err := run.Call(ctx, worker.JSON(chat), task)
+	fmt.Println(string(out.Data()), errors.Is(err, worker.ErrSuspended))
+
+	run.Advance(time.Hour)
+	result, err := run.Call(ctx, worker.JSON(chat), task)
+	fmt.Println(string(result), err)
+	// Output:
+	// <nil>
+	// You asked: Where is my parcel? true
+	// 1 <nil>
+}

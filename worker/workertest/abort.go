@@ -1,0 +1,130 @@
+package workertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker"
+	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
+)
+
+// Cancel ends a task that waits, and runs its clean-ups. It returns their errors. A task that has its outcome stays
+// as it is.
+func (r *Run) Cancel(ctx context.Context) error {
+	finished := false
+	r.locked(func() { finished = r.ledger.finished })
+	if finished {
+		return nil
+	}
+	return r.abort(ctx, &worker.InputFailure{State: "CANCELLED", Reason: string(reason.Cancelled)})
+}
+
+// conclude ends the task if the outcome of a Call is final. It returns err, joined with those of clean-ups.
+func (r *Run) conclude(ctx context.Context, err error) error {
+	combined := failure.Combine(err)
+	switch {
+	case err == nil:
+		r.locked(func() { r.ledger.finished = true })
+		return nil
+	case steps.OnlySuspends(err) || combined.Retry == failure.Yes || ctx.Err() != nil:
+		return err
+	}
+	f := combined.Failure()
+	outcome := &worker.InputFailure{State: "FAILED", Reason: f.GetReason(), Message: f.GetMessage()}
+	if failed := r.abort(ctx, outcome); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return err
+}
+
+// abort ends the task without a result, and runs those of its clean-ups that have a handler, oldest first.
+func (r *Run) abort(ctx context.Context, why *worker.InputFailure) (err error) {
+	var cleanUps []*child
+	r.locked(func() {
+		l := &r.ledger
+		l.finished = true
+		for _, name := range l.names {
+			if c := l.children[name]; c != nil && c.cleanUp {
+				c.task.Inputs = []worker.Input{{ID: l.taskID, Failure: why}}
+				cleanUps = append(cleanUps, c)
+			}
+		}
+		l.cleanedUp = len(cleanUps) > 0
+	})
+	for _, c := range cleanUps {
+		if h := r.Children[c.task.Function]; h != nil {
+			if _, failed := r.callChild(ctx, h, c); failed != nil {
+				err = errors.Join(err, fmt.Errorf("the clean-up %q: %w", c.outcome.GetName(), failed))
+			}
+		}
+	}
+	return err
+}
+
+// reopen lets a Call continue the task, unless its clean-ups have undone steps.
+func (l *ledger) reopen() error {
+	if l.cleanedUp {
+		return &worker.StepError{
+			Reason: string(reason.CleanUpBegun), Message: "the task's clean-ups have undone its steps: call RetryFrom first",
+		}
+	}
+	l.finished = false
+	return nil
+}
+
+// RetryFrom makes the task forget a name and all that it has saved after it, as client.RetryOptions.From does. The
+// next Call repeats these steps, starts new children, takes these signals again and registers its clean-ups anew.
+// The name may also be that of the call whose error has ended the last Call. Otherwise the error is a
+// *worker.StepError with the reason STEP_NOT_FOUND.
+func (r *Run) RetryFrom(name string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := &r.ledger
+	from := slices.Index(l.names, name)
+	if from < 0 && (name == "" || name != l.failedStep) {
+		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "the task has no such name"}
+	}
+	removed := map[string]bool{}
+	for i, other := range l.names {
+		c := l.children[other]
+		removed[other] = from >= 0 && i >= from || c != nil && c.cleanUp
+	}
+	l.remove(removed)
+	l.finished, l.cleanedUp = false, false
+	return nil
+}
+
+// remove takes names out of the ledger, and cuts its journal.
+func (l *ledger) remove(removed map[string]bool) {
+	for name := range removed {
+		if removed[name] {
+			l.bytes -= l.sizes[name]
+			delete(l.sizes, name)
+			delete(l.children, name)
+			delete(l.sleeps, name)
+		}
+	}
+	l.names = without(l.names, removed, func(name string) string { return name })
+	l.Steps = without(l.Steps, removed, (*pb.Step).GetName)
+	l.Children = without(l.Children, removed, (*pb.Input).GetName)
+	l.Signals = without(l.Signals, removed, (*pb.Signal).GetTakenBy)
+	for _, s := range l.inbox.all {
+		if removed[s.GetTakenBy()] {
+			s.TakenBy = ""
+		}
+	}
+	if removed[l.inbox.closedBy] {
+		l.inbox.closedBy = ""
+	}
+	l.finishAttempt(steps.Outdated(l.State).End(nil))
+}
+
+// without returns a copy of a list that lacks the entries with removed names.
+func without[T any](list []T, removed map[string]bool, nameOf func(T) string) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(entry T) bool { return removed[nameOf(entry)] })
+}

@@ -89,6 +89,9 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ 
 	if err := r.mayRetryChild(ctx, t); err != nil {
 		return false, err
 	}
+	if err := t.CheckPlainRetry(); err != nil && task.RetryableStates.Has(t.State) {
+		return false, err
+	}
 	if r.keepsCancelled && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
 		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed, "its dependency "+t.ID+" was cancelled by hand")
 	}

@@ -92,6 +92,8 @@ type DurableTasks interface {
 	AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error)
 	RescheduleTask(ctx context.Context, id string, to task.NewTime) (*task.Record, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
+	RetryFrom(ctx context.Context, id, name string) (*task.Record, error)
+	SendSignal(ctx context.Context, to dispatch.SignalTarget, s task.Signal) (existed bool, _ error)
 	RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error)
 	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.
 	DeleteTask(ctx context.Context, listed *task.Record) error
@@ -106,7 +108,7 @@ type DurableTasks interface {
 // Details reads what the records of tasks lack; see dispatch.Dispatcher.
 type Details interface {
 	LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error)
-	StoredSaves(ctx context.Context, q task.NoteQuery) (*task.Saves, error)
+	StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error)
 	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 }
 

@@ -72,6 +72,7 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 		return err
 	}
 	d.FixedDeadline = f.ExpireTime != nil
+	d.DefaultTTL = f.ExpireTime == nil && f.GetTimeToLive().AsDuration() == 0
 	if d.Backoff, err = backoffFromWire(f.GetBackoff()); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -14,6 +15,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
 )
 
 // Limits of WaitTask's timeout.
@@ -102,11 +104,14 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 // at the time of the call, not only when the task was enqueued; an administrator may
 // retry any task.
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
+	if err := s.checkFromName(req.GetFromName()); err != nil {
+		return nil, err
+	}
 	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
 		ctx, cancel := graph.outlasting(ctx)
 		defer cancel()
-		r, err := s.retry(ctx, graph, id)
+		r, err := s.retry(ctx, graph, id, req.GetFromName())
 		if err == nil {
 			graph.note(r)
 			resp.Dependents, err = graph.dependents(ctx, func(*task.Record) bool { return false })
@@ -119,7 +124,17 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 	return resp, nil
 }
 
-func (s *Tasks) retry(ctx context.Context, graph *retrier, id string) (*task.Record, error) {
+func (s *Tasks) checkFromName(name string) error {
+	if name == "" {
+		return nil
+	}
+	if !task.IsName(name) {
+		return Invalid("from_name", fmt.Sprintf("is %.64q; give the name of a step, sleep, receive or child", name))
+	}
+	return s.needFeature(feature.RetryFrom)
+}
+
+func (s *Tasks) retry(ctx context.Context, graph *retrier, id, from string) (*task.Record, error) {
 	r, err := seen(ctx, s.backend, id)
 	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
@@ -136,7 +151,11 @@ func (s *Tasks) retry(ctx context.Context, graph *retrier, id string) (*task.Rec
 	if err != nil {
 		return nil, err
 	}
-	r, err = s.backend.RetryTask(ctx, id)
+	if from == "" {
+		r, err = s.backend.RetryTask(ctx, id)
+	} else {
+		r, err = s.backend.RetryFrom(ctx, id, from)
+	}
 	if !errors.Is(err, dispatch.ErrNotFinished) {
 		return r, err
 	}

@@ -62,7 +62,7 @@ func (s *Tasks) explainStep(ctx context.Context, resp *pb.ExplainTaskResponse, x
 
 // currentSleep returns the name of the sleep at whose end a suspended task continues, or "" if it finds none.
 func (s *Tasks) currentSleep(ctx context.Context, r *task.Record) (name string) {
-	saves, err := s.backend.StoredSaves(ctx, task.StepNotes(r.ID))
+	saves, err := s.backend.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
 	if err != nil {
 		return "" // the explanation is right without the name
 	}

@@ -24,7 +24,7 @@ func explainWaits(x *dispatch.Explanation) string {
 		return "It waits for earlier tasks of its key, which are being read from the store."
 	case waits.Has(task.WaitDependencies): // explainAfter names them
 		return fmt.Sprintf("It expires at %s.", clock(r.Deadline))
-	case waits.Has(task.WaitSleep | task.WaitChildren):
+	case waits.Has(task.HandlerWaits):
 		return explainSuspension(r)
 	case waits.Has(task.WaitCancel):
 		return fmt.Sprintf("A bulk action is about to cancel it. If that does not happen, it goes on at %s.", clock(r.Due))

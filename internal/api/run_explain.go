@@ -3,16 +3,19 @@ package api
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 )
 
 func explainSuspension(r *task.Record) string {
-	switch wakes := r.Due.Before(r.Deadline); {
-	case r.AwaitsChildren() && wakes:
+	switch wakes, untimed := r.Due.Before(r.Deadline), r.Run().UntimedWaits() != 0; {
+	case untimed && wakes:
 		return fmt.Sprintf("It holds no slot, and continues at %s at the latest.", clock(r.Due))
-	case r.AwaitsChildren():
+	case r.AwaitsChildren() && r.Durable.DefaultTTL:
+		return "It holds no slot, and its time to live is extended while it waits."
+	case untimed:
 		return fmt.Sprintf("It holds no slot, and expires at %s.", clock(r.Deadline))
 	case wakes:
 		return fmt.Sprintf("It sleeps until %s, and holds no slot.", clock(r.Due))
@@ -29,7 +32,7 @@ func (s *Tasks) awaited(ctx context.Context, r *task.Record) (*pb.Waiting, error
 	if !r.AwaitsChildren() {
 		return nil, nil
 	}
-	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID))
+	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -37,4 +40,20 @@ func (s *Tasks) awaited(ctx context.Context, r *task.Record) (*pb.Waiting, error
 		return &pb.Waiting{Open: int32(len(open)), TaskIds: open[:min(len(open), maxNamedOpen)]}, nil
 	}
 	return nil, nil
+}
+
+// explainRun adds what concerns the signals of an unfinished task, and a clean-up.
+func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
+	awaited, err := s.awaitedSignals(ctx, r)
+	if len(awaited) > 0 {
+		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with "client send %s %s VALUE". `,
+			strings.Join(awaited, " or "), r.ID, awaited[0]) + resp.Explanation
+	}
+	if unread := r.Run().Inbox.Unread; unread > 0 {
+		resp.Explanation += fmt.Sprintf(" Signals that its handler has not taken: %d.", unread)
+	}
+	if r.Run().Parent.CleanUp && r.Waiting() {
+		resp.Explanation += " It is a clean-up, and runs only if its parent ends without success."
+	}
+	return err
 }

@@ -16,25 +16,33 @@ func describeRun(to *pb.Task, r *task.Record) {
 	to.HasSaves = r.HasSaves
 	if p := r.Parent(); p != nil {
 		to.ParentId, to.ChildName, to.Detached = p.ID, p.Name, p.Detached
+		to.CleanUp = p.CleanUp
 	}
+	to.UnreadSignals = r.Run().Inbox.Unread
 	if r.AwaitsChildren() {
 		to.Waiting = &pb.Waiting{Open: int32(r.Run().Awaited)}
 	}
 }
 
-// completeRun gives t what GetTask reports of a handler's saves.
-func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req *pb.GetTaskRequest) error {
-	if !r.HasSaves {
+// completeRun gives t what GetTask reports of a handler's saves and of its signals.
+func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req *pb.GetTaskRequest) (err error) {
+	if !r.HasSaves && r.Run().Inbox.Signals == 0 {
 		return nil
+	}
+	if t.AwaitedSignals, err = s.awaitedSignals(ctx, r); err != nil {
+		return err
 	}
 	if err := s.addChildren(ctx, t, r); err != nil || !req.GetSteps() && !r.AwaitsChildren() {
 		return err
 	}
-	q := task.StepNotes(r.ID)
-	if r.AwaitsChildren() {
-		q = task.SaveNotes(r.ID)
+	q, valueBytes := task.SaveNotes(r.ID), 0
+	if !r.AwaitsChildren() {
+		q.From = task.StepNotes(r.ID, 0, 0).From // without the outcomes
 	}
-	saves, err := s.backend.StoredSaves(ctx, q)
+	if req.GetSteps() && req.GetView() == pb.TaskView_TASK_VIEW_FULL && admission.From(ctx).SeesSteps() {
+		valueBytes = s.limits.MaxPayload
+	}
+	saves, err := s.backend.StoredSaves(ctx, q, valueBytes)
 	if err != nil {
 		return failed(ctx, s.log.log, err)
 	}
@@ -43,22 +51,22 @@ func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req
 		t.Waiting = &pb.Waiting{Open: int32(cmp.Or(len(open), r.Run().Awaited)), TaskIds: open[:min(len(open), maxNamedOpen)]}
 	}
 	if req.GetSteps() {
-		t.Steps = stepViews(saves.Steps, req.GetView() == pb.TaskView_TASK_VIEW_FULL && admission.From(ctx).SeesSteps())
+		t.Steps, t.Signals = stepViews(saves.Steps), signalViews(saves)
 	}
 	return nil
 }
 
-func stepViews(steps []task.Step, values bool) (all []*pb.TaskStep) {
+func stepViews(steps []task.Step) (all []*pb.TaskStep) {
 	for _, s := range steps {
-		if s.Kind == task.ChildStep {
+		if s.Kind.StartsTask() {
 			continue
 		}
 		to := &pb.TaskStep{
 			Name: s.Name, Kind: pb.StepKind(s.Kind), Attempt: s.Attempt,
-			StartTime: moment(s.Ended.Add(-s.Took)), EndTime: moment(s.Ended), ValueBytes: int64(len(s.Value)),
+			StartTime: moment(s.Ended.Add(-s.Took)), EndTime: moment(s.Ended),
 		}
-		if values {
-			to.Value = s.Value
+		if s.Kind.HasUserValue() {
+			to.Value, to.ValueBytes = s.Value, int64(len(s.Value)+s.Dropped)
 		}
 		all = append(all, to)
 	}

@@ -21,7 +21,7 @@ const (
 )
 
 // SavesFromWire converts the saves of a worker's frame, and checks their children with the worker's
-// rights. The error means that the frame has too many.
+// rights. The error means that the frame has too many, or one that the contract forbids.
 func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.Save, error) {
 	steps, children := 0, 0
 	for _, f := range all {
@@ -45,9 +45,10 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 		to.Children = make([]dispatch.Child, len(f.GetChildren()))
 		for j, child := range f.GetChildren() {
 			c := &to.Children[j]
-			c.Name, c.Detach = child.GetName(), child.GetDetach()
+			c.Name, c.Detach = child.GetName(), child.GetDetach() || child.GetOnAbort()
+			c.OmitResult, c.CleanUp = child.GetOmitResult(), child.GetOnAbort()
 			c.Digest = task.ChildDigest(child.GetTask().GetFunction(), child.GetTask().GetPayload())
-			if c.Task, c.Err = s.child(ctx, &in, child.GetTask()); c.Err != nil {
+			if c.Task, c.Err = s.child(ctx, &in, child); c.Err != nil {
 				s.Refusals.Task(ctx, c.Err, 1)
 			}
 		}
@@ -55,11 +56,19 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 		if f.GetWait() != nil {
 			to.Wait = new(suspendFromWire(f.GetWait()))
 		}
+		if r := f.GetReceive(); r != nil {
+			to.Receive = &task.Receive{Name: r.GetName(), Signal: r.GetSignal(), OrNone: r.GetOrNone(), CloseInbox: r.GetCloseInbox()}
+		}
+		to.Page, to.Traceparent = f.GetPage(), f.GetTraceparent()
+		if (to.Receive != nil || len(to.Page) > 0) && (to.Wait != nil || len(to.Children) > 0) {
+			return nil, Invalid("saves", "has a receive or a page beside children or a wait; send them in saves of their own")
+		}
 	}
 	return saves, nil
 }
 
-func (s *Tasks) child(ctx context.Context, in *enqueuing, f *pb.EnqueueTask) (t task.Task, err error) {
+func (s *Tasks) child(ctx context.Context, in *enqueuing, child *pb.Child) (t task.Task, err error) {
+	f := child.GetTask()
 	switch {
 	case f == nil:
 		return t, Invalid("function", "is missing; give the child a task")
@@ -67,6 +76,8 @@ func (s *Tasks) child(ctx context.Context, in *enqueuing, f *pb.EnqueueTask) (t 
 		return t, Invalid("task_id", "is given for a child, whose id derives from its name; leave it empty")
 	case f.GetPayloadRef() != "":
 		return t, Invalid("payload_ref", "is given for a child; send its payload with it, or a reference of your own")
+	case child.GetOnAbort() && (f.GetAfter() != nil || f.GetManual()):
+		return t, Invalid("after", "or manual is given for a clean-up, which runs when its parent has ended; leave them out")
 	}
 	t, _, err = s.enqueued(ctx, in, f)
 	t.Priority = int(f.GetPriority()) // 0: that of the parent
@@ -78,7 +89,10 @@ func boundedMillis(ms int64) time.Duration {
 }
 
 func suspendFromWire(w *pb.Suspend) task.Suspend {
-	return task.Suspend{Children: w.GetChildren(), Any: w.GetAny(), SleepName: w.GetSleepName(), Sleep: boundedMillis(w.GetSleepMs())}
+	return task.Suspend{
+		Children: w.GetChildren(), Any: w.GetAny(), Signal: w.GetSignal(),
+		SleepName: w.GetSleepName(), Sleep: boundedMillis(w.GetSleepMs()),
+	}
 }
 
 // SuspendFromWire converts the waits of a result.
@@ -93,7 +107,10 @@ func SuspendFromWire(all []*pb.Suspend) (waits []task.Suspend) {
 func StepsToWire(steps []task.Step) (list []*pb.Step) {
 	for i := range steps {
 		s := &steps[i]
-		list = append(list, &pb.Step{Name: s.Name, Value: s.Value, Replace: s.Kind == task.Checkpoint, Slept: s.Kind == task.Sleep})
+		list = append(list, &pb.Step{
+			Name: s.Name, Value: s.Value,
+			Replace: s.Kind == task.Checkpoint, Slept: s.Kind == task.Sleep, Received: s.Kind.TakesSignals(),
+		})
 	}
 	return list
 }
@@ -106,7 +123,10 @@ func SavedToWire(all []dispatch.Saved) (list []*pb.Saved) {
 			list = append(list, decodeSaved(s))
 			continue
 		}
-		to := &pb.Saved{Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs), Digests: s.Digests}
+		to := &pb.Saved{
+			Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs), Digests: s.Digests,
+			Steps: StepsToWire(s.Steps), Signals: signalsToWire(s.Signals), NextPage: s.NextPage, Warning: s.Warning,
+		}
 		if list = append(list, to); s.Err != nil {
 			to.Error = FrameError(Refuse(s.Err))
 		}
@@ -129,4 +149,5 @@ func stepRefusal(e *task.StepError) error {
 
 var stepCodes = map[reason.Reason]codes.Code{
 	reason.InvalidStep: codes.InvalidArgument, reason.StaleAssignment: codes.Aborted, reason.FeatureMissing: codes.Unimplemented,
+	reason.SignalIDConflict: codes.AlreadyExists,
 }

@@ -83,10 +83,13 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 	}
 	o.Store, o.Peers = p, s.cluster
 	o.Cold, o.Contents, o.Survives = p, p, func() bool { return s.untrusted.Load() || s.alone() }
-	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
+	features := func() feature.Set {
+		return s.cluster.Features() &^ (feature.Output | feature.Signals).If(!p.HasNotes())
+	}
 	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 } // 0.3.0 and before
 	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
 	o.TakesSaves = func() bool { return features()&feature.Steps != 0 && p.HasNotes() }
+	o.RunFeatures = features
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, features
 	s.o.API.Cluster = s.cluster
 	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank

@@ -1876,7 +1876,7 @@ type Input struct {
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	// Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
 	// a zero byte and its payload. A handler can thus notice that a name now stands for other content.
-	// 0: unknown, as in Saved.inputs, and for a child that an older balancer has started.
+	// 0: unknown, as for a child that an older balancer has started.
 	Digest        uint64 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

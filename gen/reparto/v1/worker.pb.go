@@ -791,7 +791,7 @@ type AssignTask struct {
 	Journal [][]byte `protobuf:"bytes,18,rep,name=journal,proto3" json:"journal,omitempty"`
 	// RetryTask has removed names since the last of these records; see JOURNAL.
 	JournalOutdated bool `protobuf:"varint,19,opt,name=journal_outdated,json=journalOutdated,proto3" json:"journal_outdated,omitempty"`
-	// The signals that the receives among `steps` have taken, oldest first.
+	// The signals that the receives among `steps` have taken, in the order of these.
 	Signals []*Signal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`
 	// Not empty: more `steps`, `inputs` or `signals` follow; see PAGES.
 	NextPage      []byte `protobuf:"bytes,21,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`

@@ -224,6 +224,7 @@ func (s *workService) write(stream pb.WorkerService_WorkServer, ses dispatch.Ses
 	ack := &pb.Ack{
 		WorkerId: ses.WorkerID(), SessionId: ses.ID(), HeartbeatIntervalMs: s.ack.HeartbeatIntervalMs,
 		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, Snoozes: true, Saves: true, Journals: true,
+		Features:          dispatch.RunFeatures.Names(),
 		ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
 	}
 	if err := stream.Send(&pb.WorkResponse{Ack: ack, AckedTokens: ses.Settled()}); err != nil {
@@ -253,6 +254,7 @@ type workFrame struct {
 func (w *workFrame) clear() {
 	for _, a := range w.frame.AssignTasks {
 		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs, a.Steps, a.Journal = nil, nil, nil, nil, nil, nil
+		a.Signals = nil
 	}
 	w.frame.Saved = nil
 }
@@ -271,6 +273,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs, to.Steps, to.TakesSaves = api.InputsToWire(a.Inputs), api.StepsToWire(a.Steps), a.TakesSaves
 		to.Journal = a.Journal
+		api.MoreSavesToWire(to, a.More)
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
 		if a.AttemptMargin > 0 {

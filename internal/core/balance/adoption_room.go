@@ -39,7 +39,7 @@ func (s *State) PinnedBytes(page []task.Record) (bytes int) {
 		c := costOf(t, s.functions[t.Function])
 		bytes += c.pinnedBytes()
 		if run := t.Run(); run.Open > 0 {
-			bytes += ledger.BaseBytes + run.Names*ledger.NameBytes
+			bytes += ledger.BaseBytes + run.Names*ledger.NameBytes + int(run.Inbox.Signals)*ledger.SignalBytes
 		}
 	}
 	return bytes

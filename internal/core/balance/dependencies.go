@@ -82,6 +82,9 @@ func (ds *Dependencies) Resolve(now time.Time, ref Ref, index int, end *task.End
 	if _, had := w.resolved[index]; had {
 		return
 	}
+	if ds.core.releaseCleanUp(now, e, end) {
+		return
+	}
 	if end.Cause != nil && !a.Always {
 		a.Cause = end.Cause
 		e.task.SetAfter(a)

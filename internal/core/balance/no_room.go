@@ -9,7 +9,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A run can't go on while there is no room for its child or its step. That is no fault of the task, so the
+// A run can't go on while there is no room for its child or its step, or while its child's key has an unfinished
+// task under keep-first. That is no fault of the task, so the
 // attempt that ends with the refusal does not count as failed. The task backs off, and may be cold meanwhile.
 
 // The pause of such a task doubles from the first to the longest.
@@ -27,7 +28,11 @@ func (v Saver) NoteNoRoom() { v.e.current.ensureExtra().noRoom = true }
 
 // endsForLackOfRoom reports whether an attempt fails with the refusal that NoteNoRoom has recorded.
 func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
-	return a.extra != nil && a.extra.noRoom && f != nil && f.Retry && f.Reason == string(reason.QueueFull)
+	return a.extra != nil && a.extra.noRoom && f != nil && f.Retry && backsOff(f)
+}
+
+func backsOff(f *task.Failure) bool {
+	return f.Reason == string(reason.QueueFull) || f.Reason == string(reason.KeyInUse)
 }
 
 // noRoomPause returns how long e backs off after its last attempt has found no room. It follows from the
@@ -44,7 +49,7 @@ func (e *entry) noRoomWait() time.Duration {
 		return 0
 	}
 	before, last := &e.d.attempts[n-2], &e.d.attempts[n-1]
-	if before.Failure == nil || before.Failure.Reason != string(reason.QueueFull) {
+	if before.Failure == nil || !backsOff(before.Failure) {
 		return 0
 	}
 	return last.Started.Sub(before.Ended)
@@ -55,6 +60,9 @@ func (e *entry) noRoomWait() time.Duration {
 // one child beyond the limits in each attempt.
 func (v Saver) TakeOverdraft() bool {
 	if v.e.noRoomWait() < longestNoRoomPause/2 {
+		return false
+	}
+	if attempts := v.e.d.attempts; attempts[len(attempts)-2].Failure.Reason != string(reason.QueueFull) {
 		return false
 	}
 	extra := v.e.current.ensureExtra()

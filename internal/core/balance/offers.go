@@ -18,6 +18,7 @@ type Offer struct {
 	Repeatable []string // as in Registration, in ascending order
 	Notes      bool     // as in Registration
 	Saves      bool     // as in Registration
+	Pages      bool     // as in Registration
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -133,7 +134,7 @@ func (s *State) Offers() []Offer {
 		places[key] = len(all)
 		all = append(all, Offer{
 			Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
-			Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Key: key,
+			Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
 		})
 	}
 	s.Bidding.addReservations(all, places)

@@ -77,6 +77,10 @@ type Options struct {
 	// MaxInputBytes limits the payload and the inputs of a task together. Default
 	// task.DefaultMaxPayload.
 	MaxInputBytes int
+	// MaxSavedBytes limits the saves of a task whose worker takes pages. Default task.MaxSavedBytes.
+	MaxSavedBytes int
+	// MaxTTL is how long after its start the waits of a handler can keep a task alive. Default 366 days.
+	MaxTTL time.Duration
 	// TokenKey makes the tokens of assignments unpredictable: fill it from a random
 	// source.
 	TokenKey [16]byte
@@ -113,6 +117,8 @@ func DefaultOptions() Options {
 		MaxResident:            32 << 20,
 		MaxMeasured:            100,
 		MaxInputBytes:          task.DefaultMaxPayload,
+		MaxSavedBytes:          task.MaxSavedBytes,
+		MaxTTL:                 366 * 24 * time.Hour,
 		SubmitShare:            50,
 	}
 }
@@ -124,6 +130,8 @@ func (o Options) withDefaults() Options {
 	o.MaxFunctionQueuedBytes = cmp.Or(o.MaxFunctionQueuedBytes, d.MaxFunctionQueuedBytes)
 	o.MaxBytes = cmp.Or(o.MaxBytes, d.MaxBytes)
 	o.MaxInputBytes = cmp.Or(o.MaxInputBytes, d.MaxInputBytes)
+	o.MaxSavedBytes = cmp.Or(o.MaxSavedBytes, d.MaxSavedBytes)
+	o.MaxTTL = cmp.Or(o.MaxTTL, d.MaxTTL)
 	o.MaxKeys = cmp.Or(o.MaxKeys, d.MaxKeys)
 	o.MaxLost = cmp.Or(o.MaxLost, d.MaxLost)
 	o.MaxLostDurable = cmp.Or(o.MaxLostDurable, d.MaxLostDurable)

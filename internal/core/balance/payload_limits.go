@@ -23,7 +23,7 @@ func sizeOf(t *task.Task) int32 {
 
 // capacity returns which tasks the session accepts.
 func (ses *Session) capacity() ring.Capacity {
-	return ring.NewCapacity(ses.MaxPayload, ses.Notes, ses.Saves)
+	return ring.NewCapacity(ses.MaxPayload, ring.Features{Inputs: ses.Notes, Saves: ses.Saves, Pages: ses.Pages})
 }
 
 // member returns what the rings of its functions must know of the session.

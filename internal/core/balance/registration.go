@@ -34,6 +34,8 @@ type Registration struct {
 	Notes bool
 	// Saves says that the worker can run a task with task.Task.HasSaves. It needs Notes.
 	Saves bool
+	// Pages says that the worker can run a task that is task.Task.Paged. It needs Saves.
+	Pages bool
 	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
 	StopsElsewhere bool
 	// Node is the name of the balancer that offers these slots, for a remote session;

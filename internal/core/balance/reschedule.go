@@ -62,7 +62,7 @@ func (s *State) setOwnTime(e *entry, at time.Time, to task.NewTime) {
 		d.Delayed = to.At.IsZero()
 	}
 	if to.TTL > 0 {
-		d.TTL = to.TTL
+		d.TTL, d.DefaultTTL = to.TTL, false
 		e.task.Deadline = at.Add(to.TTL)
 	}
 	e.task.Durable = &d

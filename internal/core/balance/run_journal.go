@@ -64,7 +64,7 @@ func (j runJournal) append(record []byte, save uint32) {
 
 func (j runJournal) clear() {
 	records := int(j.e.task.Run().Journal.Records)
-	if records == 0 {
+	if records == 0 { // then it is not Outdated either
 		return
 	}
 	for index := range records {

@@ -2,6 +2,7 @@ package balance
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"reparto/internal/core/balance/ledger"
@@ -42,6 +43,16 @@ func (e *entry) addLedger(saves *task.Saves) *ledger.Ledger {
 	return l
 }
 
+// openLedger reports whether e has a ledger. It gives one to a task that has no notes for it.
+func (s *State) openLedger(e *entry) bool {
+	if run := e.task.Run(); e.ledger() == nil && !e.task.HasSaves && run.Inbox.Signals == 0 {
+		run.Origin = s.origin(e)
+		e.task.SetRun(run)
+		e.addLedger(nil)
+	}
+	return e.ledger() != nil
+}
+
 // LoadSaves gives an unfinished task the content of its notes, unless it has that. It returns the
 // children whose outcomes the caller must report from now on. The error says that the notes don't
 // match the task.
@@ -57,7 +68,7 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 	if e.task.Run().Retried {
 		s.prepareRestarts(e, saves)
 	}
-	if e.task.Run().Awaited > 0 && !l.AwaitStored(saves.Waits) {
+	if !e.awaitStored(saves) {
 		s.wake(now, e)
 	}
 	for _, i := range l.OpenChildren() {
@@ -72,23 +83,40 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 	return open, nil
 }
 
+// awaitStored continues the waits of a suspended task. It returns false if one of them is over.
+func (e *entry) awaitStored(saves *task.Saves) bool {
+	var children []task.ChildWait
+	var signals []string
+	waits := e.task.Run().UntimedWaits() // the notes may be those of an earlier suspension
+	if waits.Has(task.WaitChildren) {
+		children = saves.Waits
+	}
+	if waits.Has(task.WaitSignal) {
+		signals = saves.AwaitedSignals
+		if len(signals) == 0 { // the store has lost the note, and the next attempt asks again
+			return false
+		}
+	}
+	return e.ledger().AwaitStored(children, signals)
+}
+
 func (e *entry) checkSaves(saves *task.Saves) error {
-	if want := e.task.Run().Names; len(saves.Steps) != want {
+	run := e.task.Run()
+	if len(saves.Steps) != run.Names {
 		return fmt.Errorf("%w: the store has %d of its %d steps and children",
-			task.ErrDamagedNotes, len(saves.Steps), want)
+			task.ErrDamagedNotes, len(saves.Steps), run.Names)
+	}
+	if len(saves.Signals) != int(run.Inbox.Signals) {
+		return fmt.Errorf("%w: the store has %d of its %d signals",
+			task.ErrDamagedNotes, len(saves.Signals), run.Inbox.Signals)
 	}
 	return nil
 }
 
-// Replay removes from saves what an unfinished task must not get; see ledger.Ledger.Replay. Call LoadSaves
-// before; the error is as there.
-func (s *State) Replay(now time.Time, ref Ref, saves *task.Saves) error {
-	e := s.tasks.get(ref)
-	if err := e.checkSaves(saves); err != nil {
-		return err
-	}
-	e.ledger().Replay(s.Clock.At(now), saves)
-	return nil
+// Replay returns all that the handler of an unfinished task gets of its saves. Call LoadSaves before; the error is
+// as there.
+func (s *State) Replay(now time.Time, ref Ref, saves *task.Saves) (*ledger.Content, error) {
+	return s.tasks.get(ref).ledger().Page(ledger.Selection{}, s.Clock.At(now), math.MaxInt).Fill(saves.Values())
 }
 
 // checkLedgers verifies that each task.Run sums up its ledger, and that all its notes will be written.

@@ -2,9 +2,12 @@ package balance
 
 import (
 	"cmp"
+	"math"
+	"strings"
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/core/balance/ledger"
 	"reparto/internal/core/task"
 )
 
@@ -50,15 +53,7 @@ func (v Saver) Ref() Ref { return v.e.ref }
 func (v Saver) HasSaves() bool { return v.e.task.HasSaves }
 
 // Open reports whether the names of the task are known. The methods below need that.
-func (v Saver) Open() bool {
-	if e := v.e; e.ledger() == nil && !e.task.HasSaves {
-		run := e.task.Run()
-		run.Origin = v.s.origin(e)
-		e.task.SetRun(run)
-		e.addLedger(nil)
-	}
-	return v.e.ledger() != nil
-}
+func (v Saver) Open() bool { return v.s.openLedger(v.e) }
 
 // Position stands for all that was saved so far.
 func (v Saver) Position() uint64 { return v.e.runNotes().Position() }
@@ -90,14 +85,16 @@ func (v Saver) Admit(steps []task.Step) error {
 		return err
 	}
 	s, e := v.s, v.e
-	switch size := e.messageBytes() + bytes; {
+	if err := s.checkValueSizes(steps); err != nil {
+		return err
+	}
+	switch tooLarge := s.lacksRoomFor(e, bytes, stepsShare); {
 	case e.task.Run().Names+names > task.MaxSteps:
 		return task.StepErrorf(reason.TooManySteps,
 			"with %q, the task has more than %d steps, sleeps and children: start a detached child to continue",
 			steps[0].Name, task.MaxSteps)
-	case size > s.opt.MaxInputBytes:
-		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s",
-			steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
+	case tooLarge != "":
+		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, tooLarge)
 	case names > 0 && !s.admission.hasRoomForNames(e, names):
 		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
@@ -112,7 +109,8 @@ func (v Saver) put(step task.Step) int {
 	e, l, run := v.e, v.e.ledger(), v.e.task.Run()
 	step.Attempt = e.attempt
 	index, more := l.Put(step)
-	if index == run.Names || step.Kind != task.Checkpoint {
+	isNew := index == run.Names
+	if isNew || step.Kind != task.Checkpoint {
 		e.failed, e.returned = 0, 0
 	}
 	e.lost = 0
@@ -120,16 +118,41 @@ func (v Saver) put(step task.Step) int {
 	run.Names = l.Len()
 	run.Bytes += more
 	run.Open += btoi(step.Kind == task.ChildStep)
+	run.CleanUps += int32(btoi(isNew && step.Kind == task.CleanUp))
+	v.setSavedRun(run)
+	return index
+}
+
+// setSavedRun is setRun after the handler has caused a note, so that later attempts continue its work.
+func (v Saver) setSavedRun(run task.Run) {
+	e := v.e
+	first := !e.task.HasSaves
+	e.task.HasSaves = true
 	run.FirstSave = cmp.Or(run.FirstSave, int(e.attempt))
 	v.s.setRun(e, run)
 	v.s.tasks.recharge(e)
 	e.outdatePast()
-	if !e.task.HasSaves { // from now on, no newer task of its key replaces it
-		e.task.HasSaves, e.replaced = true, false
+	if first { // from now on, no newer task of its key replaces it
+		e.replaced = false
 		v.s.KeepLatest.leave(e)
 		v.s.assignReopened(v.now)
 	}
-	return index
+}
+
+// Page plans the first message of what a handler is to get; see ledger.Ledger.Page. Read it once all is Written.
+func (v Saver) Page(selected ledger.Selection, bytes int) *ledger.Page {
+	if !v.e.task.Paged {
+		bytes = math.MaxInt
+	}
+	return v.e.ledger().Page(selected, v.s.Clock.At(v.now), bytes)
+}
+
+// ContinueTrace makes later attempts and children continue a trace, unless the task has one for that.
+func (v Saver) ContinueTrace(traceparent string) {
+	if run := v.e.task.Run(); run.Traceparent == "" && task.IsTraceparent(traceparent) {
+		run.Traceparent = strings.Clone(traceparent)
+		v.e.task.SetRun(run) // the next save writes it
+	}
 }
 
 // outdatePast keeps workers from reclaiming earlier attempts, as when their handlers lack what was saved since.
@@ -137,33 +160,6 @@ func (e *entry) outdatePast() {
 	for i := range e.past() {
 		e.history.past[i].lost = false
 	}
-}
-
-// messageBytes returns the size of what an assignment of e carries.
-func (e *entry) messageBytes() int {
-	if e.task.Blob != nil {
-		return e.task.InputBytes()
-	}
-	return int(e.size)
-}
-
-// setRun replaces the Run of an unfinished task, and updates its size and its owner's bytes.
-func (s *State) setRun(e *entry, run task.Run) {
-	old := e.task.Run()
-	more := run.StoredBytes() - old.StoredBytes()
-	e.task.SetRun(run)
-	s.Writes.touch(e)
-	if more == 0 && run.Bytes == old.Bytes {
-		return
-	}
-	s.Quotas.Add(e.task.Owner, 0, more)
-	e.size = int32(min(int(e.size)+run.Bytes-old.Bytes, maxSize))
-	if e.state != task.Queued {
-		e.bytes += more
-		return
-	}
-	e.fn.queue.grow(e, more)
-	s.setTimer(e) // it may now be too large for all workers
 }
 
 // origin is task.Record.Origin.
@@ -186,6 +182,9 @@ type RunInfo struct {
 	task.Run
 	ID, Owner, Function, Key string
 	Priority                 int
+	// MessageBytes is the size of an assignment with all its saves, and Paged is as in task.Task.
+	MessageBytes int
+	Paged        bool
 	// Trace has the metadata that children inherit; nil if that is only in the store.
 	Trace map[string]string
 }
@@ -199,6 +198,7 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	t := &e.task
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
 	info.Origin = s.origin(e)
+	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
 	if h := e.history; e.ledger() != nil {
 		if h.trace == nil && !e.d.absent {
 			h.trace = task.TraceOf(t.Metadata)

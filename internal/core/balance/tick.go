@@ -37,7 +37,9 @@ func (s *State) Tick(now time.Time) {
 		case !e.task.Deadline.After(now) && e.foreign():
 			s.stopOverdue(now, e, task.CancelDeadline)
 		case !e.task.Deadline.After(now):
-			s.expire(now, e)
+			if !s.outlastChildren(now, e) {
+				s.expire(now, e)
+			}
 		case e.state == task.Scheduled:
 			s.waitIsUp(now, e)
 		case e.state == task.Running && e.attemptEnds(now):

@@ -22,6 +22,7 @@ import (
 //	delay             waitForRunAt                       Tick, Reschedule
 //	backoff           fail, putOff, putBack, loseAttempt Tick, Reschedule
 //	sleep, children   suspend                            Tick, ResolveChild
+//	signal            suspend                            Inbox.Add
 //	worker            awaitWorker, restore               resume, loseAttempt
 //	older task        mayStart                           releaseIfFree
 //	cancel            HoldForCancel                      Tick
@@ -130,8 +131,8 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	if !e.due.After(now) {
 		over |= task.TimedWaits
 	}
-	if over.Has(e.waitsFor & (task.WaitSleep | task.WaitChildren)) {
-		over |= task.WaitSleep | task.WaitChildren
+	if over.Has(e.waitsFor & task.HandlerWaits) {
+		over |= task.HandlerWaits
 		e.endSuspension()
 		s.Writes.touch(e)
 	}
@@ -170,7 +171,7 @@ func (e *entry) unassigned() bool {
 
 // storedDue returns task.Record.Due, from which task.Record.Waits infers the waits again.
 func (e *entry) storedDue() time.Time {
-	untimed := e.waitsFor.Has(task.WaitAnswer|task.WaitChildren) && !e.waitsFor.Has(task.TimedWaits)
+	untimed := e.waitsFor.Has(task.WaitAnswer|task.HandlerWaits) && !e.waitsFor.Has(task.TimedWaits)
 	if untimed || e.waitsFor.Has(task.WaitDependencies) {
 		return e.task.Deadline
 	}
@@ -182,7 +183,7 @@ func (e *entry) storedDue() time.Time {
 func (ck *checker) checkWaits(e *entry) error {
 	// These name the exceptions, so that a new kind of wait is checked unless it is added to them.
 	const (
-		implied = ^(task.TimedWaits | task.WaitChildren | task.WaitOlderTask)
+		implied = ^(task.TimedWaits | task.HandlerWaits | task.WaitOlderTask)
 		stored  = ^(task.TimedWaits | task.WaitTurn | task.WaitOlderTask)
 	)
 	w := e.waitsFor
@@ -202,8 +203,8 @@ func (ck *checker) checkWaits(e *entry) error {
 		return fmt.Errorf("it waits for %q, and would wait for %q after a restart", w, r.Waits())
 	case w.Has(task.WaitWorker) != (e.awaitedAttempt > 0):
 		return fmt.Errorf("it waits for %q, and its awaited attempt is %d", w, e.awaitedAttempt)
-	case w.Has(task.WaitChildren) != (e.task.Run().Awaited > 0):
-		return fmt.Errorf("it waits for %q, and awaits %d children", w, e.task.Run().Awaited)
+	case w&(task.HandlerWaits&^task.WaitSleep) != e.task.Run().UntimedWaits():
+		return fmt.Errorf("it waits for %q, and its run for %q", w, e.task.Run().UntimedWaits())
 	case w.Has(task.TimedWaits) && wake.After(e.due):
 		return fmt.Errorf("it waits for %q, and no timer ends that", w)
 	}

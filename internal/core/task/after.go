@@ -93,7 +93,7 @@ func (t *Task) InputBytes() int {
 	if a := t.After(); a != nil && !a.OmitResults {
 		n = a.Bytes
 	}
-	if t.Durable != nil && t.Durable.Run != nil {
+	if t.Durable != nil && t.Durable.Run != nil && !t.Paged {
 		n += t.Durable.Run.Bytes
 	}
 	return n

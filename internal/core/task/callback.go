@@ -118,7 +118,10 @@ func (r *Record) CallbackTask() *Record {
 		Task: Task{
 			ID: c.TaskID, Owner: r.Owner, Key: r.Key, Function: c.Function, Payload: o.Result, Blob: o.Blob, Metadata: metadata,
 			Deadline: r.Finished.Add(c.TTL), MaxAttempts: c.MaxAttempts, Priority: r.Priority,
-			Durable: &Durable{Backoff: r.Durable.Backoff, TTL: c.TTL, Retention: r.Durable.Retention, FailedRetention: r.Durable.FailedRetention},
+			Durable: &Durable{
+				Backoff: r.Durable.Backoff, Retention: r.Durable.Retention, FailedRetention: r.Durable.FailedRetention,
+				TTL: c.TTL, DefaultTTL: r.Durable.DefaultTTL || c.TTL > r.Durable.TTL,
+			},
 		},
 		PayloadBytes: size, State: Queued, Enqueued: r.Finished, Due: r.Finished,
 	}

@@ -29,6 +29,14 @@ func ChildID(parentID string, enqueued time.Time, name string) string {
 	return ChildPrefix(parentID) + hashDigits(fmt.Appendf(nil, "%s %d %s", parentID, enqueued.UnixNano(), name), nameDigits)
 }
 
+// ChildID returns the ID of a new child of this name. parentID is that of the run's task, and Origin must be set.
+func (r Run) ChildID(parentID, name string) string {
+	if r.Rewinds > 0 { // a name has no control character, so this is no other name
+		name = fmt.Sprintf("%s\n%d", name, r.Rewinds)
+	}
+	return ChildID(parentID, r.Origin, name)
+}
+
 // ChildDigest identifies what a child is started with. Input.digest in task.proto defines it.
 func ChildDigest(function string, payload []byte) uint64 {
 	h := sha256.New()

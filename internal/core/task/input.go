@@ -18,6 +18,8 @@ type Input struct {
 	Blob *Blob
 	// Failure has only Reason and Message. It is nil after a success.
 	Failure *Failure
+	// Dropped is the length of a Result that is only in the store.
+	Dropped int
 }
 
 // DependencyNote returns the name of the note for the dependency with this index in After.IDs.
@@ -47,7 +49,7 @@ const (
 
 // Bytes returns about what the input adds to an assignment.
 func (in *Input) Bytes() int {
-	n := inputOverhead + len(in.TaskID) + len(in.Result)
+	n := inputOverhead + len(in.TaskID) + len(in.Result) + in.Dropped
 	if in.Blob != nil {
 		n += downloadOverhead
 	}
@@ -146,6 +148,14 @@ func BlockedChildEnding(id string) *Ending {
 	f := &Failure{Reason: string(reason.ChildBehindAncestor), Message: "through the order of a key or through dependencies, it waits for the task that waits for it"}
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
+
+// TooLargeEnding replaces the outcome of a child that has succeeded, and for whose result its parent has no room.
+func TooLargeEnding(id, why string) *Ending {
+	return (&Input{TaskID: id, State: Failed, Failure: &Failure{Reason: ReasonResultTooLarge, Message: why}}).ending()
+}
+
+// OutcomeBytes returns what the outcome of a child adds to Run.Bytes, from its size as an input.
+func OutcomeBytes(id string, input int) int { return input - (&Input{TaskID: id}).Bytes() }
 
 // OpenNote returns the note of a dependency that has no outcome.
 func OpenNote(index int, id string) Note {

@@ -9,6 +9,8 @@ import "errors"
 //	c   the outcome of a child; see Saves
 //	d   a step, a sleep or the start of a child
 //	e   the children for which the task is suspended
+//	f   the names of the signals for which it is suspended
+//	i   a signal in its inbox
 //	j   a record of the run's journal; see RunJournal
 //	o   items of the output; see package output
 //	p   the latest progress
@@ -45,7 +47,7 @@ func (q *NoteQuery) Full(bytes int) bool { return q.Bytes > 0 && bytes >= q.Byte
 
 // HasNotes reports whether the task may have notes. Stores look for those of no other task.
 func (t *Task) HasNotes() bool {
-	return t.HasOutput || t.HasSaves || t.After() != nil || t.Run().Journal.Used()
+	return t.HasOutput || t.HasSaves || t.After() != nil || t.Run().Journal.Used() || t.Run().Inbox.Signals > 0
 }
 
 // NoteBytes returns the size of all names and bodies.

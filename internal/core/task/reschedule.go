@@ -61,6 +61,8 @@ func (r *Record) CheckReschedulable() error {
 		err.WaitsFor = "an answer"
 	case r.AwaitsChildren():
 		err.WaitsFor = "its children"
+	case r.Waits().Has(WaitSignal):
+		err.WaitsFor = "a signal"
 	case r.Waits().Has(WaitSleep):
 		err.WaitsFor = "the end of a sleep in its handler"
 	default:

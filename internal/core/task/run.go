@@ -1,6 +1,10 @@
 package task
 
-import "time"
+import (
+	"maps"
+	"regexp"
+	"time"
+)
 
 // Run is a task's part in a run: a task whose handler saves steps or starts children, and all its
 // descendants. Like Durable, it must not be modified.
@@ -22,10 +26,23 @@ type Run struct {
 	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it tells
 	// other balancers that the holder may know of a running step.
 	ReportsSteps bool
+	// Inbox may have signals without HasSaves too.
+	Inbox InboxSum
+	// CleanUps counts the names of the kind CleanUp.
+	CleanUps int32
+	// Rewinds counts the retries from a name. The IDs of later children differ by it.
+	Rewinds int32
+	// TakesPages says that the worker that saved last knows pages, so the task may become Task.Paged.
+	TakesPages bool
+	// Traceparent continues the trace of a run whose caller sent none; see Task.TracedMetadata.
+	Traceparent string
 }
 
+// SavedBytes returns the size of the task's Saves, with its signals.
+func (r Run) SavedBytes() int { return r.Bytes + int(r.Inbox.Bytes) }
+
 // StoredBytes returns what the task's Saves and its journal count against its owner's quota.
-func (r Run) StoredBytes() int { return r.Bytes + int(r.Journal.Bytes) }
+func (r Run) StoredBytes() int { return r.SavedBytes() + int(r.Journal.Bytes) }
 
 // Parent names the task whose handler has started a child. It is zero for all other tasks.
 type Parent struct {
@@ -38,6 +55,11 @@ type Parent struct {
 	Depth int
 	// Detached lets the child continue after the parent has ended.
 	Detached bool
+	// CleanUp says that the child runs only if the parent ends without success. It is Detached, and its After
+	// names the parent.
+	CleanUp bool
+	// OmitResult keeps the child's result out of the parent's notes.
+	OmitResult bool
 	// Digest is the ChildDigest of what the handler has started; 0 if an older balancer has stored the child.
 	Digest uint64
 }
@@ -95,7 +117,7 @@ func (t *Task) ParentID() string {
 }
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
-const runOverhead = 320
+const runOverhead = 368
 
 // TraceOf returns the trace context among metadata. The result is not nil.
 func TraceOf(metadata map[string]string) map[string]string {
@@ -107,3 +129,27 @@ func TraceOf(metadata map[string]string) map[string]string {
 	}
 	return trace
 }
+
+// TracedMetadata returns the task's metadata, with Run.Traceparent if that has no traceparent.
+func (t *Task) TracedMetadata() map[string]string {
+	return WithTraceparent(t.Metadata, t.Run().Traceparent)
+}
+
+// WithTraceparent returns metadata with a traceparent, unless it has one or has no room. It does not modify metadata.
+func WithTraceparent(metadata map[string]string, traceparent string) map[string]string {
+	if traceparent == "" || metadata[TraceParent] != "" {
+		return metadata
+	}
+	traced := map[string]string{}
+	maps.Copy(traced, metadata)
+	traced[TraceParent] = traceparent
+	if CheckMetadata("metadata", traced) != nil {
+		return metadata
+	}
+	return traced
+}
+
+var traceparentForm = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
+
+// IsTraceparent reports whether text has the form of a W3C traceparent.
+func IsTraceparent(text string) bool { return traceparentForm.MatchString(text) }

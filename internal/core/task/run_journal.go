@@ -27,6 +27,8 @@ type RunJournal struct {
 	Attempt int32
 	// Save is the number of the last save with which that attempt has appended a record.
 	Save uint32
+	// Outdated says that the records may mention names that a Rewind has removed. It ends when they are replaced.
+	Outdated bool
 }
 
 // Used reports whether the task has ever had a record, and so may have notes.
@@ -56,6 +58,11 @@ func JournalNote(index int) string { return fmt.Sprintf("j%05d", index) }
 
 // InJournal reports whether the note is a record of a run's journal.
 func (n *Note) InJournal() bool { return n.Name[0] == 'j' }
+
+// JournalNotes returns the query for the journal alone.
+func JournalNotes(taskID string) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: "j", Before: "k"}
+}
 
 // ReplayNotes returns the query for all of Saves, with the journal.
 func ReplayNotes(taskIDs ...string) NoteQuery {

@@ -2,10 +2,7 @@ package task
 
 import (
 	"fmt"
-	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"reparto/gen/reason"
 )
@@ -15,6 +12,8 @@ const (
 	MaxSteps    = 10_000 // names of one task
 	MaxStepName = 128    // bytes
 	MaxDepth    = 16     // see Parent.Depth
+	// MaxSavedBytes is the default limit of Run.SavedBytes for a task that is Paged.
+	MaxSavedBytes = 64 << 20
 )
 
 const (
@@ -22,10 +21,12 @@ const (
 	ReasonSuspended = string(reason.Suspended)
 	// CancelParentFinished cancels a child.
 	CancelParentFinished = string(reason.ParentFinished)
+	// CancelParentSucceeded cancels a clean-up.
+	CancelParentSucceeded = string(reason.ParentSucceeded)
 )
 
-// StepKind is the call that has saved a Step. The numbers are stored, and the first three are those of
-// the contract.
+// StepKind is the call that has saved a Step. The numbers are stored. The contract has the same, for all
+// but the two kinds of children.
 type StepKind uint8
 
 // The kinds.
@@ -34,9 +35,28 @@ const (
 	Checkpoint
 	Sleep
 	ChildStep
+	// Receipt records which signal a receive has taken, or that it has taken none.
+	Receipt
+	// Closing has closed the inbox.
+	Closing
+	// CleanUp is a child with Parent.CleanUp. Its parent never gets its outcome.
+	CleanUp
+
+	afterLastKind
 )
 
-func (k StepKind) String() string { return [...]string{"", "step", "checkpoint", "sleep", "child"}[k] }
+func (k StepKind) String() string {
+	return [...]string{"", "step", "checkpoint", "sleep", "child", "receive", "close_inbox", "clean-up"}[k]
+}
+
+// StartsTask reports whether the Value of such a step is the ID of a child.
+func (k StepKind) StartsTask() bool { return k == ChildStep || k == CleanUp }
+
+// TakesSignals reports whether such a step is saved by a Receive.
+func (k StepKind) TakesSignals() bool { return k == Receipt || k == Closing }
+
+// HasUserValue reports whether the Value of such a step comes from the handler, and so may be large.
+func (k StepKind) HasUserValue() bool { return k == PlainStep || k == Checkpoint }
 
 // Step is what a handler has saved under one name.
 type Step struct {
@@ -54,22 +74,25 @@ type Step struct {
 	Took  time.Duration
 	// Digest is the Parent.Digest of a child, which has neither Number nor Took.
 	Digest uint64
-	// Value is the ID of a child.
+	// Value is the ID of a child; for a Receipt, see TakenSignal.
 	Value []byte
+	// Dropped is the length of a handler's Value that is only in the store.
+	Dropped int
 }
 
 // Bytes returns about what the step adds to an assignment, without the outcome of a child.
-func (s *Step) Bytes() int { return inputOverhead + len(s.Name) + len(s.Value) }
+func (s *Step) Bytes() int { return inputOverhead + len(s.Name) + len(s.Value) + s.Dropped }
 
-// Suspend is a wait of a handler: for all or any of some children, or else for a time.
+// Suspend is a wait of a handler: for all or any of some children, for a time, or for a signal.
 type Suspend struct {
 	Children  []string
 	Any       bool
 	SleepName string
 	Sleep     time.Duration
+	Signal    string
 }
 
-// StepError refuses a request of a handler. Repeating it does not help.
+// StepError refuses a request of a handler, or a signal or a retry of its task. Repeating it does not help.
 type StepError struct {
 	Reason  reason.Reason
 	Message string
@@ -84,7 +107,7 @@ func StepErrorf(why reason.Reason, format string, args ...any) error {
 
 // CheckStepName returns a *StepError unless name is UTF-8 of 1 to 128 bytes, without control characters.
 func CheckStepName(name string) error {
-	if name == "" || len(name) > MaxStepName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+	if !IsName(name) {
 		return StepErrorf(reason.InvalidStep, "invalid name %.64q: give 1 to %d bytes of UTF-8 without control characters", name, MaxStepName)
 	}
 	return nil

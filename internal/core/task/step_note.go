@@ -7,13 +7,17 @@ import (
 	"time"
 )
 
-// Saves is the content of the notes that a handler has caused. The index of a name is its place in Steps.
+// Saves is the content of the notes that a handler has caused, and of its inbox. The index of a name is its place in Steps.
 type Saves struct {
 	Steps []Step // oldest first
 	// Outcomes has those of the children that have one, by index.
 	Outcomes map[int]Input
 	// Waits are those of the last suspension for children.
 	Waits []ChildWait
+	// Signals is the inbox, oldest first.
+	Signals []Signal
+	// AwaitedSignals are the names of the last suspension for signals.
+	AwaitedSignals []string
 }
 
 // ChildWait is a Suspend for children, with the indices of their names.
@@ -24,12 +28,19 @@ type ChildWait struct {
 
 // SaveNotes returns the query for all of Saves.
 func SaveNotes(taskIDs ...string) NoteQuery {
-	return NoteQuery{TaskIDs: taskIDs, From: "c", Before: "f"}
+	return NoteQuery{TaskIDs: taskIDs, From: "c", Before: "j"}
 }
 
-// StepNotes returns the query for Saves.Steps.
-func StepNotes(taskID string) NoteQuery {
-	return NoteQuery{TaskIDs: []string{taskID}, From: "d", Before: "e"}
+// StepNotes returns the query for Saves.Steps from one index to another.
+func StepNotes(taskID string, first, last int) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: stepNote(first), Before: stepNote(last) + "0"}
+}
+
+func stepNote(index int) string { return fmt.Sprintf("d%04d", index) }
+
+// WaitNotes returns the query for Saves.AwaitedSignals.
+func WaitNotes(taskID string) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: "f", Before: "g"}
 }
 
 // OutcomeNotes returns the query for Saves.Outcomes from one index to another.
@@ -51,14 +62,14 @@ func (s *Step) Note(index int) Note {
 		kind |= restartBit
 	}
 	number, took := int64(s.Number), s.Took.Milliseconds()
-	if s.Kind == ChildStep {
+	if s.Kind.StartsTask() {
 		number, took = int64(uint32(s.Digest)), int64(s.Digest>>32)
 	}
 	b := make([]byte, 0, 32+len(s.Name)+len(s.Value))
 	for _, n := range [...]int64{kind, int64(s.Attempt), number, int64(s.Seen), s.Ended.UnixNano(), took, int64(len(s.Name))} {
 		b = binary.AppendVarint(b, n)
 	}
-	return Note{fmt.Sprintf("d%04d", index), append(append(b, s.Name...), s.Value...)}
+	return Note{stepNote(index), append(append(b, s.Name...), s.Value...)}
 }
 
 func (s *Step) decode(b []byte) bool {
@@ -71,14 +82,14 @@ func (s *Step) decode(b []byte) bool {
 		n[i], b = v, b[size:]
 	}
 	kind, name := n[0]&^restartBit, n[6]
-	if kind < int64(PlainStep) || kind > int64(ChildStep) || name < 0 || name > int64(len(b)) {
+	if kind < int64(PlainStep) || kind >= int64(afterLastKind) || name < 0 || name > int64(len(b)) {
 		return false
 	}
 	*s = Step{
 		Name: string(b[:name]), Value: b[name:], Kind: StepKind(kind), Restart: n[0] != kind, Attempt: int32(n[1]), Number: uint32(n[2]),
 		Seen: int32(n[3]), Ended: time.Unix(0, n[4]), Took: time.Duration(n[5]) * time.Millisecond,
 	}
-	if s.Kind == ChildStep {
+	if s.Kind.StartsTask() {
 		s.Digest = uint64(n[5])<<32 | uint64(s.Number)
 		s.Number, s.Took = 0, 0
 	}
@@ -120,34 +131,126 @@ func (s *Saves) decodeWaits(b []byte) bool {
 	return true
 }
 
-// ParseSaves reads the notes that one of the queries above has selected. Values and results refer to
-// the memory of the notes.
-// With ErrDamagedNotes, it returns the steps before the damage.
+// ParseSaves reads the notes of SaveNotes, or those that follow from the first of a kind. Values and results
+// refer to the memory of the notes. With ErrDamagedNotes, it returns the steps before the damage.
 func ParseSaves(notes []Note) (*Saves, error) {
-	s := &Saves{Outcomes: map[int]Input{}}
+	s := &Saves{}
+	if err := s.Add(notes); err != nil {
+		return &Saves{Steps: s.Steps}, err
+	}
+	return s, nil
+}
+
+// Add reads the notes that follow those that s has. The error is ErrDamagedNotes.
+func (s *Saves) Add(notes []Note) error {
+	if s.Outcomes == nil {
+		s.Outcomes = map[int]Input{}
+	}
 	for _, n := range notes {
-		index, err := strconv.Atoi(n.Name[1:])
-		ok := false
+		if !s.add(n) {
+			return fmt.Errorf("%w: %s can't be read, or follows a gap", ErrDamagedNotes, n.Name)
+		}
+	}
+	return nil
+}
+
+func (s *Saves) add(n Note) (ok bool) {
+	index, err := strconv.Atoi(n.Name[1:])
+	switch n.Name[0] {
+	case 'c':
+		var in Input
+		ok = err == nil && in.decode(n.Body)
+		s.Outcomes[index] = in
+	case 'd':
+		var step Step
+		if ok = err == nil && index == len(s.Steps) && step.decode(n.Body); ok {
+			s.Steps = append(s.Steps, step)
+		}
+	case 'e':
+		ok = s.decodeWaits(n.Body)
+	case 'f':
+		ok = s.decodeAwaitedSignals(n.Body)
+	case 'i':
+		var signal Signal
+		if ok = err == nil && index == len(s.Signals) && signal.decode(n.Body); ok {
+			s.Signals = append(s.Signals, signal)
+		}
+	case 'j': // see RunJournal.RecordsIn
+		ok = true
+	}
+	return ok
+}
+
+// DropValues drops all results of children, and the values of steps and signals from where these exceed keep
+// bytes together. Their sizes stay known.
+func (s *Saves) DropValues(keep int) {
+	for index, in := range s.Outcomes {
+		if in.Result != nil {
+			in.Dropped, in.Result = len(in.Result), nil
+			s.Outcomes[index] = in
+		}
+	}
+	drop := func(value *[]byte, dropped *int) {
+		keep -= len(*value) + *dropped
+		if keep < 0 && *value != nil {
+			*dropped, *value = len(*value), nil
+		}
+	}
+	for i := range s.Steps {
+		if step := &s.Steps[i]; step.Kind.HasUserValue() {
+			drop(&step.Value, &step.Dropped)
+		}
+	}
+	for i := range s.Signals {
+		drop(&s.Signals[i].Value, &s.Signals[i].Dropped)
+	}
+}
+
+// Values has what some notes hold beyond a ledger, by the indices of names and of signals.
+type Values struct {
+	Steps, Signals map[int][]byte
+	Outcomes       map[int]Input
+}
+
+// Values returns those of s.
+func (s *Saves) Values() *Values {
+	v := &Values{make(map[int][]byte, len(s.Steps)), make(map[int][]byte, len(s.Signals)), s.Outcomes}
+	for i := range s.Steps {
+		v.Steps[i] = s.Steps[i].Value
+	}
+	for i := range s.Signals {
+		v.Signals[i] = s.Signals[i].Value
+	}
+	return v
+}
+
+// Add reads any notes of a task's Saves. The error is ErrDamagedNotes.
+func (v *Values) Add(notes []Note) error {
+	if v.Steps == nil {
+		*v = Values{map[int][]byte{}, map[int][]byte{}, map[int]Input{}}
+	}
+	for _, n := range notes {
+		index, _ := strconv.Atoi(n.Name[1:])
+		ok := true
 		switch n.Name[0] {
 		case 'c':
 			var in Input
-			ok = err == nil && in.decode(n.Body)
-			s.Outcomes[index] = in
+			ok = in.decode(n.Body)
+			v.Outcomes[index] = in
 		case 'd':
 			var step Step
-			if ok = err == nil && index == len(s.Steps) && step.decode(n.Body); ok {
-				s.Steps = append(s.Steps, step)
-			}
-		case 'e':
-			ok = s.decodeWaits(n.Body)
-		case 'j': // see RunJournal.RecordsIn
-			ok = true
+			ok = step.decode(n.Body)
+			v.Steps[index] = step.Value
+		case 'i':
+			var signal Signal
+			ok = signal.decode(n.Body)
+			v.Signals[index] = signal.Value
 		}
 		if !ok {
-			return &Saves{Steps: s.Steps}, fmt.Errorf("%w: %s can't be read, or follows a gap", ErrDamagedNotes, n.Name)
+			return fmt.Errorf("%w: %s can't be read", ErrDamagedNotes, n.Name)
 		}
 	}
-	return s, nil
+	return nil
 }
 
 // Awaited returns the IDs of the children in Waits that have no outcome.

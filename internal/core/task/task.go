@@ -32,6 +32,9 @@ type Task struct {
 	// HasSaves means that the handler of this durable task has saved a step, slept or started a child,
 	// which is in its notes.
 	HasSaves bool
+	// Paged means that only a worker that knows pages and signals can continue the task: it has saved more than
+	// fits into an assignment, or has received signals. It implies HasSaves, and never ends.
+	Paged bool
 	// Overdraft lets a new child exceed the limits, because its run has been refused one for long. It is not stored.
 	Overdraft bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
@@ -89,6 +92,8 @@ type Durable struct {
 	Backoff Backoff
 	// TTL is the time from RunAt to the deadline. A manual retry uses it.
 	TTL time.Duration
+	// DefaultTTL means that the caller has set no time to live. A long wait of the handler then moves the deadline.
+	DefaultTTL bool
 	// Retention is how long the outcome is kept.
 	Retention time.Duration
 	// FailedRetention replaces Retention if the task ends FAILED or EXPIRED; 0: the balancer decides.

@@ -18,7 +18,7 @@ const (
 	WaitBackoff
 	// WaitSleep lasts until the end of a sleep in the task's handler.
 	WaitSleep
-	// WaitChildren lasts until children have ended. It and WaitSleep end together, with the first of them.
+	// WaitChildren lasts until children have ended.
 	WaitChildren
 	// WaitDependencies lasts until all tasks of After have ended.
 	WaitDependencies
@@ -34,6 +34,8 @@ const (
 	WaitOlderTask
 	// WaitCancel keeps a task from starting while a bulk action is about to cancel it.
 	WaitCancel
+	// WaitSignal lasts until the task's inbox gets a signal that its handler waits for.
+	WaitSignal
 
 	// afterLastWait is no wait, and stays last.
 	afterLastWait
@@ -42,9 +44,13 @@ const (
 // TimedWaits are those that end by themselves, at the task's due time. A task has one such time.
 const TimedWaits = WaitDelay | WaitBackoff | WaitSleep | WaitWorker | WaitCancel
 
+// HandlerWaits are those of a suspended task. They end together, with the first of them.
+const HandlerWaits = WaitSleep | WaitChildren | WaitSignal
+
 // waitNames are part of the contract, in the order of the constants.
 var waitNames = [...]string{
 	"delay", "backoff", "sleep", "children", "dependencies", "answer", "worker", "turn", "older-task", "cancel",
+	"signal",
 }
 
 // Has reports whether w has any of the given waits.
@@ -74,14 +80,14 @@ func (r *Record) Waits() (w Waits) {
 	if r.Manual() {
 		w = WaitAnswer
 	}
-	timed := r.Due.Before(r.Deadline)
+	timed, untimed := r.Due.Before(r.Deadline), r.Run().UntimedWaits()
 	switch {
 	case r.Open() > 0:
 		return w | WaitDependencies
-	case r.Run().Awaited > 0 && timed:
-		return WaitChildren | WaitSleep
-	case r.Run().Awaited > 0:
-		return WaitChildren
+	case untimed != 0 && timed:
+		return untimed | WaitSleep
+	case untimed != 0:
+		return untimed
 	case r.Manual() && !timed:
 		return w
 	case r.Manual() || len(r.Attempts) == 0:
@@ -90,4 +96,15 @@ func (r *Record) Waits() (w Waits) {
 		return WaitSleep
 	}
 	return WaitBackoff
+}
+
+// UntimedWaits returns the HandlerWaits of a suspended task, without its sleep.
+func (r Run) UntimedWaits() (w Waits) {
+	if r.Awaited > 0 {
+		w |= WaitChildren
+	}
+	if r.Inbox.Awaited {
+		w |= WaitSignal
+	}
+	return w
 }

@@ -32,6 +32,7 @@ func (c *Cluster) serveMail() {
 	holdTasks.Serve(c.mail, c.holdForPeer)
 	answerTask.Serve(c.mail, c.answerForPeer)
 	rescheduleTask.Serve(c.mail, c.rescheduleForPeer)
+	sendSignal.Serve(c.mail, c.signalForPeer)
 	tellWorkers.Serve(c.mail, c.ranks.receive)
 	changesOf.Serve(c.mail, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 

@@ -25,6 +25,7 @@ type Assignment struct {
 	Steps []task.Step
 	// Journal has the records of the run's journal.
 	Journal [][]byte
+	More    *MoreSaves // may be nil
 	// TakesSaves means that the worker may send saves, and HasSaves that an earlier one has.
 	TakesSaves, HasSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
@@ -75,7 +76,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
-		a.Journal = d.delivery.foreign.journal
+		a.Journal, a.More = d.delivery.foreign.journal, d.delivery.foreign.more
 	}
 	switch after, run, parent := neededNotes(e), d.runs.neededSaves(e), d.runs.neededParentCheck(e); {
 	case after != nil || run != nil || parent != nil:

@@ -89,7 +89,8 @@ func (r *runs) nameChildren(h *handlerSaves, l *launch) {
 		if c.Err != nil {
 			continue
 		}
-		if child, added := v.AddChild(c.Name, c.Task.ID, c.Digest); added {
+		name := task.Step{Name: c.Name, Kind: c.kind(), Value: []byte(c.Task.ID), Digest: c.Digest}
+		if child, open := v.AddChild(name); open {
 			r.d.waits.AwaitChild(relative(h.ref, &l.parent), child.Index, child.TaskID)
 		}
 	}
@@ -111,21 +112,21 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 	names := make([]task.Step, len(x.Children))
 	for i := range x.Children {
 		c := &x.Children[i]
-		c.Task.ID = task.ChildID(l.parent.ID, l.parent.Origin, c.Name)
-		names[i] = task.Step{Name: c.Name, Kind: task.ChildStep, Value: []byte(c.Task.ID)}
+		c.Task.ID = v.Child(c.Name, c.kind()).TaskID
+		names[i] = task.Step{Name: c.Name, Kind: c.kind(), Value: []byte(c.Task.ID)}
 	}
 	if err := v.Admit(names); err != nil {
 		return err
 	}
 	for i := range x.Children {
 		c := &x.Children[i]
-		state, joins, restart := v.Child(c.Name)
-		if joins {
-			c.Err, c.Existed, c.State = nil, true, state
-			c.Digest = v.ChildDigest(c.Name)
+		known := v.Child(c.Name, c.kind())
+		if known.Joins {
+			c.Err, c.Existed, c.State = nil, true, known.State
+			c.Digest = known.Digest
 			continue
 		}
-		if l.children = append(l.children, c); restart {
+		if l.children = append(l.children, c); known.Restart {
 			l.restart[c.Task.ID] = true
 		}
 	}
@@ -176,7 +177,27 @@ func (l *launch) store(ctx context.Context, children []*Child) {
 	for i, c := range children {
 		b := &batch[i]
 		c.Existed, c.State, c.RunAt, c.Err = b.Existed && b.Err == nil, b.State, b.RunAt, b.Err
+		if first := b.First(); first != nil {
+			c.Err = l.keyInUse(ctx, first)
+		}
 	}
+}
+
+// KeyBusyError is a KeyInUseError for a child, which can start once the first task of its key has ended.
+type KeyBusyError struct{ *KeyInUseError }
+
+func (e *KeyBusyError) Unwrap() error { return e.KeyInUseError }
+
+// keyInUse returns the refusal of a child under keep-first. Time can't change that if the first task waits for
+// the parent.
+func (l *launch) keyInUse(ctx context.Context, first *KeyInUseError) error {
+	if err := l.readAncestors(ctx); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(l.ancestors, func(a ancestor) bool { return a.id == first.TaskID }) {
+		return first
+	}
+	return &KeyBusyError{first}
 }
 
 // readDigests sets the digests of the children that existed without a name in their parent, as after a crash
@@ -227,11 +248,24 @@ func (l *launch) inherit(c *Child) {
 			t.Metadata = both
 		}
 	}
-	parent := task.Parent{ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Detached: c.Detach, Digest: c.Digest}
+	t.Metadata = task.WithTraceparent(t.Metadata, p.Traceparent)
+	parent := task.Parent{
+		ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Digest: c.Digest,
+		Detached: c.Detach, CleanUp: c.CleanUp, OmitResult: c.OmitResult,
+	}
 	if !c.Detach {
 		parent.Depth = p.Parent.Depth + 1
 	}
 	t.SetRun(task.Run{Parent: parent})
+	if c.CleanUp {
+		l.waitForParent(t)
+	}
+}
+
+// waitForParent completes a clean-up. Its deadline is beyond any that the parent can get, until that has ended.
+func (l *launch) waitForParent(t *task.Task) {
+	t.SetAfter(task.After{IDs: []string{l.parent.ID}, Count: 1, Open: 1, Always: true, OmitResults: true})
+	t.Deadline = time.Now().Add(l.d.opt.MaxTTL).Add(t.Durable.TTL)
 }
 
 // childFingerprint is that of all children, since a repeated start joins its child whatever the content.

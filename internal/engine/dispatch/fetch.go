@@ -235,11 +235,7 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 		err = d.readInputs(ctx, f)
 	}
 	if f.run != nil && err == nil {
-		var notes []task.Note
-		if notes, err = d.readNotes(ctx, f, task.ReplayNotes(f.a.TaskID)); err == nil {
-			f.a.Journal = f.run.journal.RecordsIn(notes)
-			f.run.saves, err = task.ParseSaves(notes)
-		}
+		err = f.run.read(ctx, d, f)
 	}
 	if f.parent != nil && err == nil { // last, so that little time passes until the assignment is sent
 		err = f.parent.read(ctx, holder{d})

@@ -36,7 +36,7 @@ func InputBytes(inputs []Input) (n int) {
 
 // contentBytes returns the size of the payload, the inputs, the steps and the journal.
 func (a *Assignment) contentBytes() int {
-	return len(a.Payload) + InputBytes(a.Inputs) + StepBytes(a.Steps) + task.JournalBytes(a.Journal...)
+	return len(a.Payload) + InputBytes(a.Inputs) + StepBytes(a.Steps) + task.JournalBytes(a.Journal...) + a.More.bytes()
 }
 
 // neededNotes returns the dependencies of an assigned task if its worker gets their outcomes, or if these
@@ -82,10 +82,7 @@ func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 
 // fitMessages cuts the messages of failures among the inputs, if the assignment is too large for the session.
 func (s *session) fitMessages(a *Assignment) {
-	room := s.d.opt.MaxPayload
-	if most := s.core.MaxPayload; most > 0 {
-		room = min(room, most)
-	}
+	room := s.d.messageRoom(s.core)
 	room -= a.contentBytes() - task.JournalBytes(a.Journal...) // the journal has a limit of its own
 	var failed []task.Input                                    // they share their Failure with the originals
 	for i := range a.Inputs {
@@ -161,12 +158,13 @@ type foreignInputs struct {
 	inputs  []Input
 	steps   []task.Step
 	journal [][]byte
+	more    *MoreSaves
 }
 
 // settleWithInputs is settle after a foreign task was submitted. Such a task is assigned at once
 // and never again, so the state need not hold its inputs. The caller holds d.mu.
 func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
-	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps, b.Journal}
+	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps, b.Journal, b.More}
 	d.settle()
 	d.delivery.foreign = foreignInputs{}
 }

@@ -30,6 +30,9 @@ func (r *runs) answer(ses *session, saved Saved) {
 		return
 	}
 	v.NoteNoRoom()
+	if isKeyBusy(refusal) { // that is what the limit is for
+		return
+	}
 	r.d.stalls.Fail(stall.Stall{
 		Kind: stall.Runs, Function: run.Function,
 		Problem: "runs of function " + run.Function + " back off, because their steps or children are refused: " + refusal.Error(),
@@ -43,7 +46,7 @@ func (s *Saved) lackOfRoom() error {
 		return s.Err
 	}
 	for i := range s.Children {
-		if isFull(s.Children[i].Err) {
+		if isFull(s.Children[i].Err) || isKeyBusy(s.Children[i].Err) {
 			return s.Children[i].Err
 		}
 	}
@@ -54,4 +57,9 @@ func isFull(err error) bool {
 	_, queue := errors.AsType[*QueueFullError](err)
 	_, memory := errors.AsType[*account.FullError](err)
 	return queue || memory
+}
+
+func isKeyBusy(err error) bool {
+	_, busy := errors.AsType[*KeyBusyError](err)
+	return busy
 }

@@ -36,7 +36,7 @@ func (d *Dispatcher) page(f *fetch, after *task.After) {
 		noteBytes += after.Bytes
 	}
 	if f.run != nil {
-		noteBytes += f.run.bytes
+		noteBytes += f.run.info.StoredBytes()
 	}
 	if after == nil && f.run == nil || noteBytes >= maxPagedNotes || !fits(noteBytes) {
 		return

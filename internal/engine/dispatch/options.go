@@ -10,6 +10,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/feature"
 )
 
 // Options configure a Dispatcher. The zero value of each field means its default.
@@ -45,6 +46,8 @@ type Options struct {
 	TakesOutput func() bool
 	// TakesSaves is like TakesOutput, for the first save of a task.
 	TakesSaves func() bool
+	// RunFeatures returns those that all balancers on the store have. nil: all.
+	RunFeatures func() feature.Set
 	// StoreName describes the store in messages, e.g. "file:reparto-data".
 	StoreName string
 	// DefaultTTL is how long a durable task that sets no time to live may wait and run
@@ -144,6 +147,7 @@ func (o Options) withDefaults() Options {
 	o.DefaultMaxAttempts = cmp.Or(o.DefaultMaxAttempts, 3)
 	o.DefaultTTL = cmp.Or(o.DefaultTTL, 7*day)
 	o.MaxTTL = cmp.Or(o.MaxTTL, 366*day)
+	o.Balance.MaxTTL = o.MaxTTL
 	o.DefaultRetention = cmp.Or(o.DefaultRetention, day)
 	o.MaxRetention = cmp.Or(o.MaxRetention, 366*day)
 	o.MaxPayload = cmp.Or(o.MaxPayload, task.DefaultMaxPayload)

@@ -11,18 +11,23 @@ import (
 
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
 // on disk. In any other state it returns ErrNotFinished. A task with a callback may be refused
-// with a *QueueFullError.
+// with a *QueueFullError, and one with clean-ups is with a *task.StepError.
 func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, error) {
-	return d.retry(ctx, id, false)
+	return d.retry(ctx, id, retryOptions{})
 }
 
 // RetryUnlessOutdated is RetryTask for a task that the caller has not named. It returns ErrOutdated
 // if the task is Outdated at the moment when it would be queued.
 func (d *Dispatcher) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
-	return d.retry(ctx, id, true)
+	return d.retry(ctx, id, retryOptions{unlessOutdated: true})
 }
 
-func (d *Dispatcher) retry(ctx context.Context, id string, unlessOutdated bool) (*task.Record, error) {
+type retryOptions struct {
+	unlessOutdated bool
+	from           string // see RetryFrom; empty: a plain retry
+}
+
+func (d *Dispatcher) retry(ctx context.Context, id string, opt retryOptions) (*task.Record, error) {
 	call := d.beginRetry(id)
 	if call == nil {
 		return nil, ErrTaskNotFound
@@ -44,7 +49,10 @@ func (d *Dispatcher) retry(ctx context.Context, id string, unlessOutdated bool) 
 	if r.Damaged() {
 		return nil, ErrDamaged
 	}
-	if unlessOutdated {
+	if call.rewind, err = (holder{d}).planRewind(ctx, r, opt.from); err != nil {
+		return nil, err
+	}
+	if opt.unlessOutdated {
 		newer := newerTasks{d}
 		arrivals, stop := newer.watch(r)
 		defer stop()
@@ -92,7 +100,14 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 		}
 		delete(d.committer.unrecorded, id)
 		now := d.now()
-		d.state.SetJournal(revive(now, r), home.Journal)
+		if call.rewind != nil {
+			r.SetRun(call.rewind.Run)
+		}
+		ref := revive(now, r)
+		d.state.SetJournal(ref, home.Journal)
+		if call.rewind != nil {
+			d.runs.awaitChildren(ref, d.state.Rewind(now, ref, call.rewind))
+		}
 		d.waits.Recheck([]string{id})
 		if d.trails != nil {
 			d.trails.follow(&r.Task, time.Now())
@@ -110,6 +125,7 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 // retryCall is a retry in progress.
 type retryCall struct {
 	arrivals *balance.ArrivalWatch // nil unless newer tasks matter
+	rewind   *task.Rewind          // nil for a plain retry
 	// revived is set, under Dispatcher.mu, once any call has revived the task. It may have finished
 	// again or gone cold since, so the record that this call has read must not be used.
 	revived bool

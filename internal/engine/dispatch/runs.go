@@ -1,15 +1,18 @@
 package dispatch
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/ledger"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/feature"
 )
 
 // runs takes each Save from its arrival to its answer. The state decides what a save means, and the
@@ -30,7 +33,7 @@ type handlerSaves struct {
 	queued   []*saving // in their order
 	starting []*saving // a goroutine stores their children; the queued ones wait for that
 	applied  []*saving // they wait for their write, or for the end of their wait
-	reading  *saving   // a goroutine reads the outcomes of its children
+	reading  *saving   // a goroutine reads its page
 
 	due        bool
 	suspending bool        // a wait was answered as not ready, so the handler unwinds
@@ -43,8 +46,8 @@ type saving struct {
 	answer Saved
 	memory account.Holding
 	wait   *balance.HandlerWait // nil once it is decided
-	ended  []balance.EndedChild // the answer needs their outcomes
-	mark   uint64               // see balance.Saver.Mark
+	page   *ledger.Page         // what the answer has of the task's saves; nil: nothing
+	mark   uint64               // see balance.Saver.Position
 }
 
 // holdCheck is how often a held wait checks whether its slot is needed.
@@ -73,6 +76,27 @@ func (r *runs) saver(ses *session, token uint64) (balance.Saver, error) {
 	return v, err
 }
 
+// features returns the RunFeatures that each balancer has that may adopt a task.
+func (r *runs) features() feature.Set {
+	if r.d.opt.RunFeatures == nil {
+		return RunFeatures
+	}
+	return r.d.opt.RunFeatures() & RunFeatures
+}
+
+// checkFeatures refuses a save that an older balancer on the store could not read.
+func (r *runs) checkFeatures(save *Save) error {
+	needs := save.Needs()
+	if needs == 0 {
+		return nil
+	}
+	if missing := (needs &^ r.features()).List(); len(missing) > 0 {
+		return task.StepErrorf(reason.FeatureMissing,
+			"%s needs the feature %s: update the older balancers on this store", missing[0].Option, missing[0].Name)
+	}
+	return nil
+}
+
 // prepareResult is for a result with waits or with a change of the journal. It passes these on to the owner
 // of a foreign task, and removes them if they can't be stored.
 func (r *runs) prepareResult(ses *session, result *Result) {
@@ -84,6 +108,10 @@ func (r *runs) prepareResult(ses *session, result *Result) {
 	}
 	if _, err := r.saver(ses, result.Token); errors.Is(err, errNoSaves) {
 		result.Suspend, result.Journal = nil, task.JournalChange{}
+	}
+	awaitsSignal := func(w task.Suspend) bool { return w.Signal != "" }
+	if slices.ContainsFunc(result.Suspend, awaitsSignal) && r.features()&feature.Signals == 0 {
+		result.Suspend = nil // the task is given back, and its next receive is refused
 	}
 }
 
@@ -97,6 +125,10 @@ func (r *runs) accept(ses *session, save *Save) error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkFeatures(save); err != nil {
+		return err
+	}
+	save.Traceparent = cmp.Or(save.Traceparent, r.d.trails.traceparentOf(ses, save.Token))
 	x := &saving{Save: *save, answer: Saved{Token: save.Token, Number: save.Number}}
 	if x.memory, err = r.d.account.Take(account.Calls, ses.core.Principal, save.memory()); err != nil {
 		return err
@@ -158,9 +190,13 @@ func (r *runs) advance(h *handlerSaves) {
 	}
 	for len(h.queued) > 0 && h.starting == nil {
 		x := h.takeQueued()
+		v.TakePages(h.ses.core.Pages && r.features()&feature.Signals != 0)
+		v.ContinueTrace(x.Traceparent)
 		if err := v.Record(x.Number, x.Record); err != nil {
 			h.refuse(x, err)
 		} else if err := v.Save(x.Number, x.Steps); err != nil {
+			h.refuse(x, err)
+		} else if err := h.selectPage(v, x); err != nil {
 			h.refuse(x, err)
 		} else if len(x.Children) > 0 {
 			r.startChildren(v, h, x)
@@ -173,10 +209,10 @@ func (r *runs) advance(h *handlerSaves) {
 	}
 	h.applied = slices.DeleteFunc(h.applied, func(x *saving) bool {
 		switch {
-		case x.wait != nil || !v.Written(x.mark) || x.ended != nil && h.reading != nil:
+		case x.wait != nil || !v.Written(x.mark) || x.page != nil && h.reading != nil:
 			return false
-		case x.ended != nil:
-			r.readOutcomes(h, x)
+		case x.page != nil:
+			r.readPage(h, x)
 		default:
 			h.send(x)
 		}
@@ -198,10 +234,32 @@ func (h *handlerSaves) takeQueued() (x *saving) {
 	return x
 }
 
+// selectPage applies the Receive or the Page of a save, if it has one.
+func (h *handlerSaves) selectPage(v balance.Saver, x *saving) (err error) {
+	var selected ledger.Selection
+	found := len(x.Page) > 0
+	if found {
+		selected, err = ledger.ParseSelection(x.Page)
+	} else if x.Receive != nil {
+		selected, found, err = v.Receive(x.Number, x.Receive)
+	}
+	if found && err == nil {
+		x.page = h.plan(v, selected)
+	}
+	return err
+}
+
+func (h *handlerSaves) plan(v balance.Saver, selected ledger.Selection) *ledger.Page {
+	return v.Page(selected, min(pageBytes, h.ses.d.messageRoom(h.ses.core)))
+}
+
 // beginWait is the last part of applying a save.
 func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 	if x.Wait != nil && !slices.ContainsFunc(x.answer.Children, func(c Enqueuing) bool { return c.Err != nil }) {
 		x.wait, x.answer.Err = v.Wait(x.Wait)
+	}
+	if x.wait != nil {
+		x.answer.Warning = v.Warning(x.wait)
 	}
 	x.mark, h.applied = v.Position(), append(h.applied, x)
 }
@@ -213,7 +271,9 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 		switch {
 		case x.wait == nil:
 		case v.Over(x.wait):
-			x.ended = v.Deliver(x.wait)
+			if ended := v.Deliver(x.wait); len(ended) > 0 {
+				x.page = h.plan(v, ledger.Select(ended...))
+			}
 			x.answer.Ready, x.wait, x.mark = true, nil, v.Position()
 		case !h.suspending:
 			hold := min(v.KeepSlot(x.wait), holdCheck)
@@ -258,18 +318,22 @@ func relative(ref balance.Ref, t *balance.RunInfo) waits.Task {
 // readSaves makes the tracker read the notes of an unfinished task, and call load.
 func (r *runs) readSaves(ref balance.Ref) {
 	t, _ := r.d.state.RunInfo(ref)
-	r.d.waits.ReadSaves(relative(ref, &t), t.Bytes)
+	r.d.waits.ReadSaves(relative(ref, &t), t.SavedBytes())
 }
 
 // load gives a task the content of its notes. The caller must settle.
 func (r *runs) load(ref balance.Ref, saves *task.Saves) error {
 	open, err := r.d.state.LoadSaves(r.d.now(), ref, saves)
+	r.awaitChildren(ref, open)
+	return err
+}
+
+func (r *runs) awaitChildren(ref balance.Ref, open []balance.OpenChild) {
 	if t, unfinished := r.d.state.RunInfo(ref); unfinished {
 		for _, child := range open {
 			r.d.waits.AwaitChild(relative(ref, &t), child.Index, child.TaskID)
 		}
 	}
-	return err
 }
 
 func (h holder) LoadSaves(key uint64, saves *task.Saves) error {

@@ -6,51 +6,40 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/ledger"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 )
 
-// The values of steps and the results of children are only in the store. They are read for each
-// attempt, and for each wait that ends in place.
+// The values of steps and signals and the results of children are only in the store. They are read for each
+// attempt, for each wait or receive that ends in place, and for each page.
 
-func (h holder) saves(ctx context.Context, q task.NoteQuery) (*task.Saves, error) {
-	notes, err := h.Notes(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	return task.ParseSaves(notes[q.TaskIDs[0]])
+// MoreSaves is what only few assignments have. A task that is task.Task.Paged always has it.
+type MoreSaves struct {
+	Signals []task.TakenSignal
+	// NextPage is not empty if the worker must ask for further saves.
+	NextPage []byte
+	// JournalOutdated is task.RunJournal.Outdated.
+	JournalOutdated bool
 }
 
-// replay gives an assignment the steps and children that were read for it. The caller holds d.mu, and
-// must settle.
-func (r *runs) replay(f *fetch) error {
-	if err := r.load(f.run.ref, f.run.saves); err != nil {
-		return err
+// bytes returns about what m adds to an assignment. It accepts nil.
+func (m *MoreSaves) bytes() int {
+	if m == nil {
+		return 0
 	}
-	a, saves := &f.a, f.run.saves
-	if err := r.d.state.Replay(r.d.now(), f.run.ref, saves); err != nil {
-		return err
-	}
-	for i, step := range saves.Steps {
-		if step.Kind != task.ChildStep {
-			a.Steps = append(a.Steps, step)
-			continue
-		}
-		in := saves.Outcomes[i]
-		in.TaskID = string(step.Value)
-		a.Inputs = append(a.Inputs, Input{Input: in, Name: step.Name, Digest: step.Digest})
-	}
-	f.ses.fitMessages(a)
-	return nil
+	return task.TakenBytes(m.Signals) + len(m.NextPage)
 }
 
 // runFetch is the part of a fetch for a task that has saves or a journal.
 type runFetch struct {
-	ref     balance.Ref
-	bytes   int // see task.Run.StoredBytes
-	journal task.RunJournal
+	ref  balance.Ref
+	info balance.RunInfo
+	// inPages says that the saves don't fit into the assignment, which therefore has none of them.
+	inPages bool
 	// continues says that the handler has saved a step since the task was last retried by hand.
 	continues bool
-	saves     *task.Saves // set by the read
+	saves     *task.Saves // set by the read, unless inPages
 }
 
 // neededSaves returns nil unless an assigned task has saves or a journal in this store. The caller holds d.mu.
@@ -59,21 +48,116 @@ func (r *runs) neededSaves(e *balance.Effect) *runFetch {
 		return nil
 	}
 	t, _ := r.d.state.RunInfo(e.Ref)
-	return &runFetch{ref: e.Ref, bytes: t.StoredBytes(), journal: t.Journal, continues: e.Task.HasSaves && !t.Retried}
+	inPages := t.Paged && t.MessageBytes > r.d.messageRoom(e.Session)
+	return &runFetch{ref: e.Ref, info: t, inPages: inPages, continues: e.Task.HasSaves && !t.Retried}
 }
 
-// readOutcomes answers a wait that is over. If the outcomes can't be read, it answers that the wait is not
-// over: the next assignment reads them again, and reports the failure. The caller holds d.mu.
-func (r *runs) readOutcomes(h *handlerSaves, x *saving) {
+// messageRoom returns how many bytes of payload, inputs and saves an assignment for a session may have.
+func (d *Dispatcher) messageRoom(ses *balance.Session) int {
+	if ses.MaxPayload > 0 {
+		return min(d.opt.MaxPayload, ses.MaxPayload)
+	}
+	return d.opt.MaxPayload
+}
+
+// read reads the saves and the journal for an assignment.
+func (run *runFetch) read(ctx context.Context, d *Dispatcher, f *fetch) error {
+	id := f.a.TaskID
+	// A task that has never received has no use for the values of its signals, which may be large.
+	skipsInbox := !run.info.Paged && run.info.Inbox.Bytes > pageBytes
+	q := task.ReplayNotes(id)
+	if run.inPages || skipsInbox {
+		q = task.JournalNotes(id)
+	}
+	notes, err := d.readNotes(ctx, f, q)
+	if err != nil {
+		return err
+	}
+	f.a.Journal = run.info.Journal.RecordsIn(notes)
+	switch {
+	case run.inPages:
+	case skipsInbox:
+		run.saves, err = readWithoutSignalValues(ctx, holder{d}, id)
+	default:
+		run.saves, err = task.ParseSaves(notes)
+	}
+	return err
+}
+
+func readWithoutSignalValues(ctx context.Context, h holder, id string) (*task.Saves, error) {
+	signals := task.SignalNotes(id, 0, task.MaxSignals-1)
+	inbox, err := waits.ReadOutline(ctx, h, signals, 0)
+	if err != nil {
+		return nil, err
+	}
+	others := task.SaveNotes(id)
+	others.Before = signals.From
+	notes, err := h.Notes(ctx, others)
+	if err != nil {
+		return nil, err
+	}
+	saves, err := task.ParseSaves(notes[id])
+	saves.Signals = inbox.Signals
+	return saves, err
+}
+
+// replay gives an assignment the steps, children and signals that were read for it. The caller holds d.mu, and
+// must settle.
+func (r *runs) replay(f *fetch) error {
+	a, run := &f.a, f.run
+	a.Metadata = task.WithTraceparent(a.Metadata, run.info.Traceparent)
+	if run.info.Paged || run.info.Journal.Outdated {
+		a.More = &MoreSaves{JournalOutdated: run.info.Journal.Outdated}
+	}
+	if run.inPages {
+		a.More.NextPage = ledger.Selection{}.Encode()
+		return nil
+	}
+	if err := r.load(run.ref, run.saves); err != nil {
+		return err
+	}
+	content, err := r.d.state.Replay(r.d.now(), run.ref, run.saves)
+	if err != nil {
+		return err
+	}
+	a.Steps = content.Steps
+	a.Inputs = append(a.Inputs, childInputs(content.Children)...)
+	if a.More != nil {
+		a.More.Signals = content.Signals
+	}
+	f.ses.fitMessages(a)
+	return nil
+}
+
+func childInputs(children []ledger.Child) (inputs []Input) {
+	for _, c := range children {
+		inputs = append(inputs, Input{Input: c.Input, Name: c.Name, Digest: c.Digest})
+	}
+	return inputs
+}
+
+// readPage answers a save that has a page. If that can't be read, a wait is answered as not over: the next
+// assignment reads it again, and reports the failure. Any other save may be repeated. The caller holds d.mu.
+func (r *runs) readPage(h *handlerSaves, x *saving) {
 	h.reading = x
 	t := r.d.state.Record(h.ref)
 	a := Assignment{TaskID: t.ID, Deadline: time.Now().Add(t.Deadline.Sub(r.d.state.Clock.At(r.d.now())))}
 	r.d.reader.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(r.d.reader.ctx, r.d.opt.ReadLimit)
 		defer cancel()
-		if x.answer.Ready = r.addOutcomes(ctx, &a, x.ended) == nil; x.answer.Ready {
+		content, err := r.readContent(ctx, &a, x.page)
+		switch {
+		case err == nil:
 			h.ses.fitMessages(&a)
-			x.answer.Inputs = a.Inputs
+			x.answer.Steps, x.answer.Inputs = content.Steps, a.Inputs
+			x.answer.Signals, x.answer.NextPage = content.Signals, content.Next
+		case x.answer.Ready:
+			x.answer.Ready = false
+		case isDamage(err):
+			holder{r.d}.FailDamaged(waitKey(h.ref), err)
+			fallthrough
+		default:
+			x.answer.Err = asStoreError(err)
 		}
 		r.resume(h, func() {
 			h.reading = nil
@@ -82,20 +166,30 @@ func (r *runs) readOutcomes(h *handlerSaves, x *saving) {
 	})
 }
 
-func (r *runs) addOutcomes(ctx context.Context, a *Assignment, ended []balance.EndedChild) error {
-	saves, err := (holder{r.d}).saves(ctx, task.OutcomeNotes(a.TaskID, ended[0].Index, ended[len(ended)-1].Index))
-	if err != nil {
-		return err
-	}
-	for _, child := range ended {
-		in, found := saves.Outcomes[child.Index]
-		if !found {
-			return fmt.Errorf("the store lacks the outcome of the child %q", child.Name)
+// readContent reads the values of a page, and gives a the children among them.
+func (r *runs) readContent(ctx context.Context, a *Assignment, page *ledger.Page) (*ledger.Content, error) {
+	var values task.Values
+	for _, q := range page.Reads(a.TaskID) {
+		notes, err := holder{r.d}.Notes(ctx, q)
+		if err != nil {
+			return nil, err
 		}
-		a.Inputs = append(a.Inputs, Input{Input: in, Name: child.Name})
+		if err := values.Add(notes[a.TaskID]); err != nil {
+			return nil, err
+		}
 	}
+	content, err := page.Fill(&values)
+	if err != nil {
+		return nil, err
+	}
+	if content.Incomplete {
+		return nil, errOutcomeMissing
+	}
+	a.Inputs = childInputs(content.Children)
 	if a.usesBlobs() && r.d.opt.Blobs == nil {
-		return errNoBlobs
+		return nil, errNoBlobs
 	}
-	return r.d.signInputs(ctx, a)
+	return content, r.d.signInputs(ctx, a)
 }
+
+var errOutcomeMissing = fmt.Errorf("%w: the store lacks the outcome of a child", task.ErrDamagedNotes)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/feature"
 	"reparto/internal/wire/loop"
 )
 
@@ -17,6 +18,11 @@ type Save struct {
 	Steps    []task.Step
 	Children []Child
 	Wait     *task.Suspend
+	Receive  *task.Receive
+	// Page is a NextPage that the worker was sent.
+	Page []byte
+	// Traceparent is for a run whose caller sent none; it may be empty or invalid.
+	Traceparent string
 	// Encode returns the save, and the errors of its children, for the owner of a foreign task.
 	Encode func() (request, refusals []byte)
 }
@@ -25,11 +31,33 @@ type Save struct {
 type Child struct {
 	Name   string
 	Detach bool
+	// OmitResult and CleanUp are as in task.Parent.
+	OmitResult, CleanUp bool
 	// Digest is the task.ChildDigest of what the handler has sent. If the child exists, it becomes that child's.
 	Digest uint64
 	// Enqueuing has a valid durable task, without ID, owner and what it inherits. If the border has
 	// refused it, Err is set; that counts unless the name has a child already.
 	Enqueuing
+}
+
+// kind returns that of the child's name in its parent.
+func (c *Child) kind() task.StepKind {
+	if c.CleanUp {
+		return task.CleanUp
+	}
+	return task.ChildStep
+}
+
+// RunFeatures are those that a save may need beside steps.
+const RunFeatures = feature.Signals | feature.CleanUp | feature.OmitResult
+
+// Needs returns those of RunFeatures that the balancer which stores the save must have.
+func (s *Save) Needs() feature.Set {
+	needs := feature.Signals.If(s.Receive != nil || s.Wait != nil && s.Wait.Signal != "")
+	for i := range s.Children {
+		needs |= feature.CleanUp.If(s.Children[i].CleanUp) | feature.OmitResult.If(s.Children[i].OmitResult)
+	}
+	return needs
 }
 
 // Saved answers a Save.
@@ -40,14 +68,24 @@ type Saved struct {
 	Children []Enqueuing
 	// Digests has Child.Digest for each of them.
 	Digests []uint64
-	// Err is a *task.StepError, a *QueueFullError or an *account.FullError.
+	// Err is a *task.StepError, a *QueueFullError, a *StoreError or an *account.FullError.
 	Err error
 	// Ready says that the wait is over. Inputs are then the awaited children that have outcomes.
 	Ready  bool
 	Inputs []Input
+	// Steps and Signals answer a Receive that is saved. With Inputs, they answer a Page.
+	Steps   []task.Step
+	Signals []task.TakenSignal
+	// NextPage is not empty if the answer continues.
+	NextPage []byte
+	// Warning is for the worker's log.
+	Warning string
 	// Encoded is the answer of the owner of a foreign task. It replaces all but Token and Number.
 	Encoded []byte
 }
+
+// pageBytes is the size of a page of saves, unless one value is larger.
+const pageBytes = MaxFrameBytes
 
 // enqueuedBytes is the size of a child's result in a frame, and refusalBytes that of an error, at most.
 const enqueuedBytes, refusalBytes = 256, 2048
@@ -55,6 +93,7 @@ const enqueuedBytes, refusalBytes = 256, 2048
 // size returns about what the answer adds to a frame.
 func (s *Saved) size() int {
 	n := refusalBytes + len(s.Children)*enqueuedBytes + InputBytes(s.Inputs) + len(s.Encoded)
+	n += StepBytes(s.Steps) + task.TakenBytes(s.Signals) + len(s.NextPage)
 	for i := range s.Children {
 		if s.Children[i].Err != nil {
 			n += refusalBytes
@@ -68,6 +107,9 @@ func (s *Save) memory() int {
 	n := 512 + len(s.Record) + 2*StepBytes(s.Steps) + 128*len(s.Steps)
 	for i := range s.Children {
 		n += 512 + s.Children[i].Task.Bytes()
+	}
+	if len(s.Page) > 0 {
+		n += pageBytes
 	}
 	if s.Wait != nil {
 		for _, name := range s.Wait.Children {

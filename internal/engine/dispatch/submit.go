@@ -38,10 +38,11 @@ type Submission struct {
 	OnlyIfFree bool
 	// TakesSaves passes the saves of a Foreign task to its waiter, a SaveWaiter.
 	TakesSaves bool
-	// Inputs, Steps and Journal come with a Foreign task; see task.Task.ForeignInputs.
+	// Inputs, Steps, Journal and More come with a Foreign task; see task.Task.ForeignInputs.
 	Inputs  []Input
 	Steps   []task.Step
 	Journal [][]byte
+	More    *MoreSaves
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -125,7 +126,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		if b.TakesSaves {
 			d.state.ForwardSaves(ref)
 		}
-		if len(b.Inputs)+len(b.Steps)+len(b.Journal) > 0 {
+		if len(b.Inputs)+len(b.Steps)+len(b.Journal) > 0 || b.More != nil {
 			d.settleWithInputs(ref, b)
 		}
 		if d.logTasks && !d.state.Offered(b.Task.Function) {

@@ -76,10 +76,11 @@ type trails struct {
 
 type trail struct {
 	Trail
-	session *session // the session that has the task; nil while it waits
-	token   uint64   // of the last attempt
-	attempt int
-	lost    bool // the session was lost with the task
+	session     *session // the session that has the task; nil while it waits
+	token       uint64   // of the last attempt
+	attempt     int
+	lost        bool   // the session was lost with the task
+	traceparent string // of the last attempt
 }
 
 func newTrails(t Tracer) *trails {
@@ -91,6 +92,11 @@ func newTrails(t Tracer) *trails {
 
 // follow starts the trace of a task that was just accepted.
 func (ts *trails) follow(t *task.Task, since time.Time) *trail {
+	if t.Run().Traceparent != "" { // a run whose caller sent no context
+		traced := *t
+		traced.Metadata = t.TracedMetadata()
+		t = &traced
+	}
 	created := ts.tracer.Follow(t, since)
 	if created == nil {
 		return nil
@@ -122,7 +128,17 @@ func (ts *trails) begin(tr *trail, ses *session, c Claim, resumed bool) (carry m
 		ts.running[ses] = map[uint64]*trail{}
 	}
 	ts.running[ses][c.Token] = tr
-	return tr.Assigned(AttemptStart{Attempt: c.Attempt, WorkerID: ses.workerID, Resumed: resumed})
+	carry = tr.Assigned(AttemptStart{Attempt: c.Attempt, WorkerID: ses.workerID, Resumed: resumed})
+	tr.traceparent = carry[task.TraceParent]
+	return carry
+}
+
+// traceparentOf returns the traceparent that the trail has given a running attempt, or an empty text. It accepts nil.
+func (ts *trails) traceparentOf(ses *session, token uint64) string {
+	if ts == nil || ts.running[ses][token] == nil {
+		return ""
+	}
+	return ts.running[ses][token].traceparent
 }
 
 // replaceEntries returns the metadata with the entries of carry in place of its own. It

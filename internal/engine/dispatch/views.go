@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 )
 
 // Previews returns the beginnings of the payloads of stored tasks. The error is a *StoreError.
@@ -18,14 +19,19 @@ func (d *Dispatcher) Previews(ctx context.Context, ids []string) (map[string][]b
 	return found, nil
 }
 
-// StoredSaves returns the part of a task's Saves that q selects, up to any damage. The error is a *StoreError.
-func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery) (*task.Saves, error) {
-	saves, err := (holder{d}).saves(ctx, q)
-	if errors.Is(err, task.ErrDamagedNotes) { // the task fails of that, and must still be shown
-		return saves, nil
+// StoredSaves returns the part of a task's Saves that q selects, up to any damage, and with at most so many bytes of
+// values. The error is a *StoreError.
+func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error) {
+	saves, err := waits.ReadOutline(ctx, holder{d}, q, valueBytes)
+	if err != nil && !errors.Is(err, task.ErrDamagedNotes) { // the task fails of that, and must still be shown
+		return nil, asStoreError(err)
 	}
-	if _, wrapped := errors.AsType[*StoreError](err); err != nil && !wrapped {
-		return nil, &StoreError{err}
+	return saves, nil
+}
+
+func asStoreError(err error) error {
+	if _, is := errors.AsType[*StoreError](err); is {
+		return err
 	}
-	return saves, err
+	return &StoreError{err}
 }

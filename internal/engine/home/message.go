@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/mail"
@@ -25,8 +26,9 @@ type request struct {
 	Refresh bool      // apply the stored limits and homes; the answer has none
 
 	// Older balancers ignore these.
-	UnlessOutdated                  bool // a condition of Retry
-	EvenRunning, UnlessAcknowledged bool // the conditions of Cancel
+	UnlessOutdated                  bool   // a condition of Retry
+	EvenRunning, UnlessAcknowledged bool   // the conditions of Cancel
+	From                            string // the name of RetryFrom; it needs the feature retry-from
 }
 
 // newTask is the input of a dispatch.Enqueuing.
@@ -105,6 +107,7 @@ type refusal struct {
 	Refused  *wireRefused
 	Earlier  *wireEarlierRefused
 	InUse    *wireKeyInUse
+	Step     *wireStepError
 	// Dependency and Cause are the fields of a *waits.DependencyError.
 	Dependency string
 	Cause      *refusal
@@ -155,6 +158,9 @@ func (r *Router) refusalOf(err error) *refusal {
 	if e, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
 		to.InUse = &wireKeyInUse{TaskID: e.TaskID, State: e.State}
 	}
+	if e, ok := errors.AsType[*task.StepError](err); ok {
+		to.Step = &wireStepError{Reason: string(e.Reason), Message: e.Message}
+	}
 	if e, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
 		to.Earlier = &wireEarlierRefused{TaskID: e.TaskID}
 	}
@@ -178,6 +184,8 @@ func (f *refusal) err() error {
 		return &waits.DependencyError{TaskID: f.Dependency, Refusal: f.Cause.err()}
 	case f.InUse != nil:
 		return &dispatch.KeyInUseError{TaskID: f.InUse.TaskID, State: f.InUse.State}
+	case f.Step != nil:
+		return &task.StepError{Reason: reason.Reason(f.Step.Reason), Message: f.Step.Message}
 	case f.Earlier != nil:
 		return &dispatch.EarlierRefusedError{TaskID: f.Earlier.TaskID}
 	}

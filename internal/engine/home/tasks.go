@@ -18,6 +18,11 @@ func (r *Router) RetryUnlessOutdated(ctx context.Context, id string) (*task.Reco
 	return r.retry(ctx, request{Retry: id, UnlessOutdated: true})
 }
 
+// RetryFrom is like the dispatcher's, at the home of the function.
+func (r *Router) RetryFrom(ctx context.Context, id, name string) (*task.Record, error) {
+	return r.retry(ctx, request{Retry: id, From: name})
+}
+
 func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
@@ -38,6 +43,9 @@ func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
 	if q.UnlessOutdated {
 		return r.Dispatcher.RetryUnlessOutdated(ctx, q.Retry)
+	}
+	if q.From != "" {
+		return r.Dispatcher.RetryFrom(ctx, q.Retry, q.From)
 	}
 	return r.Dispatcher.RetryTask(ctx, q.Retry)
 }

@@ -13,7 +13,7 @@ import (
 type wireTask struct {
 	ID, Owner, Key, Function, Fingerprint                      string
 	OwnID, FreshID, FailFast, TakesBlob, AtMostOnce, HasOutput bool
-	HasSaves, Overdraft                                        bool
+	HasSaves, Paged, Overdraft                                 bool
 	Foreign, ForeignInputs                                     int32
 	Payload                                                    []byte
 	Blob                                                       *wireBlob
@@ -33,7 +33,7 @@ type wireBlob struct {
 type wireDurable struct {
 	RunAt                             time.Time
 	Delayed, FixedDeadline, Submitted bool
-	Manual                            bool
+	Manual, DefaultTTL                bool
 	Backoff                           wireBackoff
 	TTL, Retention, FailedRetention   time.Duration
 	OnFinish                          *wireCallback
@@ -62,11 +62,11 @@ type wireAfter struct {
 }
 
 type wireParent struct {
-	ID, Name string
-	Enqueued time.Time
-	Depth    int
-	Detached bool
-	Digest   uint64
+	ID, Name                      string
+	Enqueued                      time.Time
+	Depth                         int
+	Detached, CleanUp, OmitResult bool
+	Digest                        uint64
 }
 
 type wireCause struct {
@@ -92,6 +92,8 @@ type wireLimit struct {
 	RetryAfter      time.Duration
 }
 
+type wireStepError struct{ Reason, Message string }
+
 type wireRefused struct{ Reason string }
 
 type wireEarlierRefused struct{ TaskID string }
@@ -102,7 +104,7 @@ func wireTaskOf(t *task.Task) wireTask {
 		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
 		HasSaves: t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
 		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
-		Overdraft: t.Overdraft,
+		Overdraft: t.Overdraft, Paged: t.Paged,
 	}
 	if b := t.Blob; b != nil {
 		w.Blob = &wireBlob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}
@@ -116,7 +118,7 @@ func (w *wireTask) task() task.Task {
 		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
 		HasSaves: w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
 		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
-		Overdraft: w.Overdraft,
+		Overdraft: w.Overdraft, Paged: w.Paged,
 	}
 	if b := w.Blob; b != nil {
 		t.Blob = &task.Blob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}
@@ -130,7 +132,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	}
 	w := &wireDurable{
 		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted, Manual: d.Manual,
-		TTL: d.TTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
+		TTL: d.TTL, DefaultTTL: d.DefaultTTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
 	if c := d.OnFinish; c != nil {
@@ -138,7 +140,10 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	}
 	if d.Run != nil {
 		p := &d.Run.Parent
-		w.Parent = &wireParent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached, Digest: p.Digest}
+		w.Parent = &wireParent{
+			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
+			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult,
+		}
 	}
 	if a := d.After; a != nil {
 		w.After = &wireAfter{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
@@ -155,14 +160,17 @@ func (w *wireDurable) durable() *task.Durable {
 	}
 	d := &task.Durable{
 		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted, Manual: w.Manual,
-		TTL: w.TTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
+		TTL: w.TTL, DefaultTTL: w.DefaultTTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
 	if c := w.OnFinish; c != nil {
 		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
 	}
 	if p := w.Parent; p != nil {
-		d.Run = &task.Run{Parent: task.Parent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached, Digest: p.Digest}}
+		d.Run = &task.Run{Parent: task.Parent{
+			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
+			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult,
+		}}
 	}
 	if a := w.After; a != nil {
 		d.After = &task.After{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}

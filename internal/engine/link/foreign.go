@@ -103,6 +103,7 @@ func (o *owner) run(m *linkpb.Assign) {
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
+		addMoreSaves(&batch[len(batch)-1], t)
 		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}
 	l.backend.Submit(&l.outcomes, batch)

@@ -57,11 +57,11 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages)
 		known := o.known[key]
 		if known == nil {
 			o.last++
-			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, Notes: f.Notes, Saves: f.Saves, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
+			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, Notes: f.Notes, Saves: f.Saves, Pages: f.Pages, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
 			if o.known == nil {
 				o.known = map[string]*linkpb.Offer{}
 			}

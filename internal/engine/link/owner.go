@@ -7,6 +7,7 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
 )
 
 // owner is another balancer, which has handed over tasks that run here. Link.mu guards it.
@@ -16,6 +17,8 @@ type owner struct {
 	heard   time.Time
 	// noSaves refuses the saves of its tasks; nil unless it is an older balancer.
 	noSaves error
+	// features are the dispatch.RunFeatures that it has.
+	features feature.Set
 
 	conversation uint64
 	seen, sent   uint64 // the numbers of the last Assign and of the last Results
@@ -56,6 +59,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	l.adopt(o, h.Journals)
 	o.conversation, o.seen, o.sent, o.broken = h.Conversation, 0, 0, false
 	o.noSaves, o.unsent = refusalOfSaves(h), nil
+	o.features = feature.Parse(h.Features)
 	l.backend.DropBids(o.bidder)
 	l.readOffers()
 	maps.DeleteFunc(o.shares, func(_ uint32, s *share) bool { return s.running == 0 })

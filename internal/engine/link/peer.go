@@ -107,7 +107,7 @@ func (p *peer) hello() {
 	p.conversation, p.sent, p.seen, p.received, p.ping = l.conversations, 0, 0, 0, 0
 	p.helloSent, p.bidding.sent = time.Now(), nil
 	p.helloWait = min(max(2*p.helloWait, reportInterval/2), maxHelloWait)
-	h := &linkpb.Hello{Conversation: p.conversation, Name: l.opt.Name, Saves: l.opt.Saves != nil}
+	h := &linkpb.Hello{Conversation: p.conversation, Name: l.opt.Name, Saves: l.opt.Saves != nil, Features: dispatch.RunFeatures.Names()}
 	for _, j := range l.journals {
 		h.Journals = append(h.Journals, &linkpb.Journal{Id: j.ID, Epoch: j.Epoch})
 	}
@@ -253,7 +253,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 	}
 	ses, err := l.backend.Attach(dispatch.Registration{
 		WorkerID: p.workerID(offer.Id), Node: p.name, Address: p.address, Functions: offer.Functions, Repeatable: offer.Repeatable,
-		Slots: min(max(free, 0), task.MaxSlots), MaxPayload: int(most), Blobs: shared, Notes: offer.Notes, Saves: offer.Saves, Running: claims,
+		Slots: min(max(free, 0), task.MaxSlots), MaxPayload: int(most), Blobs: shared, Notes: offer.Notes, Saves: offer.Saves, Pages: offer.Pages, Running: claims,
 	})
 	if err != nil {
 		if !errors.Is(err, dispatch.ErrDraining) && !errors.Is(err, dispatch.ErrClosed) {

@@ -130,6 +130,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
 		t.RunJournal = a.Journal
+		moreSavesToWire(t, a.More)
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}

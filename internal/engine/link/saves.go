@@ -34,6 +34,15 @@ func refusalOfSaves(h *linkpb.Hello) error {
 	return task.StepErrorf(reason.FeatureMissing, "balancer %.128s holds the task, and lacks the feature steps: update it", h.Name)
 }
 
+// refusalOf returns an error if the owner would ignore a part of the save.
+func (o *owner) refusalOf(s *dispatch.Save) error {
+	if missing := (s.Needs() &^ o.features).List(); o.noSaves == nil && len(missing) > 0 {
+		return task.StepErrorf(reason.FeatureMissing,
+			"the balancer that holds the task lacks the feature %s: update it", missing[0].Name)
+	}
+	return o.noSaves
+}
+
 // request is a save of a foreign task's handler, or else what accompanies its failure.
 type request struct {
 	number  uint64 // in Link.running
@@ -83,8 +92,8 @@ func (l *Link) keepRequests(all []request) {
 
 func (f *foreign) keepSave(s *dispatch.ForeignSave) {
 	o := f.owner
-	if o.noSaves != nil {
-		s.Refuse(o.noSaves)
+	if err := o.refusalOf(&s.Save); err != nil {
+		s.Refuse(err)
 		return
 	}
 	if first := f.saves[s.Number]; first != nil { // the worker has reconnected, and needs the answer in its new session
@@ -101,10 +110,12 @@ func (f *foreign) keepSave(s *dispatch.ForeignSave) {
 // resendSaves sends all unanswered saves again.
 func (f *foreign) resendSaves() {
 	o := f.owner
-	if o.noSaves != nil { // an older balancer has adopted the task
-		f.refuseSaves(o.noSaves)
-	}
 	for _, number := range slices.Sorted(maps.Keys(f.saves)) {
+		if err := o.refusalOf(&f.saves[number].Save); err != nil { // an older balancer has adopted the task
+			f.saves[number].Refuse(err)
+			delete(f.saves, number)
+			continue
+		}
 		o.unsent = append(o.unsent, saveKey{f.token, number})
 	}
 }

@@ -1,10 +1,12 @@
 package link
 
 import (
+	"slices"
 	"time"
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 func stepsToWire(steps []task.Step) (list []*linkpb.Step) {
@@ -24,14 +26,14 @@ func stepsFromWire(list []*linkpb.Step) (steps []task.Step) {
 
 func waitsToWire(waits []task.Suspend) (list []*linkpb.Suspend) {
 	for _, w := range waits {
-		list = append(list, &linkpb.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, SleepUs: w.Sleep.Microseconds()})
+		list = append(list, &linkpb.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, SleepUs: w.Sleep.Microseconds(), Signal: w.Signal})
 	}
 	return list
 }
 
 func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 	for _, w := range list {
-		waits = append(waits, task.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, Sleep: time.Duration(w.SleepUs) * time.Microsecond})
+		waits = append(waits, task.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, Sleep: time.Duration(w.SleepUs) * time.Microsecond, Signal: w.Signal})
 	}
 	return waits
 }
@@ -41,10 +43,37 @@ func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 func waitBytes(waits []*linkpb.Suspend) (n int) {
 	const overhead = 16
 	for _, w := range waits {
-		n += overhead + len(w.SleepName)
+		n += overhead + len(w.SleepName) + len(w.Signal)
 		for _, name := range w.Children {
 			n += overhead + len(name)
 		}
 	}
 	return n
+}
+
+// moreSavesToWire sets the fields of t that dispatch.MoreSaves has. more may be nil.
+func moreSavesToWire(t *linkpb.Task, more *dispatch.MoreSaves) {
+	t.Signals, t.NextPage, t.RunJournalOutdated = nil, nil, false
+	if more == nil {
+		return
+	}
+	t.NextPage, t.RunJournalOutdated = more.NextPage, more.JournalOutdated
+	for _, s := range more.Signals {
+		t.Signals = append(t.Signals, &linkpb.Signal{Name: s.Name, SignalId: s.ID, Value: s.Value, TakenBy: s.By})
+	}
+}
+
+// addMoreSaves is the reverse of moreSavesToWire, for a submission that has the rest of t.
+func addMoreSaves(to *dispatch.Submission, t *linkpb.Task) {
+	receives := slices.ContainsFunc(to.Steps, func(s task.Step) bool { return s.Kind.TakesSignals() })
+	to.Task.Paged = receives || len(t.NextPage) > 0
+	if !to.Task.Paged && !t.RunJournalOutdated {
+		return
+	}
+	to.More = &dispatch.MoreSaves{NextPage: t.NextPage, JournalOutdated: t.RunJournalOutdated}
+	for _, s := range t.Signals {
+		to.More.Signals = append(to.More.Signals, task.TakenSignal{Name: s.Name, ID: s.SignalId, Value: s.Value, By: s.TakenBy})
+	}
+	to.Task.ForeignInputs += int32(task.TakenBytes(to.More.Signals))
+	t.Signals, t.NextPage = nil, nil // l.reader keeps the message
 }

@@ -2,6 +2,7 @@ package waits
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -13,7 +14,7 @@ import (
 func addParents(ctx context.Context, from Index, tasks []task.Record, ignore func(*task.Record) bool, needs map[string]*task.Record) error {
 	children := map[string][]*task.Record{}
 	for i := range tasks {
-		if p := tasks[i].Parent(); p != nil {
+		if p := tasks[i].Parent(); p != nil && !p.CleanUp {
 			children[p.ID] = append(children[p.ID], &tasks[i])
 		}
 	}
@@ -52,12 +53,13 @@ func lacks(parent, child *task.Record, copied task.Input) bool {
 
 // copiesOf returns the outcomes that a parent has of its children, by ID; none if its notes are damaged.
 func copiesOf(ctx context.Context, from Reader, id string) (map[string]task.Input, error) {
-	notes, err := from.Notes(ctx, task.OutcomeNotes(id, 0, task.MaxSteps-1))
-	copies := map[string]task.Input{}
-	if saves, damage := task.ParseSaves(notes[id]); damage == nil {
-		for _, in := range saves.Outcomes {
-			copies[in.TaskID] = in
-		}
+	saves, err := ReadOutline(ctx, from, task.OutcomeNotes(id, 0, task.MaxSteps-1), 0)
+	if err != nil && !errors.Is(err, task.ErrDamagedNotes) {
+		return nil, err
 	}
-	return copies, err
+	copies := map[string]task.Input{}
+	for _, in := range saves.Outcomes {
+		copies[in.TaskID] = in
+	}
+	return copies, nil
 }

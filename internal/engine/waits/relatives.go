@@ -2,6 +2,7 @@ package waits
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -104,7 +105,7 @@ func (t *Tracker) RemoveRelatives(key uint64) {
 func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*waiter, _ error) {
 	var ids []string
 	for _, w := range waiters {
-		if w.role == Child {
+		if w.role == Child && w.After.Bytes <= outlineBytes {
 			ids = append(ids, w.ID)
 		}
 	}
@@ -117,6 +118,12 @@ func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*w
 			continue
 		}
 		saves, err := task.ParseSaves(notes[w.ID])
+		if w.After.Bytes > outlineBytes {
+			saves, err = ReadOutline(ctx, r.holder, task.SaveNotes(w.ID), 0)
+		}
+		if err != nil && !errors.Is(err, task.ErrDamagedNotes) {
+			return nil, err
+		}
 		if err == nil {
 			err = r.holder.LoadSaves(w.Key, saves)
 		}
@@ -129,11 +136,7 @@ func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*w
 
 // storedAwaited is Holder.AwaitedChildren for a task that is only in the store.
 func (t *Tracker) storedAwaited(ctx context.Context, id string) ([]string, error) {
-	notes, err := t.holder.Notes(ctx, task.SaveNotes(id))
-	if err != nil {
-		return nil, err
-	}
-	saves, err := task.ParseSaves(notes[id])
+	saves, err := ReadOutline(ctx, t.holder, task.SaveNotes(id), 0)
 	if err != nil {
 		return nil, err
 	}

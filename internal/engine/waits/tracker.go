@@ -335,7 +335,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *c
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })
 		case f.outcome == nil:
 			continue
-		case w.After.OmitResults || f.outcome.State != task.Succeeded:
+		case w.After.OmitResults || f.outcome.State != task.Succeeded || w.role == Child && f.outcome.Run().Parent.OmitResult:
 			e = once(&without, func() *task.Ending { return f.outcome.Ending(true) })
 		case f.whole:
 			if e = once(&with, func() *task.Ending { return f.outcome.Ending(false) }); !budget.allows(e) {

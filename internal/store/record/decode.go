@@ -139,6 +139,7 @@ func (d *Decoder) durablePart(flags uint64) task.Durable {
 	v.Backoff.Maximum = d.duration()
 	v.Backoff.Jitter = d.float()
 	v.TTL = d.duration()
+	v.DefaultTTL = flags&hasDefaultTTL != 0
 	v.Retention = d.duration()
 	if flags&hasCallback != 0 {
 		v.OnFinish = d.callback()

@@ -55,6 +55,7 @@ const (
 	hasErrorTypes  // they end the value; see appendErrorTypes
 	isSubmitted    // Durable.Submitted; like isDelayed
 	hasFailedSteps // they are part of the types of errors, so hasErrorTypes is set too
+	hasDefaultTTL  // Durable.DefaultTTL; like isDelayed
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -193,6 +194,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.Durable != nil && !r.Durable.RunAt.IsZero(), hasRunAt},
 		{r.Durable != nil && r.Durable.Delayed, isDelayed},
 		{r.Durable != nil && r.Durable.Submitted, isSubmitted},
+		{r.Durable != nil && r.Durable.DefaultTTL, hasDefaultTTL},
 		{!r.Enqueued.IsZero(), hasEnqueued},
 		{!r.Due.IsZero(), hasDue},
 		{len(r.Attempts) > 0, hasAttempts},

@@ -19,6 +19,7 @@ func taggedFields(c *coder, r *task.Record, d *task.Durable) {
 	after(c, 2|mustKnow, &d.After)
 	flag(c, 3|mustKnow, &d.Manual)
 	flag(c, 4|mustKnow, &r.HasSaves)
+	flag(c, 22|mustKnow, &r.Paged)
 	if d.Run != nil {
 		runFields(c, d.Run)
 	} else if !c.writing && !c.taken {
@@ -49,6 +50,17 @@ func runFields(c *coder, run *task.Run) {
 	number(c, 20|maySkip, &run.Journal.Attempt)
 	number(c, 21|maySkip, &run.Journal.Save)
 	flag(c, 40|maySkip, &run.ReportsSteps)
+	flag(c, 23|mustKnow, &run.Journal.Outdated)
+	number(c, 24|mustKnow, &run.Inbox.Signals)
+	number(c, 25|mustKnow, &run.Inbox.Unread)
+	number(c, 26|mustKnow, &run.Inbox.Bytes)
+	flag(c, 27|mustKnow, &run.Inbox.Awaited)
+	number(c, 28|mustKnow, &run.CleanUps)
+	number(c, 29|mustKnow, &run.Rewinds)
+	flag(c, 30|mustKnow, &run.Parent.CleanUp)
+	flag(c, 31|maySkip, &run.Parent.OmitResult)
+	flag(c, 32|maySkip, &run.TakesPages)
+	text(c, 33|maySkip, &run.Traceparent)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

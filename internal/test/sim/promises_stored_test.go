@@ -57,7 +57,7 @@ func (f *findings) checkStoredFirst(s *story) {
 
 // stepsIn returns the names of the steps among the notes of a change.
 func stepsIn(notes []task.Note) (names []string) {
-	first := task.StepNotes("")
+	first := task.StepNotes("", 0, task.MaxSteps-1)
 	for _, n := range notes {
 		if n.Name < first.From || n.Name >= first.Before {
 			continue

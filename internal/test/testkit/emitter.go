@@ -40,7 +40,7 @@ func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *E
 // Connect registers, and claims the last assignment.
 func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	e.t.Helper()
-	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true}
+	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true, Pages: true}
 	if a := e.Task; a != nil {
 		r.Running = []*pb.RunningTask{{TaskId: a.GetTaskId(), Attempt: a.GetAttempt(), Token: a.GetToken()}}
 	}

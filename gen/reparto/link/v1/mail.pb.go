@@ -302,8 +302,9 @@ func (x *TaskRescheduled) GetDeadlineUnixNanos() int64 {
 type SendSignal struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// That for which the sender's right was checked.
+	// Those for which the sender's right was checked.
 	Function      string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
+	Owner         string `protobuf:"bytes,7,opt,name=owner,proto3" json:"owner,omitempty"`
 	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	SignalId      string `protobuf:"bytes,4,opt,name=signal_id,json=signalId,proto3" json:"signal_id,omitempty"`
 	Value         []byte `protobuf:"bytes,5,opt,name=value,proto3" json:"value,omitempty"`
@@ -356,6 +357,13 @@ func (x *SendSignal) GetFunction() string {
 	return ""
 }
 
+func (x *SendSignal) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 func (x *SendSignal) GetName() string {
 	if x != nil {
 		return x.Name
@@ -389,8 +397,10 @@ type SignalSent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Existed bool                   `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// One of those in reparto.v1.Reason.
-	RefusalReason  string `protobuf:"bytes,2,opt,name=refusal_reason,json=refusalReason,proto3" json:"refusal_reason,omitempty"`
+	RefusalReason string `protobuf:"bytes,2,opt,name=refusal_reason,json=refusalReason,proto3" json:"refusal_reason,omitempty"`
+	// With QUEUE_FULL, it names what is limited, and `limit` is that limit.
 	RefusalMessage string `protobuf:"bytes,3,opt,name=refusal_message,json=refusalMessage,proto3" json:"refusal_message,omitempty"`
+	Limit          int64  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -446,6 +456,13 @@ func (x *SignalSent) GetRefusalMessage() string {
 	return ""
 }
 
+func (x *SignalSent) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -471,20 +488,22 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\x0fTaskRescheduled\x12(\n" +
 	"\x10refused_in_state\x18\x01 \x01(\x05R\x0erefusedInState\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x01(\tR\bwaitsFor\x12.\n" +
-	"\x13deadline_unix_nanos\x18\x03 \x01(\x03R\x11deadlineUnixNanos\"\xa6\x01\n" +
+	"\x13deadline_unix_nanos\x18\x03 \x01(\x03R\x11deadlineUnixNanos\"\xbc\x01\n" +
 	"\n" +
 	"SendSignal\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
-	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x12\n" +
+	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x14\n" +
+	"\x05owner\x18\a \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsignal_id\x18\x04 \x01(\tR\bsignalId\x12\x14\n" +
 	"\x05value\x18\x05 \x01(\fR\x05value\x12\x1c\n" +
-	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"v\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\x8c\x01\n" +
 	"\n" +
 	"SignalSent\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12%\n" +
 	"\x0erefusal_reason\x18\x02 \x01(\tR\rrefusalReason\x12'\n" +
-	"\x0frefusal_message\x18\x03 \x01(\tR\x0erefusalMessageB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\x0frefusal_message\x18\x03 \x01(\tR\x0erefusalMessage\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x03R\x05limitB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once

@@ -1,6 +1,10 @@
 package ledger
 
-import "reparto/internal/core/task"
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
 
 // OpenChildren returns the indices of the names that are Open, in ascending order.
 func (l *Ledger) OpenChildren() (indices []int) {
@@ -15,7 +19,8 @@ func (l *Ledger) OpenChildren() (indices []int) {
 // EndChild saves the outcome of an open child. It reports whether that ends a wait of Await.
 func (l *Ledger) EndChild(index int, end *task.Ending) (waitIsOver bool) {
 	l.names[index].State = end.State
-	l.notes.add(task.Note{Name: task.OutcomeNote(index), Body: end.Note})
+	l.names[index].outcomeBytes = int32(max(end.Bytes, len(end.Note)))
+	l.notes.Add(task.Note{Name: task.OutcomeNote(index), Body: end.Note})
 	for _, needed := range l.awaited[index] {
 		*needed--
 		waitIsOver = waitIsOver || *needed == 0
@@ -41,8 +46,8 @@ func (l *Ledger) RestartChildren() (forgotten []int) {
 	for i := range l.names {
 		n := &l.names[i]
 		if n.failed() && (n.Seen == 0 || int(n.Seen) == len(l.names)) {
-			n.State, n.Seen = task.None, 0
-			l.notes.add(task.Note{Name: task.OutcomeNote(i)})
+			n.State, n.Seen, n.outcomeBytes = task.None, 0, 0
+			l.notes.Add(task.Note{Name: task.OutcomeNote(i)})
 			forgotten = append(forgotten, i)
 		}
 		if n.Open() {
@@ -68,23 +73,29 @@ func (l *Ledger) MarkSeen(index int) (changed bool) {
 func (l *Ledger) rewriteChild(index int) {
 	step := l.names[index].Step
 	step.Value = []byte(l.names[index].ChildID)
-	l.notes.add(step.Note(index))
+	l.notes.Add(step.Note(index))
 }
 
-// Await begins waits for children, and saves them. It returns false instead if one of them is over, or needs
-// a child to be started again.
-func (l *Ledger) Await(waits []task.ChildWait) bool {
-	if !l.AwaitStored(waits) {
+// Await begins waits for children and for signals of some names, and saves them. It returns false instead if one of
+// them is over, or needs a child to be started again.
+func (l *Ledger) Await(waits []task.ChildWait, signals []string) bool {
+	if !l.AwaitStored(waits, signals) {
 		return false
 	}
 	if len(waits) > 0 {
-		l.notes.add(task.WaitsNote(waits))
+		l.notes.Add(task.WaitsNote(waits))
+	}
+	if len(signals) > 0 {
+		l.notes.Add(task.AwaitedSignalsNote(signals))
 	}
 	return true
 }
 
 // AwaitStored is Await for waits that are saved already.
-func (l *Ledger) AwaitStored(waits []task.ChildWait) bool {
+func (l *Ledger) AwaitStored(waits []task.ChildWait, signals []string) bool {
+	if slices.ContainsFunc(signals, l.SignalWaitIsOver) {
+		return false
+	}
 	awaited := map[int][]*int{}
 	for _, w := range waits {
 		needed := new(int)
@@ -103,12 +114,12 @@ func (l *Ledger) AwaitStored(waits []task.ChildWait) bool {
 			*needed = 1
 		}
 	}
-	l.awaited = awaited
+	l.awaited, l.inbox.awaited = awaited, signals
 	return true
 }
 
 // EndAwait ends all waits of Await.
-func (l *Ledger) EndAwait() { l.awaited = nil }
+func (l *Ledger) EndAwait() { l.awaited, l.inbox.awaited = nil, nil }
 
 // Awaited returns for how many children there are waits.
 func (l *Ledger) Awaited() int { return len(l.awaited) }

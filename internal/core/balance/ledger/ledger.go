@@ -1,5 +1,5 @@
 // Package ledger keeps what a balancer knows of the steps, sleeps and children that the handler of one task
-// has saved: all but their values and results, which are only in the store.
+// has saved, and of its signals: all but their values and results, which are only in the store.
 //
 // Each change of a Ledger adds the notes that store it to its Notes. The caller writes these with the
 // task's record, whose task.Run sums the ledger up.
@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/task"
@@ -17,8 +16,8 @@ import (
 
 // What a Ledger takes in memory beside its texts, in bytes: measured, and rounded up.
 const (
-	BaseBytes    = 900 // with the subscription to the children
-	NameBytes    = 230
+	BaseBytes    = 1000 // with the subscription to the children
+	NameBytes    = 270
 	awaitedBytes = 96
 )
 
@@ -30,6 +29,7 @@ type Ledger struct {
 	// awaited has, for each open child of a suspension, how many more outcomes each of its waits needs.
 	// It is empty unless the task is suspended.
 	awaited map[int][]*int
+	inbox   inbox
 	notes   *Notes
 }
 
@@ -40,7 +40,9 @@ type Name struct {
 	// State is the outcome of a child; None while it has none.
 	State task.State
 
-	bytes int32 // Step.Bytes, with the Value
+	bytes        int32 // Step.Bytes, with the Value
+	outcomeBytes int32 // about task.Input.Bytes of a child's outcome
+	signals      []int // the indices of those that it has taken, ascending; never changed
 }
 
 // Open reports whether the name is a child whose outcome is yet to come.
@@ -54,8 +56,11 @@ func New(notes *Notes, saves *task.Saves) *Ledger {
 	if saves != nil {
 		for i := range saves.Steps {
 			l.set(saves.Steps[i])
-			l.names[i].State = saves.Outcomes[i].State
+			if in, ended := saves.Outcomes[i]; ended {
+				l.names[i].State, l.names[i].outcomeBytes = in.State, int32(in.Bytes())
+			}
 		}
+		l.loadInbox(saves)
 	}
 	return l
 }
@@ -111,14 +116,15 @@ func (l *Ledger) Growth(steps []task.Step) (names, bytes int, _ error) {
 // Put saves a step, or replaces that of its name. It returns its index, and by how much task.Run.Bytes grows.
 func (l *Ledger) Put(step task.Step) (index, more int) {
 	index, more = l.set(step)
-	l.notes.add(step.Note(index))
+	l.take(index, &step)
+	l.notes.Add(step.Note(index))
 	return index, more
 }
 
 func (l *Ledger) set(step task.Step) (index, more int) {
 	n := Name{Step: step, bytes: int32(step.Bytes())}
-	n.Value = nil
-	if step.Kind == task.ChildStep {
+	n.Value, n.Dropped = nil, 0
+	if step.Kind.StartsTask() {
 		n.ChildID = string(step.Value)
 	}
 	index, known := l.byName[step.Name]
@@ -136,30 +142,12 @@ func (l *Ledger) set(step task.Step) (index, more int) {
 	return index, more
 }
 
-// Replay removes from saves what the handler must not get at a time of the wall clock: sleeps that are not
-// over, children to start again, and failures that no wait has returned. The indices of its Outcomes then
-// refer to the remaining Steps. saves must have the names of the ledger.
-func (l *Ledger) Replay(wall time.Time, saves *task.Saves) {
-	steps, outcomes := saves.Steps[:0], map[int]task.Input{}
-	for i, step := range saves.Steps {
-		n := &l.names[i]
-		if n.Restart || n.Kind == task.Sleep && n.Ended.After(wall) {
-			continue
-		}
-		if in, ended := saves.Outcomes[i]; ended && (n.State == task.Succeeded || n.Seen > 0) {
-			outcomes[len(steps)] = in
-		}
-		steps = append(steps, step)
-	}
-	saves.Steps, saves.Outcomes = steps, outcomes
-}
-
 // Memory returns what the ledger takes, in bytes. It accepts nil.
 func (l *Ledger) Memory() int {
 	if l == nil {
 		return 0
 	}
-	return BaseBytes + len(l.names)*NameBytes + l.texts + len(l.awaited)*awaitedBytes
+	return BaseBytes + len(l.names)*NameBytes + l.texts + len(l.awaited)*awaitedBytes + l.inbox.memory()
 }
 
 // Check verifies that run sums the ledger up, and that only open children are awaited.
@@ -174,5 +162,5 @@ func (l *Ledger) Check(run task.Run) error {
 			return fmt.Errorf("it awaits the child %q, which is not open", l.names[index].Name)
 		}
 	}
-	return nil
+	return l.inbox.check(run.Inbox)
 }

@@ -34,7 +34,7 @@ func TestAwait_ChildrenEnd_WaitIsOverWithTheLastThatItNeeds(t *testing.T) {
 		{[]task.ChildWait{{Children: []int{0, 2}}, {Children: []int{0, 1}}}, 1},
 	} {
 		l, _ := withChildren()
-		if !l.Await(c.waits) {
+		if !l.Await(c.waits, nil) {
 			t.Fatalf("%+v is over at once", c.waits)
 		}
 		for i := range c.last + 1 {
@@ -46,7 +46,7 @@ func TestAwait_ChildrenEnd_WaitIsOverWithTheLastThatItNeeds(t *testing.T) {
 			}
 		}
 		l.EndAwait()
-		if l.Await(c.waits) {
+		if l.Await(c.waits, nil) {
 			t.Errorf("%+v begins again", c.waits)
 		}
 	}
@@ -83,7 +83,7 @@ func TestGrowth_CountsNewNamesAndLargerCheckpoints(t *testing.T) {
 	}
 }
 
-func TestReplay_HidesWhatTheHandlerMustDoAgain(t *testing.T) {
+func TestPage_HidesWhatTheHandlerMustDoAgain(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	saves := &task.Saves{
 		Steps: []task.Step{
@@ -93,9 +93,10 @@ func TestReplay_HidesWhatTheHandlerMustDoAgain(t *testing.T) {
 		},
 		Outcomes: map[int]task.Input{1: {State: task.Failed}, 2: {State: task.Succeeded}},
 	}
-	New(&Notes{}, saves).Replay(now, saves)
-	if len(saves.Steps) != 2 || len(saves.Outcomes) != 1 || saves.Outcomes[1].State != task.Succeeded {
-		t.Errorf("the handler gets %+v", saves)
+	c, err := New(&Notes{}, saves).Page(Selection{}, now, 1<<20).Fill(saves.Values())
+	if err != nil || len(c.Steps) != 0 || len(c.Children) != 2 ||
+		c.Children[0].State != task.None || c.Children[1].State != task.Succeeded {
+		t.Errorf("the handler gets %+v; %v", c, err)
 	}
 }
 

@@ -43,7 +43,8 @@ func (q *Notes) Saved() bool {
 	return true
 }
 
-func (q *Notes) add(n task.Note) { q.notes = append(q.notes, n) }
+// Add queues notes of the ledger.
+func (q *Notes) Add(notes ...task.Note) { q.notes = append(q.notes, notes...) }
 
 // Untaken reports whether notes were added since the last Take.
 func (q *Notes) Untaken() bool { return len(q.notes) > q.saving }

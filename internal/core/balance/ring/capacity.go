@@ -10,22 +10,28 @@ import "reparto/internal/core/task"
 type Capacity int64
 
 // The other bits are the limit of bytes.
-const noInputs, noSaves Capacity = 1 << 62, 1 << 61
+const noInputs, noSaves, noPages Capacity = 1 << 62, 1 << 61, 1 << 60
+
+// Features are what a session knows; see the methods of Capacity.
+type Features struct{ Inputs, Saves, Pages bool }
 
 // NewCapacity returns that of a session with a limit on payloads, which may be 0, and these features.
-func NewCapacity(bytes int, inputs, saves bool) Capacity {
+func NewCapacity(bytes int, has Features) Capacity {
 	c := Capacity(bytes)
-	if !inputs {
+	if !has.Inputs {
 		c |= noInputs
 	}
-	if !saves {
+	if !has.Saves {
 		c |= noSaves
+	}
+	if !has.Pages {
+		c |= noPages
 	}
 	return c
 }
 
 // Bytes returns the limit on payloads; 0: none.
-func (c Capacity) Bytes() int { return int(c &^ noInputs &^ noSaves) }
+func (c Capacity) Bytes() int { return int(c &^ noInputs &^ noSaves &^ noPages) }
 
 // Inputs reports whether the session takes the outcomes of dependencies.
 func (c Capacity) Inputs() bool { return c&noInputs == 0 }
@@ -33,9 +39,12 @@ func (c Capacity) Inputs() bool { return c&noInputs == 0 }
 // Saves reports whether the session can continue a task that has saved steps.
 func (c Capacity) Saves() bool { return c&noSaves == 0 }
 
+// Pages reports whether the session can continue a task that is task.Task.Paged.
+func (c Capacity) Pages() bool { return c&noPages == 0 }
+
 // Knows reports whether the session has the features that a task needs.
 func (c Capacity) Knows(t *task.Task) bool {
-	return (c.Inputs() || !t.NeedsInputs()) && (c.Saves() || !t.HasSaves)
+	return (c.Inputs() || !t.NeedsInputs()) && (c.Saves() || !t.HasSaves) && (c.Pages() || !t.Paged)
 }
 
 // Accepts reports whether the session may get a task of this size.

@@ -295,8 +295,8 @@ func checkBitmap(t *testing.T, b *bitmap, set map[int]bool, from, size int) {
 
 func TestRing_BigTasksAndSuspects_GoOnlyToMembersThatTakeThem(t *testing.T) {
 	var r Ring[string]
-	r.SetFree(r.Join(named("small"), Member{Capacity: NewCapacity(8, true, true)}), true, true)
-	r.SetFree(r.Join(named("large"), Member{Capacity: NewCapacity(80, true, true)}), true, false)
+	r.SetFree(r.Join(named("small"), Member{Capacity: NewCapacity(8, Features{Inputs: true, Saves: true})}), true, true)
+	r.SetFree(r.Join(named("large"), Member{Capacity: NewCapacity(80, Features{Inputs: true, Saves: true})}), true, false)
 	r.SetFree(r.Join(named("peer"), Member{Remote: true}), true, true)
 	for _, c := range []struct {
 		size    int32

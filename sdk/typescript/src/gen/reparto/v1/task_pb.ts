@@ -969,7 +969,7 @@ export type Input = Message<"reparto.v1.Input"> & {
   /**
    * Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
    * a zero byte and its payload. A handler can thus notice that a name now stands for other content.
-   * 0: unknown, as in Saved.inputs, and for a child that an older balancer has started.
+   * 0: unknown, as for a child that an older balancer has started.
    *
    * @generated from field: fixed64 digest = 7;
    */

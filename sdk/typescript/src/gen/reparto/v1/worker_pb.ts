@@ -619,7 +619,7 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
   journalOutdated: boolean;
 
   /**
-   * The signals that the receives among `steps` have taken, oldest first.
+   * The signals that the receives among `steps` have taken, in the order of these.
    *
    * @generated from field: repeated reparto.v1.Signal signals = 20;
    */

@@ -1,0 +1,117 @@
+package task
+
+import (
+	"slices"
+	"strings"
+
+	"reparto/gen/reason"
+)
+
+// Rewind is what a retry from a name changes in a finished task: it forgets that name and all later ones. Signals
+// stay, and those that a forgotten step has taken are unread again.
+type Rewind struct {
+	// Run replaces that of the task, and Saves is what remains of its saves, without values.
+	Run   Run
+	Saves *Saves
+	// Notes must be written with the task's record.
+	Notes []Note
+}
+
+// CheckPlainRetry returns a *StepError if the task has clean-ups. They run because it has not succeeded, and undo
+// steps that a plain retry would take as done.
+func (r *Record) CheckPlainRetry() error {
+	if r.Run().CleanUps == 0 {
+		return nil
+	}
+	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
+		`name the first step to repeat, as in "client retry %s --from NAME"`, r.ID, r.ID)
+}
+
+// CleanUpIDs returns the IDs of the task's clean-ups.
+func (s *Saves) CleanUpIDs() (ids []string) {
+	for i := range s.Steps {
+		if s.Steps[i].Kind == CleanUp {
+			ids = append(ids, string(s.Steps[i].Value))
+		}
+	}
+	return ids
+}
+
+// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name. saves are all of
+// the task's; their values may have been dropped.
+func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
+	keep, err := r.indexToRewindTo(saves, name)
+	if err != nil {
+		return nil, err
+	}
+	w := &Rewind{Run: r.Run(), Saves: &Saves{
+		Steps: slices.Clone(saves.Steps[:keep]), Signals: saves.Signals, Outcomes: map[int]Input{},
+	}}
+	for i := range saves.Steps {
+		if i < keep {
+			w.keep(saves, i)
+		} else {
+			w.forget(saves, i)
+		}
+	}
+	w.Notes = append(w.Notes, WaitsNote(nil)) // it may name forgotten children
+	w.Run.Names = keep
+	w.Run.Rewinds++
+	w.Run.Journal.Outdated = w.Run.Journal.Records > 0
+	w.Run.Inbox.Unread = 0
+	for _, taker := range w.Saves.Takers() {
+		if taker < 0 {
+			w.Run.Inbox.Unread++
+		}
+	}
+	return w, nil
+}
+
+// indexToRewindTo returns how many names stay. The step whose error has ended the task was never saved, and
+// counts as the last.
+func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
+	if i := slices.IndexFunc(saves.Steps, func(s Step) bool { return s.Name == name }); i >= 0 {
+		return i, nil
+	}
+	if f := r.Outcome.Failure; f != nil && f.Step == name {
+		return len(saves.Steps), nil
+	}
+	if len(saves.Steps) == 0 {
+		return 0, StepErrorf(reason.StepNotFound,
+			"the task has saved nothing, so it has no step %.128q: retry it without a name", name)
+	}
+	const listed = 8
+	var last []string
+	for _, s := range saves.Steps[max(len(saves.Steps)-listed, 0):] {
+		last = append(last, s.Name)
+	}
+	return 0, StepErrorf(reason.StepNotFound, "the task has saved nothing under the name %.128q: "+
+		"give one of its %d names, of which the last are %s", name, len(saves.Steps), strings.Join(last, ", "))
+}
+
+func (w *Rewind) keep(saves *Saves, index int) {
+	if in, ended := saves.Outcomes[index]; ended {
+		w.Saves.Outcomes[index] = in
+	}
+	switch step := &w.Saves.Steps[index]; {
+	case step.Kind == CleanUp: // it has run, and the next end needs another
+		step.Restart = true
+		w.Notes = append(w.Notes, step.Note(index))
+	case int(step.Seen) > len(w.Saves.Steps):
+		step.Seen = int32(len(w.Saves.Steps))
+		w.Notes = append(w.Notes, step.Note(index))
+	}
+}
+
+func (w *Rewind) forget(saves *Saves, index int) {
+	step := &saves.Steps[index]
+	w.Run.Bytes -= step.Bytes()
+	w.Notes = append(w.Notes, Note{Name: stepNote(index)})
+	if step.Kind == CleanUp {
+		w.Run.CleanUps--
+	}
+	if in, ended := saves.Outcomes[index]; ended {
+		w.Run.Bytes -= OutcomeBytes(in.TaskID, in.LeastBytes())
+		w.Notes = append(w.Notes, Note{Name: OutcomeNote(index)})
+	}
+}

@@ -34,7 +34,7 @@ func newCommand() *cobra.Command {
 	}
 	group("run tasks", newSubmit(), newRun(), newEnqueue(), newWait(), newSchedule())
 	group("inspect tasks", newGet(), newList(), newTree(), newExplain(), newOutput(), newWatch())
-	group("change tasks", newAnswer(), newCancel(), newRetry(), newRunNow(), newReschedule(), newDelete())
+	group("change tasks", newAnswer(), newSend(), newCancel(), newRetry(), newRunNow(), newReschedule(), newDelete())
 	group("operate balancers", newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain())
 	group("manage tokens and storage", newToken(), newStore(), newBlobs())
 	group("move from the text protocol", newLegacy(), newCompare())

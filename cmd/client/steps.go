@@ -17,6 +17,9 @@ func taskState(t *client.TaskInfo) string {
 	if t.Manual && t.State == client.Scheduled && t.Waiting == nil {
 		return string(t.State) + " (manual)"
 	}
+	if len(t.AwaitedSignals) > 0 {
+		return string(t.State) + " (waiting)"
+	}
 	return stateOf(t.State, t.Waiting)
 }
 
@@ -24,7 +27,9 @@ func taskState(t *client.TaskInfo) string {
 func runFields(t *client.TaskInfo) (all [][2]string) {
 	if t.ParentID != "" {
 		parent := clean(t.ParentID + ", as " + t.ChildName)
-		if t.Detached {
+		if t.CleanUp {
+			parent += " (clean-up: it runs if the parent does not succeed)"
+		} else if t.Detached {
 			parent += " (detached)"
 		}
 		all = append(all, [2]string{"parent", parent})
@@ -49,14 +54,22 @@ func inStep(name string) string {
 
 // stepTry formats the step that a handler is in.
 func (c *caller) stepTry(t client.StepTry) string {
-	text := t.Name
-	if t.Number > 1 {
-		text += fmt.Sprint(", try ", t.Number)
+	if try := tryText(t.Number, t.LastError); try != "" {
+		return c.short(t.Name+", "+try, 300)
 	}
-	if t.LastError != "" {
-		text += ", after: " + t.LastError
+	return clean(t.Name)
+}
+
+// tryText describes a try of a step that is not the first.
+func tryText(number int, lastError string) string {
+	switch {
+	case lastError != "":
+		return fmt.Sprintf("try %d, after: %s", number, lastError)
+	case number > 1:
+		return fmt.Sprint("try ", number)
+	default:
+		return ""
 	}
-	return c.short(text, 300)
 }
 
 // noteFailedStep names the step of a task's failure on standard error. Programs read standard output.
@@ -67,6 +80,14 @@ func (c *caller) noteFailedStep(err error) {
 }
 
 var stepColumns = []column{{head: "STEP", least: 12}, {head: "KIND"}, {head: "ATTEMPT", rank: 2}, {head: "STARTED", rank: 1}, {head: "TOOK"}, {head: "VALUE", least: 12}}
+
+// savedValue formats the value of a step or a signal, which has the given size.
+func (c *caller) savedValue(value []byte, size int64) string {
+	if int64(len(value)) < size {
+		return count(int(size), "byte", "bytes") + ", withheld or too large to show"
+	}
+	return c.data(value, nil, false)
+}
 
 // printSteps prints the latest steps of a task.
 func (c *caller) printSteps(t *client.TaskInfo) error {
@@ -80,10 +101,16 @@ func (c *caller) printSteps(t *client.TaskInfo) error {
 		steps = steps[earlier:]
 	}
 	var rows [][]string
+	taken := map[string][]string{}
+	for _, s := range t.Signals {
+		taken[s.TakenBy] = append(taken[s.TakenBy], s.Name)
+	}
 	for _, s := range steps {
-		value := c.data(s.Value, nil, int64(len(s.Value)) < s.Size)
+		value := c.savedValue(s.Value, s.Size)
 		if s.Kind == client.KindSleep {
 			value = "until " + at(s.Ended)
+		} else if s.Kind == client.KindReceive || s.Kind == client.KindCloseInbox {
+			value = clean(takenText(taken[s.Name]))
 		}
 		rows = append(rows, []string{clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), moment(s.Started), span(s.Ended.Sub(s.Started)), value})
 	}

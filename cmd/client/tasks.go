@@ -66,11 +66,16 @@ func newRetry() *cobra.Command {
 	cmd = aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
 		defer c.noteDependents(cmd.Flags(), dependents, false)
+		if err == nil && o.From == "" {
+			defer c.noteKeptSteps(ctx, &t)
+		}
 		return c.printState(t, err)
 	})
-	cmd.Example = "  client retry order-7\n  client retry --all --reason WORKER_LOST"
+	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
-	return withAll(cmd, c, "queued again", func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
+	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
+	withoutVariables(cmd.Flags(), "from")
+	withAll(cmd, c, "queued again", func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
 		r, err := to.RetryTasks(ctx, f, all)
 		if status.Code(err) == codes.Unavailable && all.Dependents && !all.DryRun {
@@ -78,6 +83,8 @@ func newRetry() *cobra.Command {
 		}
 		return r, err
 	}, states...)
+	cmd.Args = cobra.MatchAll(checkFrom, cmd.Args)
+	return cmd
 }
 
 func newDelete() *cobra.Command {
@@ -156,6 +163,7 @@ func (c *caller) show(t client.TaskInfo) error {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
 	}
 	all = append(all, runFields(&t)...)
+	all = append(all, signalFields(&t)...)
 	all = append(all, c.graphFields(t)...)
 	add("on finish", clean(t.OnFinish.Function), t.OnFinish.Function != "")
 	add("callback", clean(t.CallbackID), t.CallbackID != "")
@@ -166,6 +174,9 @@ func (c *caller) show(t client.TaskInfo) error {
 	}
 	c.fields(all)
 	if err := c.printSteps(&t); err != nil {
+		return err
+	}
+	if err := c.printSignals(t.Signals); err != nil {
 		return err
 	}
 	if len(t.Attempts) == 0 {

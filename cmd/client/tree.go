@@ -113,6 +113,8 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 			details = fmt.Sprintf("%d%% %s", int(p.GetPercent()), p.GetMessage())
 		} else if n.State == runs.Missing {
 			details = "deleted, or you may not see it"
+		} else if n.CleanUp {
+			details = "clean-up"
 		} else if len(n.After) > 3 {
 			details = "after " + count(len(n.After), "task", "tasks")
 		} else if len(n.After) > 0 {
@@ -125,7 +127,17 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 	case runs.AttemptRow:
 		name = fmt.Sprint("attempt ", r.Number)
 	case runs.StepRow, runs.CheckpointRow, runs.SleepRow:
-		name = string(r.Kind) + " " + r.Name
+		name, details = string(r.Kind)+" "+r.Name, tryText(int(r.Try.GetTryNumber()), r.Try.GetLastError())
+	case runs.ReceiveRow, runs.CloseInboxRow:
+		name, details = string(r.Kind)+" "+r.Name, takenText(r.Signals)
+	case runs.SignalRow:
+		name = "signal " + r.Name
+	case runs.SignalsRow:
+		name = count(r.Number, "further signal", "further signals")
+	}
+	took := span(r.Length(t.now))
+	if r.Start.IsZero() && r.Kind != runs.TaskRow {
+		took = ""
 	}
 	if f := r.Failure; f != nil && (r.State != runs.Cancelled || details == "") {
 		if details = f.GetReason(); f.GetMessage() != "" {
@@ -133,7 +145,7 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		}
 		details = inStep(f.GetStep()) + details
 	}
-	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, span(r.Length(t.now)), t.bars(r.Spans), t.short(details, 100)})
+	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, took, t.bars(r.Spans), t.short(details, 100)})
 	for i, below := range r.Rows {
 		if i < len(r.Rows)-1 {
 			t.add(below, indent+"├─ ", indent+"│  ")

@@ -13,7 +13,7 @@ type runObject struct {
 	Rows       []rowObject  `json:"rows"`
 }
 
-// rowObject is a task, or one of its steps or failed attempts.
+// rowObject is a task, or one of its steps, signals or failed attempts.
 type rowObject struct {
 	Kind     runs.Kind      `json:"kind"`
 	ID       string         `json:"task_id"`
@@ -23,6 +23,11 @@ type rowObject struct {
 	State    runs.State     `json:"state"`
 	After    []string       `json:"after"`
 	Failure  *failureObject `json:"failure"`
+	// CleanUp is that of a task, Signals are the names of those that a receive has taken, and Try is the number
+	// of a step's try that runs.
+	CleanUp bool     `json:"clean_up,omitempty"`
+	Signals []string `json:"signals,omitempty"`
+	Try     int32    `json:"try_number,omitempty"`
 	runs.Period
 	Spans []runs.Span `json:"spans"`
 	Rows  []rowObject `json:"rows"`
@@ -34,7 +39,9 @@ func rowObjects(rows []*runs.Row) (all []rowObject) {
 		o := rowObject{Kind: r.Kind, Name: r.Name, Attempt: r.Number, State: r.State, Period: r.Period, Spans: r.Spans, Rows: rowObjects(r.Rows)}
 		if n := r.Node; r.Kind == runs.TaskRow {
 			o.ID, o.Function, o.Name, o.After = n.ID, n.Function, n.Name, idsOfNodes(n.After)
+			o.CleanUp = n.CleanUp
 		}
+		o.Signals, o.Try = r.Signals, r.Try.GetTryNumber()
 		if f := r.Failure; f != nil {
 			o.Failure = &failureObject{Reason: f.GetReason(), Message: f.GetMessage(), ErrorType: f.GetErrorType(), Step: f.GetStep()}
 		}

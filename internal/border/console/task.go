@@ -25,7 +25,7 @@ type taskData struct {
 	AwaitsQuestion         bool // on this page, and nothing else
 	Cause                  *causeData
 	Run                    *runData
-	// Version changes with the state, when an attempt ends, and at the first saved step.
+	// Version changes with the state, when an attempt ends, and at the first saved step, and with the unread signals.
 	Version  string
 	NoRetry  string
 	Stack    *named // a title and the stack
@@ -71,7 +71,7 @@ func (p *page) task() (any, error) {
 	}
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
-	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor)
+	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor, t.UnreadSignals)
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
@@ -88,7 +88,7 @@ func (p *page) task() (any, error) {
 	if d.Run, err = p.run(t); err != nil { // the task itself is still worth a page
 		d.Run = &runData{Incomplete: fmt.Sprintf(p.T["RunUnread"], short(status.Convert(err).Message(), 200)), Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: true}
 	}
-	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
+	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.UnreadSignals == 0 && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
 		d.Run.Timeline = nil // it has little to show yet, and a stream is cheaper than polls
 	} else {
 		p.Live, p.Polls = d.Run.open, true
@@ -156,6 +156,12 @@ func (p *page) facts(t *pb.Task) []fact {
 		all = append(all, fact{p.T["Key"], clean(t.Key), keyPath(t.Key)})
 	}
 	all = append(all, p.relatives(t)...)
+	if len(t.AwaitedSignals) > 0 {
+		all = append(all, fact{Name: p.T["AwaitedSignals"], Value: short(strings.Join(t.AwaitedSignals, ", "), 300)})
+	}
+	if t.UnreadSignals > 0 {
+		all = append(all, fact{Name: p.T["UnreadSignals"], Value: p.number(int64(t.UnreadSignals))})
+	}
 	all = append(all, fact{Name: p.T["Enqueued"], Value: moment(t.EnqueueTime)})
 	for _, when := range []struct {
 		word string
@@ -181,7 +187,9 @@ func (p *page) facts(t *pb.Task) []fact {
 
 // relatives returns the facts that name other tasks, or the principal that has answered this one.
 func (p *page) relatives(t *pb.Task) (all []fact) {
-	if t.ParentId != "" {
+	if t.CleanUp {
+		all = append(all, fact{p.T["CleanUpOf"], t.ParentId, taskPath(t.ParentId)})
+	} else if t.ParentId != "" {
 		all = append(all, fact{p.T["Parent"], t.ParentId, taskPath(t.ParentId)})
 	}
 	var children int64

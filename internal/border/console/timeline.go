@@ -42,7 +42,10 @@ var (
 		runs.ForTasks: "ForTasks", runs.ForTime: "ForTime", runs.ForWorker: "ForWorker", runs.ForAnswer: "ForAnswer", runs.ForRetry: "ForRetry",
 		runs.Suspended: "Suspended", runs.Slept: "SleepRow", runs.Working: "RUNNING", runs.Worked: "Worked", runs.Broke: "Broke",
 	}
-	rowWords = map[runs.Kind]string{runs.StepRow: "StepRow", runs.CheckpointRow: "CheckpointRow", runs.SleepRow: "SleepRow"}
+	rowWords = map[runs.Kind]string{
+		runs.StepRow: "StepRow", runs.CheckpointRow: "CheckpointRow", runs.SleepRow: "SleepRow",
+		runs.ReceiveRow: "ReceiveRow", runs.CloseInboxRow: "CloseInboxRow", runs.SignalRow: "SignalRow",
+	}
 )
 
 // timeline puts the rows of a run on one axis of time.
@@ -93,6 +96,9 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		if row.Name, row.Sub, row.Path = n.Function, cmp.Or(n.Name, n.ID), taskPath(n.ID); n == focus {
 			row.Class += " current"
 		}
+		if n.CleanUp {
+			row.Sub += " · " + p.T["CleanUp"]
+		}
 		if n.State == runs.Running {
 			row.Note = p.progress(n.Progress).Text
 		}
@@ -105,7 +111,10 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		row.Name, row.Path = fmt.Sprintf(p.T["EarlierSteps"], p.number(int64(r.Number))), p.unfoldPath(r.Fold)
 	case runs.AttemptRow:
 		row.Name = fmt.Sprint(p.T["Attempt"], " ", r.Number)
-	case runs.StepRow, runs.CheckpointRow, runs.SleepRow:
+	case runs.SignalsRow:
+		row.Name = fmt.Sprintf(p.T["FurtherSignals"], p.number(int64(r.Number)))
+	case runs.StepRow, runs.CheckpointRow, runs.SleepRow, runs.ReceiveRow, runs.CloseInboxRow, runs.SignalRow:
+		row.Note = p.stepNote(r)
 		if row.Name, row.Sub = r.Name, p.T[rowWords[r.Kind]]; len(r.Value) > 0 {
 			row.Sub += " → " + preview(r.Value)
 		}
@@ -114,6 +123,21 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		row.Class += " unfolded"
 	}
 	return row
+}
+
+// stepNote says what a receive has taken, or which try of a step runs.
+func (p *page) stepNote(r *runs.Row) string {
+	receives := r.Kind == runs.ReceiveRow || r.Kind == runs.CloseInboxRow
+	switch {
+	case r.Try.GetTryNumber() > 1:
+		return fmt.Sprintf(p.T["StepTry"], r.Try.GetTryNumber(), short(r.Try.GetLastError(), 200))
+	case receives && len(r.Signals) == 1:
+		return p.T["SignalRow"] + " " + short(r.Signals[0], 128)
+	case receives:
+		return fmt.Sprintf(p.T["TakenSignals"], p.number(int64(len(r.Signals))))
+	default:
+		return ""
+	}
 }
 
 // unfoldPath returns this page with a fold opened, or closed if it is open.

@@ -75,7 +75,8 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	code := statusOf[e.Code()]
 	switch {
 	case to.Reason == string(reason.TaskNotFinished), to.Reason == string(reason.TaskWaiting), to.Reason == string(reason.TaskFinished),
-		to.Reason == string(reason.TaskNotScheduled), to.Reason == string(reason.TaskExpiresFirst):
+		to.Reason == string(reason.TaskNotScheduled), to.Reason == string(reason.TaskExpiresFirst),
+		to.Reason == string(reason.InboxClosed), to.Reason == string(reason.InboxFull), to.Reason == string(reason.CleanUpBegun):
 		// The request is right, but too early or too late.
 		code = http.StatusConflict
 	case code == 0:

@@ -158,6 +158,25 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/signals/{name}:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: Put a signal into the inbox of a task.
+      description: The answer comes once the signal is on disk. The task need not wait for it yet.
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}, description: "What the handler asks for, such as message."}
+        - {name: Idempotency-Key, in: header, schema: {type: string}, description: The ID of the signal. A repeated request with it sends no second one.}
+      requestBody:
+        description: The value.
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}}
+      responses:
+        "200":
+          description: The signal is stored; with `existed`, it was before.
+          content:
+            application/json:
+              schema: {type: object, properties: {signal_id: {type: string}, existed: {type: boolean}}}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/retry:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:
@@ -165,6 +184,7 @@ paths:
       description: If tasks were cancelled because of it, the answer has `dependents`, with the counts `retried` and `left`.
       parameters:
         - {name: include_dependents, in: query, schema: {type: boolean}, description: "Also retry the tasks that are cancelled because of this one."}
+        - {name: from_name, in: query, schema: {type: string}, description: "The task forgets this step, sleep, receive or child, and all that it has saved after it."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}

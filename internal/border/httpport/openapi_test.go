@@ -20,7 +20,7 @@ func TestOpenAPI_Paths_AreTheRoutes(t *testing.T) {
 	for path, methods := range file.Paths {
 		for method := range methods {
 			if method != "parameters" {
-				described = append(described, strings.ToUpper(method)+" "+strings.Replace(path, "{function}", "{function...}", 1))
+				described = append(described, strings.ToUpper(method)+" "+strings.NewReplacer("{function}", "{function...}", "{name}", "{name...}").Replace(path))
 			}
 		}
 	}

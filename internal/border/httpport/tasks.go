@@ -3,6 +3,7 @@ package httpport
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -30,19 +31,20 @@ type route struct {
 func (b *Border) plain() map[string]route {
 	waits := names{query: []string{waitParameter.name}}
 	return map[string]route{
-		"POST /v1/functions/{function...}": {b.runFunction, names{headers: functionHeaders, misplaced: []string{waitParameter.name, "async", "idempotency_key"}}},
-		"GET /v1/tasks":                    {b.listTasks, names{query: append(namesOf(listParameters), "metadata"), misplaced: []string{"status"}}},
-		"GET /v1/tasks/{id}":               {b.getTask, names{query: []string{waitParameter.name, stepsParameter.name}}},
-		"GET /v1/tasks/{id}/result":        {b.getResult, waits},
-		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
-		"GET /v1/tasks/{id}/output":        {b.sendOutput, names{query: outputParameters}},
-		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
-		"POST /v1/tasks/{id}/answer":       {b.answerTask, answerNames},
-		"POST /v1/tasks/{id}/retry":        {b.retryTask, names{query: []string{dependentsParameter.name}}},
-		"POST /v1/tasks/{id}/run-now":      {b.runTaskNow, runNowNames},
-		"POST /v1/tasks/{id}/reschedule":   {b.rescheduleTask, rescheduleNames},
-		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},
-		"GET /v1/openapi.yaml":             {handle: describe},
+		"POST /v1/functions/{function...}":      {b.runFunction, names{headers: functionHeaders, misplaced: []string{waitParameter.name, "async", "idempotency_key"}}},
+		"GET /v1/tasks":                         {b.listTasks, names{query: append(namesOf(listParameters), "metadata"), misplaced: []string{"status"}}},
+		"GET /v1/tasks/{id}":                    {b.getTask, names{query: []string{waitParameter.name, stepsParameter.name}}},
+		"GET /v1/tasks/{id}/result":             {b.getResult, waits},
+		"GET /v1/tasks/{id}/events":             {handle: b.sendEvents},
+		"GET /v1/tasks/{id}/output":             {b.sendOutput, names{query: outputParameters}},
+		"POST /v1/tasks/{id}/cancel":            {handle: b.cancelTask},
+		"POST /v1/tasks/{id}/answer":            {b.answerTask, answerNames},
+		"POST /v1/tasks/{id}/retry":             {b.retryTask, retryNames},
+		"POST /v1/tasks/{id}/signals/{name...}": {b.sendSignal, signalNames},
+		"POST /v1/tasks/{id}/run-now":           {b.runTaskNow, runNowNames},
+		"POST /v1/tasks/{id}/reschedule":        {b.rescheduleTask, rescheduleNames},
+		"POST /v1/tasks/{id}/delete":            {handle: b.deleteTask},
+		"GET /v1/openapi.yaml":                  {handle: describe},
 	}
 }
 
@@ -164,13 +166,13 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 			t = whole
 		}
 	}
-	if steps && t.GetHasSaves() {
+	if steps && (t.GetHasSaves() || t.GetUnreadSignals() > 0) {
 		req := &pb.GetTaskRequest{TaskId: t.GetTaskId(), View: pb.TaskView_TASK_VIEW_FULL, Blobs: true, Steps: true}
 		resp, err := do[*pb.GetTaskResponse](r.Context(), b, r, pb.TaskService_GetTask_FullMethodName, req)
 		if err != nil {
 			return err
 		}
-		t.Steps = resp.GetTask().GetSteps()
+		t.Steps, t.Signals = resp.GetTask().GetSteps(), resp.GetTask().GetSignals()
 	}
 	return writeTask(w, http.StatusOK, t)
 }
@@ -196,10 +198,24 @@ var dependentsParameter = option[pb.RetryTaskRequest]{"include_dependents", func
 	return err
 }}
 
+var fromParameter = option[pb.RetryTaskRequest]{"from_name", func(req *pb.RetryTaskRequest, v string) error {
+	if v == "" || !utf8.ValidString(v) { // an empty one would be a plain retry
+		return errors.New("give the name of a step, sleep, receive or child, or leave the parameter out")
+	}
+	req.FromName = v
+	return nil
+}}
+
+var retryNames = names{
+	query: []string{dependentsParameter.name, fromParameter.name}, misplaced: []string{"from", "from_step"},
+}
+
 func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 	req := &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))}
-	if _, err := dependentsParameter.apply(req, r.URL.Query()[dependentsParameter.name]); err != nil {
-		return api.Invalid("query", dependentsParameter.name+": "+err.Error())
+	for _, parameter := range []option[pb.RetryTaskRequest]{dependentsParameter, fromParameter} {
+		if _, err := parameter.apply(req, r.URL.Query()[parameter.name]); err != nil {
+			return api.Invalid("query", parameter.name+": "+err.Error())
+		}
 	}
 	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, req)
 	if err != nil {

@@ -33,7 +33,11 @@ const (
 	StepRow       Kind = "step"
 	CheckpointRow Kind = "checkpoint"
 	SleepRow      Kind = "sleep"
-	StepsRow      Kind = "steps" // those of a task that have no rows
+	ReceiveRow    Kind = "receive"
+	CloseInboxRow Kind = "close-inbox"
+	SignalRow     Kind = "signal"  // one that is Unread, or for which the task is Waiting
+	SignalsRow    Kind = "signals" // the unread ones of a task that have no rows
+	StepsRow      Kind = "steps"   // those of a task that have no rows
 )
 
 // Row is one line of an outline.
@@ -41,7 +45,7 @@ type Row struct {
 	Kind Kind
 	// Node is the task that the row shows or belongs to; in a TasksRow, the most notable one.
 	Node *Node
-	// Name is that of a step. Number is that of an attempt, or how many tasks or steps are folded.
+	// Name is that of a step. Number is that of an attempt, or how many tasks, steps or signals are folded.
 	Name   string
 	Number int
 	State  State
@@ -53,6 +57,10 @@ type Row struct {
 	Failure *pb.Failure
 	// Value is that of a step of the focus, if Read got it.
 	Value []byte
+	// Signals are the names of those that a ReceiveRow or a CloseInboxRow has taken.
+	Signals []string
+	// Try is set for a StepRow that is Running.
+	Try *pb.StepTry
 	Period
 	Spans []Span
 	Rows  []*Row
@@ -152,10 +160,12 @@ func (o *outliner) task(ctx context.Context, n *Node) *Row {
 	attempts := attemptsOf(n, t)
 	n.lastSave = lastSave(n, t)
 	row := &Row{Kind: TaskRow, Node: n, State: n.State, Failure: n.Failure, Period: Period{n.Enqueued, n.Finished}, Spans: taskSpans(n, attempts)}
-	row.Rows = append(attemptRows(attempts), o.steps(n, t.GetSteps())...)
+	row.Rows = append(attemptRows(attempts), o.steps(n, t)...)
+	row.Rows = append(row.Rows, o.unreadSignals(n, t)...)
 	o.rows += 1 + len(row.Rows)
 	row.Rows = append(row.Rows, o.siblings(ctx, n.Children)...)
 	slices.SortStableFunc(row.Rows, func(a, b *Row) int { return a.Start.Compare(b.Start) })
+	row.Rows = append(row.Rows, presentRows(n, t)...)
 	return row
 }
 
@@ -181,9 +191,13 @@ func (o *outliner) details(ctx context.Context, n *Node) *pb.Task {
 // lastSteps is how many of a task's steps keep their rows if the others are folded.
 const lastSteps = 10
 
-var stepKinds = map[pb.StepKind]Kind{pb.StepKind_STEP_KIND_CHECKPOINT: CheckpointRow, pb.StepKind_STEP_KIND_SLEEP: SleepRow}
+var stepKinds = map[pb.StepKind]Kind{
+	pb.StepKind_STEP_KIND_CHECKPOINT: CheckpointRow, pb.StepKind_STEP_KIND_SLEEP: SleepRow,
+	pb.StepKind_STEP_KIND_RECEIVE: ReceiveRow, pb.StepKind_STEP_KIND_CLOSE_INBOX: CloseInboxRow,
+}
 
-func (o *outliner) steps(n *Node, steps []*pb.TaskStep) (rows []*Row) {
+func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
+	steps, waits := t.GetSteps(), waitsOf(n, t)
 	fold, shown := "steps of "+n.ID, lastSteps // no function has a space in its name
 	if o.All || len(steps) <= smallRun {
 		shown = len(steps)
@@ -192,6 +206,7 @@ func (o *outliner) steps(n *Node, steps []*pb.TaskStep) (rows []*Row) {
 	}
 	for i, s := range steps {
 		row := stepRow(n, s, o.run.now)
+		waits.complete(row)
 		switch {
 		case i >= len(steps)-shown:
 			rows = append(rows, row)

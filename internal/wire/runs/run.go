@@ -42,6 +42,8 @@ type Node struct {
 	// Failure has a shortened message, and no stack.
 	Failure  *pb.Failure
 	Progress *pb.TaskProgress
+	// CleanUp means that it runs only if its parent does not succeed.
+	CleanUp bool
 
 	Parent                      *Node
 	Children, After, Dependents []*Node
@@ -68,10 +70,10 @@ const (
 	Cancelled State = "CANCELLED"
 	Expired   State = "EXPIRED"
 
-	Waiting    State = "WAITING"    // for dependencies or children
+	Waiting    State = "WAITING"    // for dependencies, children or a signal
 	Unanswered State = "UNANSWERED" // a manual task that can be answered
 	Missing    State = "MISSING"    // deleted, or hidden from the caller
-	Unread     State = "UNREAD"     // beyond the limits of Read
+	Unread     State = "UNREAD"     // a task beyond the limits of Read, or a signal that no receive has taken
 )
 
 // urgency orders the states by how much they need attention.
@@ -92,7 +94,7 @@ func StateOf(t *pb.Task, now time.Time) State {
 	s := State(strings.TrimPrefix(t.GetState().String(), "TASK_STATE_"))
 	switch {
 	case s != Scheduled:
-	case t.GetWaiting().GetOpen() > 0:
+	case t.GetWaiting().GetOpen() > 0 || len(t.GetAwaitedSignals()) > 0:
 		return Waiting
 	case t.GetManual() && !timeOf(t.GetRunAt()).After(now):
 		return Unanswered
@@ -132,6 +134,7 @@ func (n *Node) fill(t *pb.Task, now time.Time) {
 	n.Function, n.Name, n.State, n.Progress = t.GetFunction(), t.GetChildName(), StateOf(t, now), t.GetProgress()
 	n.Enqueued, n.Started, n.Finished = timeOf(t.GetEnqueueTime()), timeOf(t.GetStartTime()), timeOf(t.GetFinishTime())
 	n.runAt, n.attempt, n.Failure = timeOf(t.GetRunAt()), t.GetAttempt(), brief(t.GetFailure())
+	n.CleanUp = t.GetCleanUp()
 	n.always, n.detached, n.manual, n.saves = t.GetAfter().GetAlways(), t.GetDetached(), t.GetManual(), t.GetHasSaves()
 }
 

@@ -1,0 +1,79 @@
+package runs
+
+import (
+	"strings"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// waits says how the waits of one task's handler have ended, by their names.
+type waits struct {
+	taken map[string][]*pb.TaskSignal
+	ended map[string]time.Time // of receives and children; zero for a child that has no outcome
+}
+
+func waitsOf(n *Node, t *pb.Task) waits {
+	w := waits{taken: map[string][]*pb.TaskSignal{}, ended: map[string]time.Time{}}
+	for _, s := range t.GetSignals() {
+		w.taken[s.GetTakenBy()] = append(w.taken[s.GetTakenBy()], s)
+	}
+	for _, s := range t.GetSteps() {
+		if s.GetKind() == pb.StepKind_STEP_KIND_RECEIVE {
+			w.ended[s.GetName()] = timeOf(s.GetEndTime())
+		}
+	}
+	for _, c := range n.Children {
+		w.ended[c.Name] = c.Finished
+	}
+	return w
+}
+
+// complete gives a receive its signals, and ends the sleep of a timeout with the wait that it limits.
+func (w waits) complete(row *Row) {
+	taken := w.taken[row.Name]
+	for _, s := range taken {
+		row.Signals = append(row.Signals, s.GetName())
+	}
+	if row.Kind == ReceiveRow && len(taken) == 1 {
+		row.Value = taken[0].GetValue()
+	}
+	i := strings.LastIndex(row.Name, "~timeout")
+	if row.Kind != SleepRow || i < 0 {
+		return
+	}
+	if end := w.ended[row.Name[:i]]; !end.IsZero() && (row.End.IsZero() || !end.After(row.End)) {
+		row.State, row.End = Succeeded, latest(row.Start, end)
+		row.Spans = []Span{{Slept, row.Period}}
+	}
+}
+
+// unreadSignals returns the rows of the signals that a task's handler has not taken.
+func (o *outliner) unreadSignals(n *Node, t *pb.Task) (rows []*Row) {
+	for _, s := range t.GetSignals() {
+		sent := timeOf(s.GetSendTime())
+		switch {
+		case s.GetTakenBy() != "":
+		case o.All || len(rows) < lastSteps:
+			row := &Row{Kind: SignalRow, Node: n, Name: s.GetName(), State: Unread, Value: s.GetValue()}
+			row.Period = Period{sent, n.Finished}
+			rows = append(rows, row)
+		case len(rows) == lastSteps:
+			rows = append(rows, &Row{Kind: SignalsRow, Node: n, Number: 1, State: Unread, Period: Period{sent, n.Finished}})
+		default:
+			rows[lastSteps].Number++
+		}
+	}
+	return rows
+}
+
+// presentRows returns the step that a task is in, and the signals for which it waits. Their starts are not known.
+func presentRows(n *Node, t *pb.Task) (rows []*Row) {
+	if try := t.GetRunningStep(); try != nil {
+		rows = append(rows, &Row{Kind: StepRow, Node: n, Name: try.GetName(), State: Running, Try: try})
+	}
+	for _, name := range t.GetAwaitedSignals() {
+		rows = append(rows, &Row{Kind: SignalRow, Node: n, Name: name, State: Waiting})
+	}
+	return rows
+}

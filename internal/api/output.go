@@ -49,6 +49,7 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		if err := keepSeeing(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
 			return err
 		}
+		selected.TakePage = o.takePage
 		o.reader, o.owner = s.backend.OpenOutput(o.id, selected), r.Owner
 		o.resumed = selected.After != output.Position{}
 		defer o.reader.Close()
@@ -168,6 +169,12 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 	for {
 		from := o.reader.Position()
 		b, ok, err := o.reader.Next(ctx)
+		if errors.Is(err, output.ErrNoPage) {
+			if err := o.awaitMemory(ctx, o.pageMemory()); err != nil {
+				return err
+			}
+			continue
+		}
 		if err != nil {
 			return o.readFailed(ctx, err)
 		}
@@ -192,10 +199,7 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		need += o.history.Bytes()
 		if o.held.Resize(need) != nil {
 			o.reader.Rewind(from)
-			if err := o.rest(ctx); err != nil {
-				return err
-			}
-			if err := pace(ctx, o.held, need); err != nil {
+			if err := o.awaitMemory(ctx, need); err != nil {
 				return err
 			}
 			continue
@@ -205,6 +209,24 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		}
 		o.queued = encoded
 	}
+}
+
+// pageMemory returns what the call needs while it reads a page from the store.
+func (o *outputStream) pageMemory() int {
+	return streamBytes + o.queued + o.history.Bytes() + output.PageMemory
+}
+
+// takePage implements output.Request.TakePage. It keeps what awaitMemory has got beyond a page.
+func (o *outputStream) takePage() bool {
+	return o.held.Bytes() >= o.pageMemory() || o.held.Resize(o.pageMemory()) == nil
+}
+
+// awaitMemory gives back the memory of earlier responses, and then waits for the given bytes.
+func (o *outputStream) awaitMemory(ctx context.Context, bytes int) error {
+	if err := o.rest(ctx); err != nil {
+		return err
+	}
+	return pace(ctx, o.held, bytes)
 }
 
 // readFailed returns the error of the call after one of a cursor.

@@ -33,10 +33,7 @@ func (o *outputStream) responseOf(b output.Batch) *pb.ReadOutputResponse {
 // readHistory finds the steps of the data before end, of which the client got some in an earlier call. A call
 // does that at most once, and only if a step begins in it.
 func (o *outputStream) readHistory(ctx context.Context, end output.Position) error {
-	if err := o.rest(ctx); err != nil {
-		return err
-	}
-	if err := pace(ctx, o.held, streamBytes+output.PageMemory); err != nil {
+	if err := o.awaitMemory(ctx, o.pageMemory()); err != nil {
 		return err
 	}
 	first := end.Attempt

@@ -82,7 +82,11 @@ type (
 	}
 )
 
-// output sends a response of ReadOutput, in one write. Each event has an ID from which the stream
+// writeBytes is the size from which events are written. A slow client keeps them in memory meanwhile, where JSON
+// takes up to six times the bytes of their items.
+const writeBytes = 16 << 10
+
+// output sends a response of ReadOutput. Each event has an ID from which the stream
 // continues with the next.
 func (s *events) output(m *pb.ReadOutputResponse) error {
 	s.begin()
@@ -115,6 +119,12 @@ func (s *events) output(m *pb.ReadOutputResponse) error {
 	}
 	for _, it := range m.GetItems() {
 		name, data := itemEvent(it)
+		if text.Len() >= writeBytes {
+			if err := s.write(text.String()); err != nil {
+				return err
+			}
+			text.Reset()
+		}
 		add(attempt+":"+strconv.FormatUint(it.GetNumber(), 10), name, data)
 	}
 	if s.seen != m.GetPosition() { // it has passed items of other kinds

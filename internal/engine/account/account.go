@@ -171,6 +171,9 @@ func (h *Holding) Resize(bytes int) error {
 	return nil
 }
 
+// Bytes returns the size.
+func (h *Holding) Bytes() int { return h.bytes }
+
 // Overdraw sets the size whatever the limit, for memory that can't be refused any more.
 func (h *Holding) Overdraw(bytes int) { h.book(bytes, true) }
 

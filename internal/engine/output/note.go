@@ -153,5 +153,5 @@ func pageOf(id, from string) task.NoteQuery {
 // pageBytes is how much of a task's output is read at a time.
 const pageBytes = 256 << 10
 
-// PageMemory is about the memory that a Reader needs for a page, in bytes. Very small items need more.
-const PageMemory = 2 * pageBytes
+// PageMemory is about the memory for a page and a copy of it, in bytes. Very small items need more.
+const PageMemory = 2 * (pageBytes + dueBytes + MaxItem)

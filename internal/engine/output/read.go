@@ -2,6 +2,7 @@ package output
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"reparto/internal/core/task"
@@ -19,7 +20,14 @@ type Request struct {
 	Kinds Kinds
 	// Follow says that the reader waits for further items.
 	Follow bool
+	// TakePage is called by Next before it reads a page from the store, and reports whether there is PageMemory
+	// for that. It is not called once the reader has reached the end, where most pages are nearly empty. It must not
+	// block. Default: there always is.
+	TakePage func() bool
 }
+
+// ErrNoPage is the error of Next if Request.TakePage has refused. Next may be called again.
+var ErrNoPage = errors.New("there is no memory for a page of output")
 
 // Batch is consecutive items of one attempt, without those of other kinds. Only the first may have Begins.
 type Batch struct {
@@ -181,8 +189,13 @@ func (r *Reader) fill(ctx context.Context) (more bool, err error) {
 		return n > 0, nil
 	}
 	r.stale = false
+	takePage := r.req.TakePage
+	if r.begun {
+		takePage = nil
+	}
 	s.mu.Unlock()
-	notes, err := s.read(ctx, pageOf(st.id, namesAfter(from)))
+	found, err := s.read(ctx, pageOf(st.id, namesAfter(from)), takePage)
+	notes := found[st.id]
 	if err == nil {
 		r.buf, err = decodeAfter(notes, from)
 	}
@@ -199,18 +212,17 @@ func (r *Reader) fill(ctx context.Context) (more bool, err error) {
 	return true, err
 }
 
-// read returns notes of one task.
-func (s *Streams) read(ctx context.Context, q task.NoteQuery) ([]task.Note, error) {
-	found, err := s.readMany(ctx, q)
-	return found[q.TaskIDs[0]], err
-}
-
-func (s *Streams) readMany(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+// read waits for its turn, and reads notes. It calls takePage, which may be nil, only then: readers that wait
+// hold no memory.
+func (s *Streams) read(ctx context.Context, q task.NoteQuery, takePage func() bool) (map[string][]task.Note, error) {
 	select {
 	case s.reads <- struct{}{}:
 		defer func() { <-s.reads }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+	if takePage != nil && !takePage() {
+		return nil, ErrNoPage
 	}
 	return s.holder.Notes(ctx, q)
 }
@@ -229,7 +241,7 @@ func (s *Streams) LatestProgress(ctx context.Context, tasks []*task.Record) (map
 	}
 	s.mu.Unlock()
 	if len(q.TaskIDs) > 0 {
-		found, err := s.readMany(ctx, q)
+		found, err := s.read(ctx, q, nil)
 		if err != nil {
 			return nil, err
 		}

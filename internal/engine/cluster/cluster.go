@@ -202,6 +202,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	}
 	running.Go(func() { c.homes.Run(ctx) })
 	running.Go(func() { c.watcher.Run(ctx) })
+	running.Go(func() { c.runFollowedOutput(ctx) })
 	running.Go(func() { c.follows.run(ctx, c.local) })
 	running.Wait()
 	defer stop(nil)

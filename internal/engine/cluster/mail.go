@@ -33,6 +33,7 @@ func (c *Cluster) serveMail() {
 	answerTask.Serve(c.mail, c.answerForPeer)
 	rescheduleTask.Serve(c.mail, c.rescheduleForPeer)
 	sendSignal.Serve(c.mail, c.signalForPeer)
+	followOutput.Serve(c.mail, c.hurryForPeer)
 	tellWorkers.Serve(c.mail, c.ranks.receive)
 	changesOf.Serve(c.mail, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 

@@ -97,6 +97,9 @@ func (s *Streams) Append(from Source, items []Item) {
 	if w.unwritten >= dueBytes && s.makeDue(st) {
 		s.holder.WriteSoon()
 	}
+	if s.isHurried(st) {
+		wake(s.urgent)
+	}
 	st.wakeReaders()
 }
 

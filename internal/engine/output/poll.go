@@ -3,6 +3,7 @@ package output
 import (
 	"context"
 	"slices"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -21,10 +22,10 @@ type polling struct {
 	remote bool
 }
 
-// poll reads the new notes of the followed tasks that other balancers hold. It reports whether any
-// stream has a reader.
-func (s *Streams) poll(ctx context.Context) bool {
-	followed, anyReader := s.followed()
+// poll reads the new notes of the followed tasks that other balancers hold. It returns the time
+// until its next call, or 0 if no stream has a reader.
+func (s *Streams) poll(ctx context.Context) time.Duration {
+	followed, foundItems := s.followed(), false
 	followed = slices.DeleteFunc(followed, func(p *polling) bool {
 		p.remote = s.holder.Elsewhere(p.st.id)
 		return !p.remote && !p.st.remote // one more query gets what the last holder wrote
@@ -41,23 +42,30 @@ func (s *Streams) poll(ctx context.Context) bool {
 		for _, p := range part {
 			if p.st.remote = p.remote; len(found[p.st.id]) > 0 {
 				s.found(p, found[p.st.id])
+				foundItems = true
 			}
 		}
 	}
-	return anyReader
+	return s.notePolled(followed, foundItems)
 }
 
 // followed returns the streams without items of their own whose followers wait. It frees what their
 // readers have had time to read.
-func (s *Streams) followed() (all []*polling, anyReader bool) {
+func (s *Streams) followed() (all []*polling) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	ages := time.Since(s.lastAged) >= Interval
+	if ages {
+		s.lastAged = time.Now()
+	}
 	for _, st := range s.tasks {
 		if st.w != nil && st.w.started {
 			continue
 		}
-		s.release(st, st.aged)
-		st.aged = st.last()
+		if ages {
+			s.release(st, st.aged)
+			st.aged = st.last()
+		}
 		var p *polling
 		for r := range st.readers {
 			if r.req.Follow && r.begun && (p == nil || r.scanned.Before(p.from)) {
@@ -69,7 +77,7 @@ func (s *Streams) followed() (all []*polling, anyReader bool) {
 			all = append(all, p)
 		}
 	}
-	return all, s.stats.Readers > 0
+	return all
 }
 
 // found passes the new notes of a task to its readers.

@@ -69,7 +69,8 @@ func (o Options) Check() error {
 }
 
 const (
-	// Interval is how often new items are written, and how often those of other balancers are read.
+	// Interval is how often new items are written, and how often those of other balancers are read,
+	// unless they are hurried.
 	Interval = 200 * time.Millisecond
 	// maxReads is how many readers read from the store at a time.
 	maxReads = 16
@@ -92,6 +93,7 @@ type Streams struct {
 	busy    chan struct{} // wakes tick: there is a writer
 	polled  chan struct{} // wakes poll: there is a follower
 	unknown chan struct{} // wakes index: unindexed is not empty
+	urgent  chan struct{} // wakes writeHurried
 	reads   chan struct{} // holds a token for each read of a reader
 	writers atomic.Int64  // len(writing), for a look without the lock
 
@@ -101,6 +103,12 @@ type Streams struct {
 	due       []*stream            // those whose writer is due, the longest first
 	unindexed []*stream
 	stats     Stats
+	lastAged  time.Time // when a poll last freed items
+
+	hurried           map[string]time.Time // the end of Hurry, by task; at most maxHurried
+	followedElsewhere []string             // see Followed; never modified
+	newlyFollowed     chan struct{}
+	lastActive        time.Time // when a poll last found an item or a new follower
 }
 
 // stream is the output of one task.
@@ -121,6 +129,7 @@ func New(h Holder, o Options) *Streams {
 	return &Streams{
 		holder: h, opt: o.WithDefaults(), tasks: map[string]*stream{}, writing: map[*stream]struct{}{},
 		busy: make(chan struct{}, 1), polled: make(chan struct{}, 1), unknown: make(chan struct{}, 1), reads: make(chan struct{}, maxReads),
+		urgent: make(chan struct{}, 1), newlyFollowed: make(chan struct{}, 1), hurried: map[string]time.Time{},
 	}
 }
 
@@ -128,27 +137,37 @@ func New(h Holder, o Options) *Streams {
 func (s *Streams) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { repeat(ctx, s.polled, Interval, func() bool { return s.poll(ctx) }) })
-	loops.Go(func() { repeat(ctx, s.unknown, 0, func() bool { return s.index(ctx) }) })
-	repeat(ctx, s.busy, Interval, s.tick)
+	loops.Go(func() { repeat(ctx, s.polled, hurriedInterval, func() time.Duration { return s.poll(ctx) }) })
+	loops.Go(func() { repeat(ctx, s.unknown, 0, func() time.Duration { return intervalIf(s.index(ctx)) }) })
+	loops.Go(func() { repeat(ctx, s.urgent, 0, s.writeHurried) })
+	repeat(ctx, s.busy, Interval, func() time.Duration { return intervalIf(s.tick()) })
 }
 
-// repeat waits for begin and then for first. It then calls step every Interval until that returns
-// false, and starts over.
-func repeat(ctx context.Context, begin <-chan struct{}, first time.Duration, step func() bool) {
+func intervalIf(again bool) time.Duration {
+	if again {
+		return Interval
+	}
+	return 0
+}
+
+// repeat waits for begin and then for first. It then calls step, which returns the time from its start
+// to the next call. If that is 0, repeat starts over.
+func repeat(ctx context.Context, begin <-chan struct{}, first time.Duration, step func() time.Duration) {
 	for {
 		select {
 		case <-begin:
 		case <-ctx.Done():
 			return
 		}
-		for next, again := time.Now().Add(first), true; again; again = step() {
+		for next, again := time.Now().Add(first), true; again; {
 			select {
 			case <-time.After(time.Until(next)):
 			case <-ctx.Done():
 				return
 			}
-			next = time.Now().Add(Interval)
+			began := time.Now()
+			pause := step()
+			next, again = began.Add(pause), pause > 0
 		}
 	}
 }

@@ -463,6 +463,88 @@ func (x *SignalSent) GetLimit() int64 {
 	return 0
 }
 
+// FollowOutput says that clients of the sender follow the output of these tasks, so that their holders write it sooner.
+type FollowOutput struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TaskIds       []string               `protobuf:"bytes,1,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowOutput) Reset() {
+	*x = FollowOutput{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowOutput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowOutput) ProtoMessage() {}
+
+func (x *FollowOutput) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowOutput.ProtoReflect.Descriptor instead.
+func (*FollowOutput) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *FollowOutput) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+// OutputFollowed answers FollowOutput.
+type OutputFollowed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputFollowed) Reset() {
+	*x = OutputFollowed{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputFollowed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputFollowed) ProtoMessage() {}
+
+func (x *OutputFollowed) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputFollowed.ProtoReflect.Descriptor instead.
+func (*OutputFollowed) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{7}
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -503,7 +585,10 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12%\n" +
 	"\x0erefusal_reason\x18\x02 \x01(\tR\rrefusalReason\x12'\n" +
 	"\x0frefusal_message\x18\x03 \x01(\tR\x0erefusalMessage\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x03R\x05limitB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\x05limit\x18\x04 \x01(\x03R\x05limit\")\n" +
+	"\fFollowOutput\x12\x19\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds\"\x10\n" +
+	"\x0eOutputFollowedB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once
@@ -517,7 +602,7 @@ func file_reparto_link_v1_mail_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_mail_proto_rawDescData
 }
 
-var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*AnswerTask)(nil),      // 0: reparto.link.v1.AnswerTask
 	(*TaskAnswered)(nil),    // 1: reparto.link.v1.TaskAnswered
@@ -525,6 +610,8 @@ var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*TaskRescheduled)(nil), // 3: reparto.link.v1.TaskRescheduled
 	(*SendSignal)(nil),      // 4: reparto.link.v1.SendSignal
 	(*SignalSent)(nil),      // 5: reparto.link.v1.SignalSent
+	(*FollowOutput)(nil),    // 6: reparto.link.v1.FollowOutput
+	(*OutputFollowed)(nil),  // 7: reparto.link.v1.OutputFollowed
 }
 var file_reparto_link_v1_mail_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -545,7 +632,7 @@ func file_reparto_link_v1_mail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_mail_proto_rawDesc), len(file_reparto_link_v1_mail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

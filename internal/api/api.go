@@ -49,14 +49,15 @@ type shared struct {
 type Tasks struct {
 	pb.UnimplementedTaskServiceServer
 	*shared
-	backend  TaskBackend
-	blobs    *Payloads
-	admin    *Admin
-	seal     pageSeal
-	enqueues enqueues
-	toHomes  enqueues      // the part with tasks for other balancers
-	calls    sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
-	scans    chan struct{} // holds a token for each watch that searches the store
+	backend   TaskBackend
+	blobs     *Payloads
+	admin     *Admin
+	seal      pageSeal
+	enqueues  enqueues
+	toHomes   enqueues      // the part with tasks for other balancers
+	calls     sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
+	scans     chan struct{} // holds a token for each watch that searches the store
+	taskReads chan struct{} // holds a token for each reader of output that reads its task
 }
 
 // Admin implements AdminService.
@@ -98,6 +99,7 @@ func New(b Backend, o Options) *Services {
 		Payloads:  &Payloads{shared: all, backend: b, copies: make(chan struct{}, maxCopies)},
 	}
 	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, admin: s.Admin, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
+	s.Tasks.taskReads = make(chan struct{}, maxTaskReads)
 	s.Tasks.seal.store = b
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.serveOthers()

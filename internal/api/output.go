@@ -39,7 +39,10 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		if req.GetFollow() {
 			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}, Existing: true})()
 		}
-		r, err := seen(ctx, s.backend, o.id)
+		r, err := o.readTask(ctx)
+		if err == nil && !seesTask(admission.From(ctx), r) {
+			err = dispatch.ErrTaskNotFound
+		}
 		if err != nil {
 			return failed(ctx, s.log.log, err)
 		}
@@ -137,6 +140,8 @@ type outputStream struct {
 	// history has the steps of the client's data. While resumed is set, it lacks those from before this call.
 	history output.History
 	resumed bool
+	// resultLeftOut is the size of the result that readTask has last left out; 0: none.
+	resultLeftOut int
 }
 
 // run sends the output. r is the task's present state.
@@ -269,7 +274,7 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 		if r := o.changed.latest.Swap(nil); r != nil && r.State != task.None && !r.State.Terminal() && r.Owner == o.owner {
 			return r, nil
 		}
-		r, err := o.s.backend.Task(ctx, o.id) // it may have been retried since
+		r, err := o.readTask(ctx)             // it may have been retried since
 		if err == nil && r.Owner != o.owner { // or deleted, and its ID used again
 			err = dispatch.ErrTaskNotFound
 		}
@@ -279,26 +284,6 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 		return r, nil
 	}
 	return nil, nil
-}
-
-func (o *outputStream) sendOutcome(ctx context.Context, r *task.Record) error {
-	if r.HasOutput { // a deletion during the read would have cut it short
-		now, err := o.s.backend.Task(ctx, o.id)
-		if err == nil && (now.Owner != r.Owner || now.Fingerprint != r.Fingerprint) { // its ID is used again
-			err = dispatch.ErrTaskNotFound
-		}
-		if err != nil {
-			return failed(ctx, o.s.log.log, err)
-		}
-	}
-	t, err := o.s.withResult(ctx, r)
-	if err == nil {
-		err = pace(ctx, o.held, streamBytes+resultBytes(t))
-	}
-	if err != nil {
-		return err
-	}
-	return o.put(&pb.ReadOutputResponse{Task: t})
 }
 
 func (o *outputStream) put(m *pb.ReadOutputResponse) error {

@@ -10,7 +10,7 @@ import (
 // restarts reports whether the attempt after the given one begins anew, and not after saved steps.
 func (o *outputStream) restarts(ctx context.Context, attempt int) (bool, error) {
 	if o.firstSave == 0 && o.attempt <= attempt { // its items have come before the change of the task
-		r, err := o.s.backend.Task(ctx, o.id)
+		r, err := o.readTask(ctx)
 		if err != nil {
 			return false, err
 		}

@@ -309,3 +309,22 @@ func sharing(t testing.TB, n int, o Options) (all []*linked) {
 	}
 	return all
 }
+
+func TestOutput_LargeResult_EndsTheStreamWhole(t *testing.T) {
+	for _, items := range []uint64{0, 1} {
+		inSimulation(t, Options{}, func(s *outputScene) {
+			want, a := strings.Repeat("r", 100_000), s.w.Task
+			result := &pb.TaskResult{TaskId: "t", Attempt: a.GetAttempt(), Token: a.GetToken(), OutputItems: items, Result: []byte(want)}
+			s.w.Frame(&pb.WorkRequest{TaskResults: []*pb.TaskResult{result}})
+			req := &pb.ReadOutputRequest{TaskId: "t", Follow: true}
+			stream, err := pb.NewTaskServiceClient(s.door.conn).ReadOutput(s.Context(), req)
+			var m *pb.ReadOutputResponse
+			for err == nil && m.GetTask() == nil {
+				m, err = stream.Recv()
+			}
+			if got := m.GetTask().GetResult(); string(got) != want {
+				s.Errorf("the result has %d bytes, %v", len(got), err)
+			}
+		})
+	}
+}

@@ -170,6 +170,9 @@ func (r *Reader) batch() (b Batch) {
 			b.Items, bytes = append(b.Items, *it), bytes+len(it.Body)
 		}
 	}
+	if len(r.buf) == 0 {
+		r.buf = nil // an empty slice would keep its page in memory while the reader waits
+	}
 	return b
 }
 

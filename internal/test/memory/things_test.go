@@ -210,6 +210,7 @@ func (b *balancer) slowReaders() error {
 			out.Items = append(out.Items, &pb.OutputItem{Number: r.OutputItems, Content: &pb.OutputItem_Data{Data: make([]byte, 10_000)}})
 		}
 		reply.Output = []*pb.Output{out}
+		r.Result = make([]byte, 1<<20) // no reader may keep it while it waits
 	})
 	return b.readers(500, 2)
 }

@@ -94,6 +94,7 @@ func (f *runFlags) afterData(p *outputPrinter, out client.Outcome, err error) er
 	switch result := strings.TrimSuffix(string(out.Result), "\n"); {
 	case isOutcome(err):
 		f.notef("ERROR: %s", clean(err.Error()))
+		f.noteFailedStep(err)
 		return cli.Exit(cli.Failed, nil)
 	case hasReason(err, reason.ResultIsBlob):
 		f.notef("the result is in the blob store; %s", whole)

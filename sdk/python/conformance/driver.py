@@ -14,9 +14,14 @@ from typing import Any, Callable
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from calls import Calls, TryError
+
 import reparto
 
 Op = dict[str, Any]
+
+FEATURES = ["steps", "journal", "manual", "reschedule", "timeouts", "tries", "step-names"]
+FEATURES += ["pages", "clean-up", "signals", "questions"]
 
 releases: dict[str, Callable[[], object]] = {}
 
@@ -78,8 +83,8 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             if order.get("hang"):
                 await released.wait()
         case "run":
-            children: dict[str, reparto.Child[str]] = {}
-            return ",".join([await attempt_call(ctx, call, children) for call in order["calls"]])
+            calls = Calls(ctx, released, lambda name: emit("step", task=ctx.task_id, text=name))
+            return await calls.make_all(order["calls"])
         case "caused":
             raise RuntimeError(message) from OSError(order["value"])
         case "fail":
@@ -117,50 +122,11 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
     return str(order.get("value", ""))
 
 
-async def attempt_call(
-    ctx: reparto.Context, call: Op, children: dict[str, reparto.Child[str]]
-) -> str:
-    try:
-        return await make_call(ctx, call, children)
-    except (Exception, asyncio.CancelledError, reparto.Suspended):
-        if call.get("swallow"):
-            return "swallowed"
-        raise
-
-
-async def make_call(ctx: reparto.Context, call: Op, children: dict[str, reparto.Child[str]]) -> str:
-    name, value = call.get("name", ""), str(call.get("value", ""))
-
-    def step() -> str:
-        emit("step", task=ctx.task_id, text=name)
-        if "reason" in call:
-            raise reparto.Fail("the step has failed", reason=call["reason"])
-        return value
-
-    match call["do"]:
-        case "step":
-            return await ctx.step(name, step)
-        case "checkpoint":
-            await ctx.checkpoint(name, value)
-        case "saved":
-            return ctx.saved(name, "-", returns=str)
-        case "sleep":
-            await ctx.sleep_durably(name, call.get("after_ms", 0) / 1000)
-        case "start":
-            children[name] = await ctx.start(name, "exam.child", value, returns=str)
-            return children[name].id
-        case "result":
-            return await children[name].result()
-        case "wait_any":
-            return (await ctx.wait_any(name, children.values())).id
-    return "-"
-
-
 def run_worker(start: Op) -> None:
     settings = options(start, "id", "slots", "prefetch", "drain_timeout", "stall_timeout")
     worker = reparto.Worker(start["balancer"], **settings, **credentials(start))
     for function in start["functions"]:
-        worker.task(function)(handle)
+        worker.task(function, retry_on=TryError)(handle)
 
     def apply(op: Op) -> None:
         if op["op"] == "stop":
@@ -182,6 +148,7 @@ async def read_output(client: reparto.Client, op: Op) -> Op:
         if item.kind != "marker":
             fields = {name: getattr(item, name) for name in ("position", "kind", "text")}
             fields |= {"restarted": item.restarted, "skipped": item.skipped}
+            fields |= {"step": item.step, "restarted_step": item.restarted_step}
             percent = item.progress.percent if item.progress else 0
             emit("item", call=op["call"], n=percent, **fields)
     return {}
@@ -195,6 +162,12 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "answer":
         reason = op.get("reason") or None
         await client.answer(op["id"], None if reason else op.get("payload"), fail=reason)
+        return {}
+    if op["op"] == "send":
+        await client.send(op["id"], op["signal"], op.get("payload"), id=op.get("signal_id", ""))
+        return {}
+    if op["op"] == "retry":
+        await client.retry(op["id"], from_name=op.get("from"))
         return {}
     if op["op"] == "reschedule":
         await client.reschedule(op["id"], **options(op, "delay"))
@@ -258,7 +231,7 @@ async def run_client(connect: Op) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig()
-    emit("hello", sdk="Python", features=["steps", "journal", "manual", "reschedule"])
+    emit("hello", sdk="Python", features=FEATURES)
     match json.loads(sys.stdin.readline() or "{}"):
         case {"op": "start"} as first:
             run_worker(first)

@@ -28,14 +28,17 @@ from ._errors import (
     BatchRefused,
     Code,
     Fail,
+    InvalidSignal,
     NoVerdict,
     ProcessDied,
     RepartoError,
     Retry,
     Snooze,
+    StepTimeout,
     Suspended,
     TaskFailed,
     TaskFateUnknown,
+    WaitTimeout,
     WorkerError,
 )
 from ._filters import TaskFilter
@@ -43,7 +46,17 @@ from ._function import Function, TaskId
 from ._function_limits import Limits, Rate
 from ._graphs import Step
 from ._hooks import Next, PlainNext
-from ._info import Attempt, NoRetry, Progress, RetriedDependents, State, StepInfo, TaskInfo
+from ._info import (
+    Attempt,
+    NoRetry,
+    Progress,
+    RetriedDependents,
+    RunningStep,
+    SignalInfo,
+    State,
+    StepInfo,
+    TaskInfo,
+)
 from ._inputs import Input
 from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import (
@@ -55,6 +68,7 @@ from ._outbox import (
     outbox_map_join,
     outbox_row,
     outbox_schema,
+    outbox_signal,
 )
 from ._outgoing import OutgoingTask
 from ._output_items import OutputItem
@@ -64,6 +78,8 @@ from ._schedule_info import ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
 from ._schedules import Schedules
 from ._services import Services
 from ._steps.children import Child, ChildFailed, ChildOptions
+from ._steps.inbox import Signal
+from ._steps.retries import StepOptions
 from ._sync import SyncClient
 from ._sync_schedules import SyncSchedules
 from ._time import Duration
@@ -95,6 +111,7 @@ __all__ = [
     "FailureReasons",
     "Function",
     "Input",
+    "InvalidSignal",
     "Limits",
     "Next",
     "NoRetry",
@@ -113,15 +130,20 @@ __all__ = [
     "RepartoError",
     "RetriedDependents",
     "Retry",
+    "RunningStep",
     "ScheduleInfo",
     "ScheduleOptions",
     "ScheduleRun",
     "Schedules",
     "Services",
+    "Signal",
+    "SignalInfo",
     "Snooze",
     "State",
     "Step",
     "StepInfo",
+    "StepOptions",
+    "StepTimeout",
     "SubmitOptions",
     "Suspended",
     "SyncClient",
@@ -134,6 +156,7 @@ __all__ = [
     "TaskInfo",
     "TaskOptions",
     "Timing",
+    "WaitTimeout",
     "Worker",
     "WorkerError",
     "current_context",
@@ -141,4 +164,5 @@ __all__ = [
     "outbox_map_join",
     "outbox_row",
     "outbox_schema",
+    "outbox_signal",
 ]

@@ -80,6 +80,14 @@ def decoder(kind: Any) -> Callable[[bytes], Any]:
     return _checked_decoder(kind, isinstance(kind, type) or repr(kind))
 
 
+def needs_json(kind: Any) -> bool:
+    """Report whether the decoder for an annotation or a Codec takes nothing but JSON."""
+    if hasattr(kind, "loads") or hasattr(_json.unwrap(kind), "FromString") or is_file(kind):
+        return False
+    members = set(_members(kind)) - {type(None)}
+    return bool(members) and not members & {Any, object} and not any(map(_is_raw, members))
+
+
 @functools.lru_cache(maxsize=1024)
 def _checked_decoder(annotation: Any, spelling: object) -> Callable[[bytes], Any]:
     """`spelling` is for the cache: unions are equal whatever the order of their members."""

@@ -8,7 +8,7 @@ import functools
 import hashlib
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any, Awaitable, Callable, Generator, Protocol, TypeVar
@@ -21,6 +21,7 @@ from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
 from ._standing import Standing
+from ._steps import pages
 from ._steps.calls import _Steps
 from ._steps.host import Host, Observer
 from ._steps.journal import LastRecord
@@ -29,6 +30,7 @@ from ._steps.saves import TOO_OLD, Answer
 from ._sync import SyncClient
 from ._text import clip, quote
 from .v1 import worker_pb2 as pb
+from .v1.task_pb2 import OutputItem
 
 T = TypeVar("T")
 
@@ -46,6 +48,10 @@ class Sink(Protocol):
     knows_saves: bool
     #: It also keeps journals.
     knows_journals: bool
+    #: As `Ack.features`.
+    features: Collection[str]
+    #: It is a fake, in which the short pauses between the tries of a step take no time.
+    skips_pauses: bool
 
     def contact(self, ctx: Context) -> Answer | None:
         """Return None if a step may begin, or else an answer that comes once it may."""
@@ -53,8 +59,8 @@ class Sink(Protocol):
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         """Send a save, after the output so far."""
 
-    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
-        """Take an item, or return a future that is done once it has been taken."""
+    def emit(self, ctx: Context, item: OutputItem) -> Future[None] | None:
+        """Take an item of data, or return a future that is done once it has been taken."""
 
     def log(self, ctx: Context, line: str) -> None:
         """Take a line, or drop it."""
@@ -86,9 +92,10 @@ def current_context() -> Context | None:
 class Context(_Steps):
     """One attempt at a task. A handler gets it as its first argument; any thread may use it.
 
-    The handler of an enqueued task can save values with `step`, `start` children, and wait for them
-    or `sleep_durably`. After a wait or a crash it runs again from the top, and these calls return
-    what is saved under their names. So put effects and changing values inside steps.
+    The handler of an enqueued task can save values with `step`, `start` children and wait for them,
+    `receive` signals, or `sleep_durably`. After a wait or a crash it runs again from the top, and
+    these calls return what is saved under their names. So put effects and changing values inside
+    steps.
 
     In an `async def`, await these calls; in a plain `def` they block. They may run concurrently. A
     wait raises `Suspended` once no step runs, which also ends what other branches do outside steps.
@@ -114,6 +121,8 @@ class Context(_Steps):
         "_run",
         "_observer",
         "_uploaded",
+        "_traceparent",
+        "_relayed_step",
     )
 
     def __init__(
@@ -142,6 +151,8 @@ class Context(_Steps):
         self._interruptible = False  # its asyncio task has begun, and no thread runs its handler
         self._wakeup: threading.Event | None = None
         self._uploaded: tuple[bytes, str] | None = None  # a result and its reference; see Executor
+        self._traceparent = ""  # of its span, if that begins a trace
+        self._relayed_step: pb.RunningStep | None = None  # if a child process runs its handler
         # For gRPC methods.
         self._on_cancel: Callable[[], None] | None = None
         self._result_metadata: dict[str, str] | None = None
@@ -257,9 +268,12 @@ class Context(_Steps):
         """Raise `asyncio.CancelledError` if the handler should stop.
 
         Call it now and then in a plain `def`. An `async def` gets that error at its next `await`.
+        In the function of a step, it also raises once that step has timed out.
         """
         if reason := self.cancel_reason:
             raise asyncio.CancelledError(reason)
+        if self._run:
+            self._run.tries.raise_if_abandoned()
 
     def sleep(self, seconds: float) -> None:
         """Block like `time.sleep`, but raise `asyncio.CancelledError` once the task is cancelled.
@@ -290,6 +304,7 @@ class Context(_Steps):
 
         The value is encoded like a result. The call waits while the balancer has not stored
         256 KiB of the task's output. It does nothing for a submitted task, which has no output.
+        If a step runs again, readers learn that its earlier data is void.
 
         Raises:
             ValueError: The value has more than 16 KiB.
@@ -304,7 +319,13 @@ class Context(_Steps):
                 "emit it in parts"
             )
         self.raise_if_cancelled()
-        if self._sink and (taken := self._sink.emit(self, data)):
+        item = OutputItem(data=data)
+        if step := self._run and self._run.tries.innermost():
+            item.step, item.begins = step.name, not step.has_output
+            step.has_output = True
+        if self._sink and (taken := self._sink.emit(self, item)):
+            if step and item.begins:
+                taken.add_done_callback(step.note_first_item)
             if asyncio._get_running_loop():
                 return asyncio.wrap_future(taken)
             try:
@@ -347,9 +368,11 @@ class Context(_Steps):
     def _host(self, sink: Sink) -> Host:
         return Host(
             function=self.function,
-            send=functools.partial(sink.save, self),
+            send=functools.partial(self._save, sink),
             contact=functools.partial(sink.contact, self),
             knows_journals=sink.knows_journals,
+            features=sink.features,
+            skips_pauses=sink.skips_pauses,
             main=self._task,
             owns=lambda variables: variables.get(current) is self,
             began=self._received,
@@ -357,6 +380,24 @@ class Context(_Steps):
             tracing=self._clients.tracing if self._clients else None,
             observer=self._observer,
         )
+
+    def _save(self, sink: Sink, save: pb.Save) -> Answer:
+        if self._traceparent and not (save.page or save.journal):
+            save.traceparent = self._traceparent
+        return sink.save(self, save)
+
+    async def _prepare(self) -> None:
+        """Fetch the pages of the assignment. Raise Snooze if the handler must not run."""
+        assert self._sink
+        await pages.complete(self._assignment, functools.partial(self._sink.save, self))
+        if self._assignment.journal_outdated:
+            self._durable().course.revise()
+
+    def _running_step(self) -> pb.RunningStep | None:
+        return self._run.tries.report() if self._run else self._relayed_step
+
+    def _failed_step(self, error: BaseException) -> str:
+        return clip(self._run.course.blame(error), 128) if self._run else ""
 
     def _suspension(self) -> list[pb.Suspend]:
         """Return what the task waits for, if its handler is suspended."""
@@ -383,7 +424,8 @@ class Context(_Steps):
     def _tries(self) -> int:
         """Return the number of this attempt, without those that may have ended in a wait."""
         task = self._assignment
-        waits = sum(step.slept for step in task.steps) + sum(bool(i.name) for i in task.inputs)
+        waits = sum(step.slept or step.received for step in task.steps)
+        waits += sum(bool(each.name) for each in task.inputs)
         return max(1, self.attempt - int(waits))
 
     def _cancel(self, reason: str) -> None:

@@ -48,6 +48,7 @@ class TaskFailed(RepartoError):
         attempt: The number of the last attempt, from 1.
         worker_id: The worker of that attempt, if any.
         error_type: The class of what the handler raised, such as "KeyError"; it may be empty.
+        step: The name of the handler's step or other call whose error this is; it may be empty.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class TaskFailed(RepartoError):
         attempt: int = 0,
         worker_id: str = "",
         error_type: str = "",
+        step: str = "",
     ) -> None:
         super().__init__(reason, message)
         self.reason = reason
@@ -66,6 +68,7 @@ class TaskFailed(RepartoError):
         self.attempt = attempt
         self.worker_id = worker_id
         self.error_type = error_type
+        self.step = step
 
     def __str__(self) -> str:
         return f"task {self.task_id} failed: {self.reason}: {self.message}"
@@ -158,6 +161,38 @@ class Fail(Exception):
     def __init__(self, message: str = "", *, reason: str = "HANDLER_ERROR") -> None:
         super().__init__(message)
         self.reason = reason
+
+
+class WaitTimeout(Fail):
+    """The `timeout` of a wait has passed. The children that it has waited for continue.
+
+    Once the handler has acted on it, later passes get it too. Unless the handler catches it, the
+    task fails with WAIT_TIMEOUT.
+    """
+
+    def __init__(self, message: str = "") -> None:
+        super().__init__(message, reason="WAIT_TIMEOUT")
+
+
+class StepTimeout(Fail):
+    """The last try of a step has reached its `timeout`.
+
+    Unless the handler catches it, the task fails with STEP_TIMEOUT. Name this class in the task's
+    `retry_on` to ask for another attempt.
+    """
+
+    def __init__(self, message: str = "") -> None:
+        super().__init__(message, reason="STEP_TIMEOUT")
+
+
+class InvalidSignal(Fail):
+    """The value of a signal is not of the wanted type. The signal is taken all the same.
+
+    Unless the handler catches it, the task fails with STEP_VALUE_INVALID.
+    """
+
+    def __init__(self, message: str = "") -> None:
+        super().__init__(message, reason="STEP_VALUE_INVALID")
 
 
 @_keywords.checked

@@ -69,6 +69,8 @@ class Executor:
         with contextlib.ExitStack() as cleanup:
             if self._settings.tracing:
                 cleanup.enter_context(self._settings.tracing.process(ctx, self._settings.id))
+                if "traceparent" not in ctx._assignment.metadata:
+                    ctx._traceparent = self._settings.tracing.traceparent()
             if ctx._assignment.HasField("payload_download"):
                 payload = await self._download(handler, ctx)
             else:

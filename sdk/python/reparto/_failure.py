@@ -6,7 +6,7 @@ import traceback
 from collections.abc import Iterator
 
 from ._context import Context
-from ._errors import Fail, ProcessDied, Retry, Snooze, Suspended
+from ._errors import Fail, ProcessDied, Retry, Snooze, StepTimeout, Suspended
 from ._exits import from_signal
 from ._handler import Handler
 from ._stack import stack_of, user_frames
@@ -61,6 +61,10 @@ def failure_of(
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
         return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
     errors = [Fail(reason="DEPENDENCY_FAILED") if isinstance(e, ChildFailed) else e for e in errors]
+    if handler:
+        retried = (e for e in errors if isinstance(e, StepTimeout) and handler.policy.matches(e))
+        retries = {id(each): Retry(reason=each.reason) for each in retried}
+        errors = [retries.get(id(each), each) for each in errors]
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
     if not unexpected or handler and all(map(handler.policy.matches, unexpected)):
         failure = _intended(
@@ -75,7 +79,7 @@ def failure_of(
     if unexpected and not quiet:
         outlook = "" if ends_task(failure, ctx) else f" in attempt {ctx.attempt}; retry requested"
         log_error(error, FAILED + outlook, ctx.task_id, ctx.function)
-    failure.message = describe(error)
+    failure.message, failure.step = describe(error), ctx._failed_step(error)
     if causes := unexpected or [each.__cause__ for each in errors if each.__cause__ is not None]:
         failure.error_type = clip(_name(causes[0]), 128)
     if not isinstance(error, StatusFailure):

@@ -27,6 +27,8 @@ _OPTIONS = {
     "manual": "manual tasks",
     "output": "the output of tasks",
     "reschedule": "a new time for a task",
+    "retry-from": "the option from_name",
+    "signals": "signals",
     "steps": "the conditions parent_id and no_parent",
     "task-filters": "conditions other than state and function",
     "task-order": "an order by time",
@@ -53,6 +55,8 @@ def needed_by_request(request: object) -> tuple[str, ...]:
         return needed_by(request.schedule.task) + (("keep-paused",) if request.keep_paused else ())
     used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}
     used["reschedule"] = isinstance(request, (pb.RescheduleTaskRequest, pb.RescheduleTasksRequest))
+    used["signals"] = isinstance(request, pb.SendSignalRequest)
+    used["retry-from"] = isinstance(request, pb.RetryTaskRequest) and request.from_name
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
         used["error-types"] = conditions.error_type

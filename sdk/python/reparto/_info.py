@@ -17,6 +17,8 @@ _STEP_KINDS = {
     pb.STEP_KIND_STEP: "step",
     pb.STEP_KIND_CHECKPOINT: "checkpoint",
     pb.STEP_KIND_SLEEP: "sleep",
+    pb.STEP_KIND_RECEIVE: "receive",
+    pb.STEP_KIND_CLOSE_INBOX: "close_inbox",
 }
 
 
@@ -64,7 +66,7 @@ class Attempt:
     """One assignment of a task to a worker. `reason` and `message` say why it has no result.
 
     `stack` is where its handler has failed. Only `Client.get` reports it. `answered_by` is the
-    principal that has answered a manual task.
+    principal that has answered a manual task. `step` is the call whose error has ended it.
     """
 
     number: int
@@ -76,11 +78,12 @@ class Attempt:
     stack: str = ""
     error_type: str = ""
     answered_by: str = ""
+    step: str = ""
 
 
 @dataclass(frozen=True)
 class StepInfo:
-    """A step, a checkpoint or a sleep of a task.
+    """A step, a checkpoint, a sleep or a receive of a task.
 
     Attributes:
         attempt: The attempt that has saved it.
@@ -90,12 +93,40 @@ class StepInfo:
     """
 
     name: str
-    kind: Literal["step", "checkpoint", "sleep", "unknown"]
+    kind: Literal["step", "checkpoint", "sleep", "receive", "close_inbox", "unknown"]
     attempt: int
     started_at: datetime | None
     ended_at: datetime | None
     size: int
     value: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class SignalInfo:
+    """A signal in the inbox of a task.
+
+    Attributes:
+        sent_by: The sender's principal; empty if callers are not identified.
+        taken_by: The name under which the handler has taken it; empty if it is unread.
+        size, value: As in `StepInfo`.
+    """
+
+    name: str
+    id: str
+    sent_at: datetime | None
+    sent_by: str
+    taken_by: str
+    size: int
+    value: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class RunningStep:
+    """A step that has not ended, with the number of its try, and the error of the try before."""
+
+    name: str
+    try_number: int
+    last_error: str = ""
 
 
 @dataclass(frozen=True)
@@ -143,6 +174,12 @@ class TaskInfo:
         attempt, started_at: The number of the last attempt, and when that began.
         payload_preview: The first 128 bytes. Only from `Client.list` with `previews=True`.
         dependents: Only from `Client.retry`, if tasks were cancelled because of this one.
+        signals: Those that were sent to it, oldest first. Only from `Client.get` with `steps=True`.
+        unread_signals: How many of them its handler has not taken.
+        awaited_signals: The names of the signals for which it waits. Only from `Client.get`.
+        clean_up: It comes from `Context.on_abort`.
+        running_step: The step that its handler has been in for a while. Only from `Client.get`.
+        failed_step: The name of the step or other call whose error has failed it, if any.
     """
 
     id: str
@@ -180,6 +217,12 @@ class TaskInfo:
     started_at: datetime | None = None
     payload_preview: bytes = field(default=b"", repr=False)
     dependents: RetriedDependents | None = field(default=None, compare=False)
+    signals: tuple[SignalInfo, ...] = ()
+    unread_signals: int = 0
+    awaited_signals: tuple[str, ...] = ()
+    clean_up: bool = False
+    running_step: RunningStep | None = None
+    failed_step: str = ""
 
     @property
     def done(self) -> bool:
@@ -232,6 +275,12 @@ def info_of(task: pb.Task) -> TaskInfo:
         attempt=task.attempt,
         started_at=time_of(task.start_time),
         payload_preview=task.payload_preview,
+        signals=tuple(map(_signal, task.signals)),
+        unread_signals=task.unread_signals,
+        awaited_signals=tuple(task.awaited_signals),
+        clean_up=task.clean_up,
+        running_step=running_step_of(task.running_step),
+        failed_step=task.failure.step,
     )
 
 
@@ -240,7 +289,9 @@ def error_of(task: pb.Task) -> TaskFailed | NoVerdict | None:
     if state is State.FAILED:
         last = task.attempts[-1] if task.attempts else pb.Attempt()
         where = task.task_id, last.attempt, last.worker_id
-        return TaskFailed(task.failure.reason, message, *where, task.failure.error_type)
+        return TaskFailed(
+            task.failure.reason, message, *where, task.failure.error_type, task.failure.step
+        )
     if state is State.CANCELLED:
         message = message or "the task was cancelled"
         reason = task.failure.reason or "TASK_CANCELLED"
@@ -264,19 +315,30 @@ def result_of(task: pb.Task, returns: Any) -> Any:
 def failure_in(outcome: pb.StreamOutcome | pb.SubmitResponse) -> TaskFailed:
     reason, message = outcome.failure.reason, outcome.failure.message
     where = outcome.task_id, outcome.attempt, outcome.worker_id
-    return TaskFailed(reason, message, *where, outcome.failure.error_type)
+    return TaskFailed(reason, message, *where, outcome.failure.error_type, outcome.failure.step)
 
 
 def _attempt(attempt: pb.Attempt) -> Attempt:
     times, failure = (time_of(attempt.start_time), time_of(attempt.end_time)), attempt.failure
     why = failure.reason, failure.message, failure.stack, failure.error_type
-    return Attempt(attempt.attempt, attempt.worker_id, *times, *why, attempt.answered_by)
+    return Attempt(
+        attempt.attempt, attempt.worker_id, *times, *why, attempt.answered_by, failure.step
+    )
 
 
 def _step(step: pb.TaskStep) -> StepInfo:
     kind: Any = _STEP_KINDS.get(step.kind, "unknown")
     times = time_of(step.start_time), time_of(step.end_time)
     return StepInfo(step.name, kind, step.attempt, *times, step.value_bytes, step.value)
+
+
+def _signal(signal: pb.TaskSignal) -> SignalInfo:
+    history = time_of(signal.send_time), signal.sent_by, signal.taken_by
+    return SignalInfo(signal.name, signal.signal_id, *history, signal.value_bytes, signal.value)
+
+
+def running_step_of(step: pb.StepTry) -> RunningStep | None:
+    return RunningStep(step.name, step.try_number, step.last_error) if step.name else None
 
 
 def time_of(time: Timestamp) -> datetime | None:

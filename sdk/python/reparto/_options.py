@@ -15,6 +15,7 @@ from google.protobuf import duration_pb2, timestamp_pb2
 from . import _after, _keywords
 from ._after import After
 from ._backoff import Backoff
+from ._codecs import Content
 from ._endpoint import TLS
 from ._function import AnyFunction, target_of
 from ._outgoing import ClientMiddleware
@@ -243,6 +244,15 @@ def _backoff(backoff: Backoff | None) -> pb.Backoff | None:
         maximum=duration("backoff.maximum", backoff.maximum),
         jitter=backoff.jitter,
     )
+
+
+def signal_request(task_id: str, name: str, value: Content, id: str) -> pb.SendSignalRequest:
+    """The request always has an ID, so that it is safe to repeat."""
+    for what, text in {"task_id": task_id, "signal": name, "id": id or ""}.items():
+        if not isinstance(text, str):
+            raise TypeError(f"invalid {what} {quote(text)}: give a string")
+    content = value if isinstance(value, bytes) else value.read()
+    return pb.SendSignalRequest(task_id=task_id, name=name, value=content, signal_id=id or new_id())
 
 
 def new_time(

@@ -1,4 +1,4 @@
-"""Tasks for the outbox in an application's own PostgreSQL."""
+"""Tasks and signals for the outbox in an application's own PostgreSQL."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from google.protobuf.json_format import MessageToDict
 
-from . import _graphs, _options
+from . import _codecs, _graphs, _options
 from ._codecs import Content
 from ._function import AnyFunction, target_of
 from ._graphs import AnyStep
@@ -31,11 +31,12 @@ OUTBOX_SQL_NAMED = (
 )
 
 _MAX_PAYLOAD = 3 << 20
+_SIGNAL = "signal"  # as the function and as an option, it marks the row of a signal
 
 
 @dataclass(frozen=True)
 class OutboxRow:
-    """A task for `OUTBOX_SQL`.
+    """A task or a signal for `OUTBOX_SQL`.
 
     Attributes:
         id: The task's ID. The balancer knows it a moment after the commit: see
@@ -92,16 +93,37 @@ def outbox_map_join(
     return [_row(*task) for task in _graphs.map_join(each, items, join, id)]
 
 
-def _row(task: pb.EnqueueTask, content: Content) -> OutboxRow:
+def outbox_signal(task_id: str, signal: str, value: object = None, *, id: str = "") -> OutboxRow:
+    """Encode a signal that is sent if your transaction commits, and only then::
+
+        cursor.execute(reparto.OUTBOX_SQL, reparto.outbox_signal("order-7", "paid", receipt).args)
+
+    The arguments are those of `Client.send`. It arrives after the tasks and signals with this
+    task ID that are in the outbox before it.
+
+    Raises:
+        TypeError, ValueError: The value can't be encoded, or exceeds 3 MiB.
+    """
+    request = _options.signal_request(task_id, signal, _within_limit(_codecs.encode(value)), id)
+    options = {"task_id": task_id, "signal": signal, "signal_id": request.signal_id}
+    return OutboxRow(task_id, (_SIGNAL, request.value, json.dumps(options, ensure_ascii=False)))
+
+
+def _within_limit(content: Content) -> bytes:
     if not isinstance(content, bytes):
         content = content.read(_MAX_PAYLOAD + 1)
     if len(content) > _MAX_PAYLOAD:
         raise ValueError("the payload exceeds 3 MiB: store it in your own table, and pass its key")
+    return content
+
+
+def _row(task: pb.EnqueueTask, content: Content) -> OutboxRow:
+    payload = _within_limit(content)
     task.metadata.update(_trace_context())
     function, task.function, task.fresh_id = task.function, "", False
     # A database in SQL_ASCII stores any character, but rejects its escape.
     encoded = json.dumps(MessageToDict(task, preserving_proto_field_name=True), ensure_ascii=False)
-    return OutboxRow(task.task_id, (function, content, encoded))
+    return OutboxRow(task.task_id, (function, payload, encoded))
 
 
 def _trace_context() -> dict[str, str]:

@@ -1,10 +1,10 @@
-"""Sends the data, log lines, progress and saves of handlers; see OUTPUT in worker.proto."""
+"""Sends the data, log lines, progress, running steps and saves of handlers; see worker.proto."""
 
 import asyncio
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Collection, Container, Mapping
 from concurrent.futures import Future
 from typing import Any
 
@@ -12,10 +12,13 @@ from ._contact import Contact
 from ._context import Context
 from ._standing import Standing
 from ._steps.saves import TOO_OLD, Answer, Saves, answered
+from ._stream import Alone
 from .v1 import worker_pb2 as pb
+from .v1.task_pb2 import OutputItem
 
 _WINDOW = 256 << 10  # unacknowledged bytes of one task
 _PROGRESS_INTERVAL = 0.2
+_FRAME_STEPS = 256
 
 
 class _TaskOutput:
@@ -27,12 +30,13 @@ class _TaskOutput:
         self.last = 0  # the number of the newest item
         self.frames: deque[bytes] = deque()  # the unacknowledged items, up to `last`
         self.size = 0  # of `frames`
-        self.blocked: deque[tuple[bytes, Future[None]]] = deque()
+        self.blocked: deque[tuple[OutputItem, Future[None]]] = deque()
         self.dropped_lines = 0
         self.progress: pb.Progress | None = None  # not yet sent as Progress
         self.progress_item: pb.Progress | None = None  # not yet an item
         self.progress_due = 0.0
         self.saves = Saves(self.token)
+        self.running_step: pb.RunningStep | None = None  # as last sent, without its token
 
     def has_room(self, size: int) -> bool:
         return self.size + size <= _WINDOW
@@ -45,6 +49,8 @@ class Outputs:
     others.
     """
 
+    skips_pauses = False
+
     def __init__(self, running: Mapping[int, Context], answered: Container[int]) -> None:
         #: By token; only assignments that have output or saves.
         self.tasks: dict[int, _TaskOutput] = {}
@@ -54,6 +60,7 @@ class Outputs:
         self._contact = Contact(self._probe)
         # Of the last session.
         self.knows_saves = self.knows_journals = True
+        self.features: Collection[str] = ()
         self._max_message = 4 << 20
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
@@ -81,16 +88,16 @@ class Outputs:
             if out := self.tasks.get(saved.token):
                 out.saves.answer(saved)
 
-    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
+    def emit(self, ctx: Context, item: OutputItem) -> Future[None] | None:
         with self._lock:
             ctx.raise_if_cancelled()  # under the lock, so that `cancel` finds every waiter
             if not (out := self._open(ctx)):
                 return None
-            if not out.blocked and out.has_room(len(data)):
-                self._append(out, data=data)
+            if not out.blocked and out.has_room(len(item.data)):
+                self._append_data(out, item)
                 return None
             admitted: Future[None] = Future()
-            out.blocked.append((data, admitted))
+            out.blocked.append((item, admitted))
             return admitted
 
     def log(self, ctx: Context, line: str) -> None:
@@ -149,6 +156,7 @@ class Outputs:
         self.tick()
         with self._lock:
             self._send, self.knows_saves, self.knows_journals = send, ack.saves, ack.journals
+            self.features = frozenset(ack.features)
             self._max_message = ack.limits.max_message_bytes or 4 << 20
             for out in list(self.tasks.values()):
                 for frame in list(out.frames):
@@ -156,6 +164,8 @@ class Outputs:
                 if not ack.saves:
                     out.saves.answer_all(pb.Saved(error=TOO_OLD))
                 out.saves.repeat(send)
+                if out.running_step:
+                    out.running_step = pb.RunningStep()  # unlike any report: the last may be lost
             self._contact.begin_session(self._running)
 
     def detach(self) -> None:
@@ -164,13 +174,28 @@ class Outputs:
             self._contact.end_session()
 
     def tick(self) -> None:
-        """Send the progress that is due, and forget tasks whose answer is acknowledged."""
+        """Send the reports that are due, and forget tasks whose answer is acknowledged."""
         with self._lock:
             for token, out in list(self.tasks.items()):
                 if token in self._running:
                     self._send_progress(out)
                 elif token not in self._answered:
                     del self.tasks[token]
+            if self._send:
+                self._send_running_steps(self._send)
+
+    def _send_running_steps(self, send: Callable[[bytes], None]) -> None:
+        changed = []
+        for token, ctx in self._running.items():
+            step = ctx._running_step()
+            out = self._of(ctx) if step else self.tasks.get(token)
+            if out and out.running_step != step:
+                out.running_step = step
+                changed.append(report := pb.RunningStep(token=token))
+                report.MergeFrom(step or pb.RunningStep())
+        for first in range(0, len(changed), _FRAME_STEPS):
+            frame = pb.WorkRequest(running_steps=changed[first : first + _FRAME_STEPS])
+            send(Alone(frame.SerializeToString()))  # a frame may have only one for each task
 
     def _probe(self, token: int) -> Answer:
         ctx = self._running.get(token)
@@ -198,11 +223,14 @@ class Outputs:
         if self._send:
             self._send(frame)
 
+    def _append_data(self, out: _TaskOutput, item: OutputItem) -> None:
+        self._append(out, data=item.data, step=item.step, begins=item.begins)
+
     def _admit(self, out: _TaskOutput) -> None:
-        while out.blocked and (out.finished or out.has_room(len(out.blocked[0][0]))):
-            data, admitted = out.blocked.popleft()
+        while out.blocked and (out.finished or out.has_room(len(out.blocked[0][0].data))):
+            item, admitted = out.blocked.popleft()
             if admitted.set_running_or_notify_cancel():
-                self._append(out, data=data)
+                self._append_data(out, item)
                 admitted.set_result(None)
 
     def _report_dropped(self, out: _TaskOutput) -> None:

@@ -33,8 +33,8 @@ class OutputItem:
     """One item of a task's output.
 
     Attributes:
-        kind: "data", "log" or "progress". A "marker" has no content: it reports `restarted` or
-            `skipped` at the end of the output, where no other item follows.
+        kind: "data", "log" or "progress". A "marker" has no content: it reports `restarted`,
+            `restarted_step` or `skipped` where no other item follows.
         position: Pass it as `after` to continue behind this item.
         attempt: The attempt that has sent it.
         data: What the handler has emitted; see `text` and `value`.
@@ -42,6 +42,8 @@ class OutputItem:
         progress: What the handler has reported.
         restarted: A later attempt begins here: discard what you have built from earlier items.
         skipped: How many items, of any kind, are missing before this one.
+        step: The innermost step whose function has emitted the data; empty outside steps.
+        restarted_step: This step runs again: discard what you have built from its earlier items.
     """
 
     kind: OutputKind | Literal["marker"]
@@ -53,6 +55,8 @@ class OutputItem:
     restarted: bool = False
     skipped: int = 0
     _begun: bytes = field(default=b"", repr=False, compare=False)  # by earlier data
+    step: str = ""
+    restarted_step: str = ""
 
     @property
     def text(self) -> str:
@@ -82,24 +86,50 @@ def request_for(id: str, after: str, kinds: Iterable[str], follow: bool) -> pb.R
 async def read(
     transport: Transport, request: pb.ReadOutputRequest
 ) -> AsyncGenerator[OutputItem, None]:
-    restarted, skipped = False, 0  # for the next item
-    begun = b""  # the bytes of a character that the next data ends
+    gap = _Gap()  # before the next item
+    begun: dict[str, bytes] = {}  # by step: the bytes of a character that its next data ends
     stream = transport.stream("TaskService/ReadOutput", request, pb.ReadOutputResponse)
     async with contextlib.aclosing(stream):
         async for response in stream:
+            if gap.step and response.restarted_step not in ("", gap.step):
+                yield gap.marker(request.after)
+                gap = _Gap()
             request.after = response.position or request.after
-            restarted, skipped = restarted or response.restarted, skipped + response.skipped
+            gap.add(response)
             if response.restarted or response.skipped:
-                begun = b""
+                begun.clear()
+            if response.restarted_step:
+                begun.pop(response.restarted_step, None)
             for item in response.items:
                 if kind := item.WhichOneof("content"):  # a newer balancer may have other kinds
-                    yield _item(kind, item, restarted, skipped, begun if kind == "data" else b"")
-                    restarted, skipped, begun = False, 0, _unfinished(begun + item.data[-3:])
+                    before = begun.get(item.step, b"")
+                    yield _item(kind, item, gap, before if kind == "data" else b"")
+                    gap = _Gap()
+                    begun[item.step] = _unfinished(before + item.data[-3:])
             if response.HasField("task"):
                 break
-    if restarted or skipped:
-        attempt = int(request.after.partition(":")[0] or 0)
-        yield OutputItem("marker", request.after, attempt, restarted=restarted, skipped=skipped)
+    if gap != _Gap():
+        yield gap.marker(request.after)
+
+
+@dataclass
+class _Gap:
+    """What a reader must learn between two items."""
+
+    restarted: bool = False
+    step: str = ""  # that is restarted
+    skipped: int = 0
+
+    def add(self, response: pb.ReadOutputResponse) -> None:
+        self.restarted |= response.restarted
+        self.step = response.restarted_step or self.step
+        self.skipped += response.skipped
+
+    def fields(self) -> dict[str, Any]:
+        return {"restarted": self.restarted, "restarted_step": self.step, "skipped": self.skipped}
+
+    def marker(self, position: str) -> OutputItem:
+        return OutputItem("marker", position, int(position.partition(":")[0] or 0), **self.fields())
 
 
 def _unfinished(data: bytes) -> bytes:
@@ -109,10 +139,10 @@ def _unfinished(data: bytes) -> bytes:
     return decoder.getstate()[0]
 
 
-def _item(
-    kind: Any, item: pb.OutputItem, restarted: bool, skipped: int, begun: bytes
-) -> OutputItem:
+def _item(kind: Any, item: pb.OutputItem, gap: _Gap, begun: bytes) -> OutputItem:
     position = f"{item.attempt}:{item.number}"
     progress = Progress(item.progress.percent, item.progress.message)
     content = item.data, item.log, progress if kind == "progress" else None
-    return OutputItem(kind, position, item.attempt, *content, restarted, skipped, begun)
+    return OutputItem(
+        kind, position, item.attempt, *content, _begun=begun, step=item.step, **gap.fields()
+    )

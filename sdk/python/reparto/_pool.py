@@ -130,6 +130,10 @@ class Pool:
         unfinished = token in self._waiting or token in self._running
         return unfinished and worker_id == self._settings.id and not self._loop.is_closed()
 
+    def running(self, token: int) -> Context | None:
+        """Return the context of an assignment that has a slot."""
+        return self._running.get(token)
+
     def cancel_overdue(self) -> None:
         """Cancel handlers whose time is up. A periodic scan is cheaper than a timer for each."""
         for token, ctx in self._running.items():
@@ -276,7 +280,8 @@ class Pool:
             ctx._task, ctx._interruptible = this, True
             handler = self.handlers.get(task.function)
             returned = False
-            if handler and not handler.is_async:
+            unready = task.takes_saves and (task.next_page or task.journal_outdated)
+            if handler and not handler.is_async and not unready:
                 if handover.begin(handler, ctx):
                     ctx._task = None
                     continue
@@ -287,6 +292,8 @@ class Pool:
                 if handler is None:
                     message = f"the worker does not offer {task.function}"
                     raise Fail(message, reason="UNKNOWN_FUNCTION")
+                if unready:
+                    await ctx._prepare()
                 usual = handler.is_async and direct and not task.inputs
                 if returned or usual and 0 < len(payload := task.payload) <= most:
                     # The usual case of Executor.run, without the cost of the others.

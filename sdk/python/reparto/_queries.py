@@ -34,7 +34,7 @@ class _Queries(_Base):
 
         Args:
             payload: Also read its payload into memory, from the blob store too.
-            steps: Also list its steps; together with `payload`, with their values.
+            steps: Also list its steps and signals; together with `payload`, with their values.
         """
         view = pb.TASK_VIEW_FULL if payload else pb.TASK_VIEW_UNSPECIFIED
         call = self._transport().call
@@ -100,7 +100,28 @@ class _Queries(_Base):
         return info_of((await call("TaskService/AnswerTask", request, pb.AnswerTaskResponse)).task)
 
     @_keywords.checked
-    async def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
+    async def send(self, task_id: str, signal: str, value: object = None, *, id: str = "") -> str:
+        """Put a signal into the inbox of an enqueued task, and return its ID once it is stored.
+
+        The task's handler takes it with `Context.receive`. It need not wait for it yet.
+
+        Args:
+            signal: Its name, such as "message".
+            value: It is encoded like a payload, and never goes to the blob store.
+            id: A signal with the name and ID of an earlier one is sent once. Default: a new UUID.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL,
+                SIGNAL_ID_CONFLICT or TASK_TAKES_NO_SIGNALS.
+        """
+        request = _options.signal_request(task_id, signal, _codecs.encode(value), id)
+        await self._transport().call("TaskService/SendSignal", request, pb.SendSignalResponse)
+        return str(request.signal_id)
+
+    @_keywords.checked
+    async def retry(
+        self, id: str, *, include_dependents: bool = False, from_name: str | None = None
+    ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
 
         `TaskInfo.dependents` counts the tasks that were cancelled because of it.
@@ -108,13 +129,21 @@ class _Queries(_Base):
         Args:
             include_dependents: Also retry the tasks that are cancelled because of this one, which
                 may then have been retried before.
+            from_name: The task forgets this step, sleep, receive or child and all that it has
+                saved later, and does that again.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
-                also mean that the call succeeded, but its first answer was lost.
+                also mean that the call succeeded, but its first answer was lost. With
+                STEP_NOT_FOUND for an unknown name, or CLEAN_UP_BEGUN if the task has clean-ups:
+                these must have ended, and the call needs `from_name`.
         """
+        if from_name is not None and not (isinstance(from_name, str) and from_name):
+            raise ValueError(f"invalid from_name {quote(from_name)}: give the name of a step")
         call = self._transport().call
-        request = pb.RetryTaskRequest(task_id=id, include_dependents=include_dependents)
+        request = pb.RetryTaskRequest(
+            task_id=id, include_dependents=include_dependents, from_name=from_name or ""
+        )
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
 
     @_keywords.checked

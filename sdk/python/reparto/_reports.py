@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from ._info import State, TaskInfo, time_of
+from ._info import RunningStep, State, TaskInfo, running_step_of, time_of
 from .v1 import task_pb2 as pb
 
 
@@ -92,7 +92,8 @@ class Explanation:
         waiting, waiting_for: How many dependencies have no outcome, and the first 100 of them.
         cause_id: As in `TaskInfo`.
         stuck: An attempt ended at least a second ago, and its handler has not returned.
-        waits_for: What keeps the task from its queue, such as "backoff", "children" or "turn".
+        waits_for: What keeps the task from its queue, such as "backoff", "children" or "signal".
+        running_step: As in `TaskInfo`.
     """
 
     id: str
@@ -119,6 +120,7 @@ class Explanation:
     cause_id: str | None
     stuck: bool = False
     waits_for: tuple[str, ...] = ()
+    running_step: RunningStep | None = None
 
 
 def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
@@ -133,6 +135,7 @@ def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
         stuck=r.stuck,
         workers_without_inputs=r.workers_without_inputs,
         waits_for=tuple(r.waits_for),
+        running_step=running_step_of(r.running_step),
         paused=r.paused,
         limited=r.limited,
         position=r.position,

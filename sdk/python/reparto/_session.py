@@ -64,6 +64,7 @@ class Session:
             blobs=True,
             notes=True,
             saves=True,
+            pages=True,
             stops_elsewhere=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )

@@ -51,9 +51,19 @@ class _SyncQueries:
         return self._block(lambda: self._client.answer(id, result, fail=fail, message=message))
 
     @_keywords.checked
-    def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
+    def send(self, task_id: str, signal: str, value: object = None, *, id: str = "") -> str:
+        """Put a signal into the inbox of an enqueued task; see `Client.send`."""
+        return self._block(lambda: self._client.send(task_id, signal, value, id=id))
+
+    @_keywords.checked
+    def retry(
+        self, id: str, *, include_dependents: bool = False, from_name: str | None = None
+    ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
-        return self._block(lambda: self._client.retry(id, include_dependents=include_dependents))
+        retry = self._client.retry
+        return self._block(
+            lambda: retry(id, include_dependents=include_dependents, from_name=from_name)
+        )
 
     @_keywords.checked
     def run_now(self, id: str) -> TaskInfo:

@@ -52,6 +52,12 @@ class Tracing:
         options["metadata"] = carrier = dict(options.get("metadata") or {})
         self._w3c.inject(carrier)
 
+    def traceparent(self) -> str:
+        """Return that of the current span; empty if there is none."""
+        carrier: dict[str, str] = {}
+        self._w3c.inject(carrier)
+        return carrier.get("traceparent", "")
+
     def step(self, name: str) -> ContextManager[None]:
         """Trace the function of a step. Names may have numbers, so the span's name omits it."""
         return self._named_span("step", {"reparto.step": name})

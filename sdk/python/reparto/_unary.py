@@ -25,7 +25,7 @@ _WARN_EVERY = 60.0
 _FEATURES_FOR = 5.0
 _TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
 #: The calls that may be at two balancers at the same time.
-_COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload"}
+_COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload", "SendSignal"}
 #: Likewise, with the field that says how long the balancer may wait.
 _WAITING = {"RunTask": "wait", "WaitTask": "timeout"}
 

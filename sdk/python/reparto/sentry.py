@@ -77,7 +77,10 @@ class _Reporter:
             # A child and its parent may both report an attempt. Sentry keeps one event of an ID.
             attempt = f"{ctx.task_id} {ctx.attempt} {ctx._assignment.token}"
             event["event_id"] = hashlib.sha256(attempt.encode()).hexdigest()[:32]
-            sentry_sdk.capture_event(event, hint, tags={"reparto.reason": failure.reason})
+            tags = {"reparto.reason": failure.reason}
+            if failure.step:
+                tags["reparto.step"] = failure.step
+            sentry_sdk.capture_event(event, hint, tags=tags)
 
 
 @contextlib.contextmanager

@@ -12,7 +12,7 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Callable, Iterator, Mapping, Sequence
+from typing import Any, Callable, Collection, Iterator, Mapping, Sequence
 
 from . import _codecs, _keywords
 from ._base import _Base
@@ -20,11 +20,12 @@ from ._context import Context, current
 from ._errors import Fail
 from ._fake.attempts import LentClients
 from ._fake.clients import FakeClient, FakeSyncClient, RecordedTask
-from ._fake.outbox import TAKE_OUTBOX_SQL
+from ._fake.outbox import TAKE_OUTBOX_SIGNALS_SQL, TAKE_OUTBOX_SQL
 from ._function import declared_for
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from ._steps import values
+from ._steps.host import FEATURES
 from ._steps.saves import Answer, answered
 from .v1 import task_pb2, worker_pb2
 
@@ -33,6 +34,7 @@ __all__ = [
     "FakeClient",
     "FakeSyncClient",
     "RecordedTask",
+    "TAKE_OUTBOX_SIGNALS_SQL",
     "TAKE_OUTBOX_SQL",
     "acall",
     "balancer",
@@ -70,7 +72,7 @@ async def acall(
 
     Payload and result are encoded and decoded, so a value that can't travel fails here too. The
     handler's exceptions, `Fail` and `Retry` among them, are raised unchanged. Steps run, and
-    durable sleeps end at once. For a handler that starts children, use `FakeClient`.
+    durable sleeps end at once. For children, clean-ups and signals, use `FakeClient`.
 
     Args:
         handler: An `async def` or a plain `def`; it need not belong to a worker.
@@ -130,7 +132,8 @@ async def acall(
 
 
 class _Callbacks:
-    knows_saves, knows_journals = True, False
+    knows_saves = knows_journals = skips_pauses = True
+    features: Collection[str] = FEATURES
 
     def __init__(self, emit: Callable[[bytes], object], log: Callable[[str], object]) -> None:
         self._emit, self._log = emit, log
@@ -141,10 +144,12 @@ class _Callbacks:
     def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
         if save.children:
             raise RuntimeError("testing.call can't start children: run the task with a FakeClient")
+        if save.HasField("receive"):
+            raise RuntimeError("testing.call has no signals: run the task with a FakeClient")
         return answered(worker_pb2.Saved(ready=True))
 
-    def emit(self, ctx: Context, data: bytes) -> None:
-        self._emit(data)
+    def emit(self, ctx: Context, item: task_pb2.OutputItem) -> None:
+        self._emit(item.data)
 
     def log(self, ctx: Context, line: str) -> None:
         self._log(line)

@@ -27,6 +27,14 @@ async def until(condition):
         await asyncio.sleep(0.01)
 
 
+async def until_task(client, id, condition):
+    """Return the state of a task once it meets a condition."""
+    while not condition(info := await client.get(id)):
+        assert not info.done, info.error
+        await asyncio.sleep(0.01)
+    return info
+
+
 @pytest.fixture(autouse=True)
 def time_limit():
     """Fail a test that hangs."""

@@ -46,6 +46,18 @@ def saga(ctx: Context) -> str:
     return "shipped"
 
 
+@worker.task("listen")
+def listen(ctx: Context) -> int:
+    def reply() -> None:
+        ctx.emit("part")
+        hold("reply")
+
+    ctx.on_abort("undo", pid)
+    size = sum(len(ctx.receive(f"part/{n}", "part")) for n in range(5))
+    ctx.step("reply", reply)
+    return size + len(ctx.receive("last", "part"))
+
+
 @worker.task("late")
 def late(ctx: Context) -> None:
     ctx.step("price", int)

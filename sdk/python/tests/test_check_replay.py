@@ -220,7 +220,9 @@ def test_advance_lets_a_manual_child_expire():
         assert fake.tasks[-1].state is State.EXPIRED and fake.wait(main) == b"TASK_EXPIRED"
 
 
-async def test_results_of_children_count_among_the_saved_bytes():
+async def test_results_of_children_count_among_the_saved_bytes(monkeypatch):
+    monkeypatch.setattr("reparto._fake.limits.MAX_SAVED", 3 << 20)
+
     async def main(ctx: Context) -> str:
         await ctx.call("big", "echo", "x" * (2 << 20))
         with pytest.raises(Fail) as raised:

@@ -1,10 +1,12 @@
 import re
+import runpy
 import shutil
 
 import pytest
 from conftest import SDK, output
 
 from reparto import Client
+from reparto.testing import FakeSyncClient
 
 
 def test_examples_run_with_the_installed_package(balancer, python, tmp_path):
@@ -82,3 +84,22 @@ def test_examples_of_steps_run(balancer, python, monkeypatch):
     assert output(saga) == "card declined\nstock released\nsorry, no lamp\n"
     answer = "It is sunny in Lisbon."
     assert output(agent) == f"I will look it up. {answer} \nanswer: {answer}\n"
+
+
+def test_examples_of_signals_run(balancer, python, monkeypatch):
+    monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
+    chat, trial = (python(f"examples/steps/{name}.py") for name in ("chat", "trial"))
+    assert output(chat).splitlines() == [
+        "You asked: Where is my parcel?",
+        "You asked: Can I change the address?",
+        "closed the ticket of ada",
+    ]
+    assert output(trial) == "to ada: your trial has begun\nada has paid for the yearly plan\n"
+
+
+def test_examples_of_signals_time_out_in_the_fake(capsys):
+    chat, trial = (runpy.run_path(SDK / f"examples/steps/{n}.py") for n in ("chat", "trial"))
+    with FakeSyncClient(chat["worker"], trial["worker"], check_replay=True) as fake:
+        assert fake.run("chat", "ada") == b""
+        assert fake.run("trial", "ada") == b"the trial of ada has ended"
+    assert capsys.readouterr().out == "to ada: your trial has begun\nto ada: three days are left\n"

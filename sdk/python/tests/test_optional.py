@@ -214,7 +214,8 @@ async def test_spans_connect_client_and_handler(balancer, method, verb):
     assert process.status.description == "REFUSED" and "secret" not in process.to_json()
 
 
-async def test_run_is_one_trace_without_errors(balancer):
+@pytest.mark.parametrize("traced_caller", [True, False])
+async def test_run_is_one_trace_without_errors(balancer, traced_caller):
     sdk = pytest.importorskip("opentelemetry.sdk.trace")
     spans, provider, collector = [], sdk.TracerProvider(), sdk.SpanProcessor()
     collector.on_end = spans.append
@@ -223,9 +224,11 @@ async def test_run_is_one_trace_without_errors(balancer):
     worker.task("child")(lambda: None)
     worker.task("f")(lambda ctx: ctx.call("b", "child", ctx.step("a", int)))
 
-    async with worker, Client(balancer.address, tracer_provider=provider) as client:
+    client = Client(balancer.address, tracer_provider=provider if traced_caller else None)
+    async with worker, client:
         await client.run("f")
-    step, suspended, child, resumed, _ = spans
+    step, suspended, child, resumed = spans[:4]
+    assert len(spans) == 4 + traced_caller
     assert step.attributes == {"reparto.step": "a"} and resumed.name == "process f"
     assert step.parent.span_id == child.parent.span_id == suspended.context.span_id
     assert len({s.context.trace_id for s in spans}) == 1 and all(s.status.is_ok for s in spans)

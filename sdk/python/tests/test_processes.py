@@ -10,7 +10,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-from conftest import PATIENCE, SDK, until
+from conftest import PATIENCE, SDK, until, until_task
 
 from reparto import TaskFailed, Worker
 from reparto.v1 import task_pb2 as pb
@@ -389,6 +389,20 @@ async def test_run_continues_at_its_next_step_after_a_death(serve, client):
     assert await client.run("run", id="a") == b"yes"
     reasons = [each.reason for each in (await client.get("a")).attempts]
     assert reasons[:2] == ["PROCESS_DIED", "SUSPENDED"]
+
+
+async def test_child_gets_signals_and_pages_and_names_its_step(serve, client, tmp_path):
+    serve("--processes=1")
+    await client.enqueue("listen", id="a")
+    for _ in range(5):
+        await client.send("a", "part", bytes(1 << 20))
+    info = await until_task(client, "a", lambda info: info.running_step)
+    assert info.running_step.name == "reply"
+    (tmp_path / "release").touch()
+    await until_task(client, "a", lambda info: info.awaited_signals)
+    await client.send("a", "part", b"x")
+    assert await client.wait("a", returns=int) == (5 << 20) + 1
+    assert [(item.step, item.text) async for item in client.output("a")] == [("reply", "part")]
 
 
 async def test_caught_failure_stays_after_a_wait(serve, client):

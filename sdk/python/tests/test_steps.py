@@ -204,7 +204,7 @@ async def test_step_may_depend_on_a_wait_of_another_branch(
 
         return await ctx.step("answer", answer)
 
-    monkeypatch.setattr("reparto._steps.run._FIRST_PAUSE", 0.001)
+    monkeypatch.setattr("reparto._steps.waits._FIRST_PAUSE", 0.001)
     assert await app.run(main) == 7
 
 

@@ -126,8 +126,17 @@ async def steps(ctx: Context) -> None:
     assert_type(await (await ctx.start("a", resize, Job(1), detach=True)).result(), str)
     assert_type(await ctx.wait_all(await ctx.start_all("a", length, ["a"])), list[int])
     await ctx.call("a", resize, 1)  # type: ignore[arg-type]
+    assert_type(await ctx.step("a", lambda: Job(1), attempts=3, retry_on=OSError), Job)
+    assert_type(await ctx.call("a", resize, Job(1), timeout="1h"), str)
+    assert_type(await ctx.receive("a", "message", timeout="1h", returns=str), str)
+    assert_type(await ctx.receive("a", "message"), bytes)
+    assert_type((await ctx.close_inbox("a"))[0].value(int), int)
+    await ctx.on_abort("a", resize, Job(1))
+    await ctx.on_abort("a", half, 1)
+    await ctx.on_abort("a", resize, 1)  # type: ignore[arg-type]
 
 
 def blocking_steps(ctx: Context) -> None:
     assert_type(ctx.sync.step("a", lambda: Job(1)), Job)
     assert_type(ctx.sync.wait_any("a", ctx.sync.start_all("b", half, [1])).result(), float)
+    assert_type(ctx.sync.receive("a", "message", returns=Job), Job)

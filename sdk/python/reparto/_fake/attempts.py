@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, cast
 
 from .. import _capture
@@ -19,6 +19,7 @@ from .._exits import from_signal
 from .._failure import cancellation, failure_of, is_snooze
 from .._handler_clients import HandlerClients
 from .._outgoing import ClientMiddleware
+from .._steps.host import FEATURES
 from .._steps.saves import Answer, answered
 from .._sync import SyncClient
 from .._transport import Transport
@@ -52,7 +53,8 @@ class LentClients(HandlerClients):
 class Attempt:
     """Begins at once, in an asyncio task of its own: a caller that leaves does not cancel it."""
 
-    knows_saves = knows_journals = True
+    knows_saves = knows_journals = skips_pauses = True
+    features: Collection[str] = FEATURES
 
     def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
         self._tasks, self._record, self._settings = tasks, record, worker._settings
@@ -90,8 +92,8 @@ class Attempt:
             self._check.add_point()
         return answered(saved)
 
-    def emit(self, ctx: Context, data: bytes) -> None:
-        self._append(data=data)
+    def emit(self, ctx: Context, item: pb.OutputItem) -> None:
+        self._append(data=item.data, step=item.step, begins=item.begins)
 
     def log(self, ctx: Context, line: str) -> None:
         self._append(log=line)
@@ -151,6 +153,7 @@ class Attempt:
 
     async def _call_real(self) -> bytes:
         ctx = self._ctx
+        await ctx._prepare()
         with contextlib.ExitStack() as stack:
             if self._settings.capture_logs:
                 stack.enter_context(_capture.captured(self))

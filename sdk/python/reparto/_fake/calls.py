@@ -1,14 +1,17 @@
 """A fake's answers to the unary calls of TaskService, under their names in the contract."""
 
+import itertools
 from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-from .._errors import Code, NoVerdict
+from .._errors import NoVerdict
 from .._info import State
 from ..v1 import task_pb2 as pb
+from . import signals
 from .new_time import NewTime
-from .tasks import RETRYABLE, Record, Tasks, invalid
+from .rewind import rewind
+from .tasks import RETRYABLE, Record, Tasks, invalid, refusal
 
 
 class TaskService:
@@ -21,9 +24,17 @@ class TaskService:
         for state, count in Counter(each.task.state for each in record.children.values()).items():
             response.task.children.add(state=state, tasks=count)
         response.task.steps.extend(record.steps.values() if request.steps else ())
-        for step in response.task.steps if request.view != pb.TASK_VIEW_FULL else ():
-            step.value = b""
+        response.task.signals.extend(record.inbox.signals.values() if request.steps else ())
+        if request.view != pb.TASK_VIEW_FULL:
+            for each in itertools.chain(response.task.steps, response.task.signals):
+                each.ClearField("value")
+        response.task.unread_signals = record.inbox.unread
+        response.task.awaited_signals.extend({w.signal: None for w in record.waits if w.signal})
+        response.task.MergeFrom(pb.Task(running_step=_running_step(record)))
         return response
+
+    def SendSignal(self, request: pb.SendSignalRequest) -> pb.SendSignalResponse:
+        return signals.send(self._tasks, request)
 
     def AnswerTask(self, request: pb.AnswerTaskRequest) -> pb.AnswerTaskResponse:
         task = (record := self._tasks.find(request.task_id)).task
@@ -31,12 +42,12 @@ class TaskService:
         if len(request.result) > self._tasks.max_payload:
             raise invalid("RESULT_TOO_LARGE", "the result has more than 3 MiB")
         if not task.manual:
-            raise _refusal(record, "TASK_NOT_MANUAL", "is not manual")
+            raise refusal(record, "TASK_NOT_MANUAL", "is not manual")
         if record.done:
             if (task.state, task.result, task.failure) != (state, request.result, request.failure):
-                raise _refusal(record, "TASK_FINISHED", "has another outcome")
+                raise refusal(record, "TASK_FINISHED", "has another outcome")
         elif record.open or record.delayed:
-            raise _refusal(record, "TASK_WAITING", "waits for other tasks or for its time")
+            raise refusal(record, "TASK_WAITING", "waits for other tasks or for its time")
         else:
             task.result, task.attempt = request.result, task.attempt + 1
             task.attempts.add(attempt=task.attempt, failure=request.failure)
@@ -51,6 +62,8 @@ class TaskService:
         record = self._tasks.find(request.task_id)
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
+        if _is_retryable(record):
+            rewind(record, request.from_name)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]
         cancelled = self._tasks.cancelled_by(retried)
         if request.include_dependents:
@@ -67,7 +80,7 @@ class TaskService:
     def RescheduleTask(self, request: pb.RescheduleTaskRequest) -> pb.RescheduleTaskResponse:
         to, record = NewTime(self._tasks, request), self._tasks.find(request.task_id)
         if obstacle := to.obstacle(record):
-            raise _refusal(record, *obstacle)
+            raise refusal(record, *obstacle)
         to.give(record)
         return pb.RescheduleTaskResponse(task=record.task)
 
@@ -100,7 +113,8 @@ class TaskService:
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
         selected = list(filter(_is_retryable, self._select(request.filter)))
-        matched = [r for r in selected if not r.task.parent_id or r.task.detached]
+        independent = (r for r in selected if not r.task.parent_id or r.task.detached)
+        matched = [record for record in independent if record.can_continue]
         retried = matched + self._tasks.needed_by(matched)
         included = self._included(retried) if request.include_dependents else []
         chosen = set(matched)
@@ -154,6 +168,8 @@ class TaskService:
         waiting = [each.task.task_id for each in record.dependencies if each in record.open]
         waiting += [record.children[name].task.task_id for name in sorted(record.awaited)]
         how = "it needs an answer" if task.manual else "the fake runs it in wait or drain"
+        if record in self._tasks.listeners:
+            how = "it waits for a signal"
         hint = "." if record.done or record.ctx else f"; {how}."
         return pb.ExplainTaskResponse(
             task_id=task.task_id,
@@ -162,6 +178,8 @@ class TaskService:
             run_at=task.run_at if record.delayed else None,
             waiting=None if record.done else pb.Waiting(open=len(waiting), task_ids=waiting[:100]),
             cause=task.cause,
+            running_step=_running_step(record),
+            waits_for=["signal"] * (record in self._tasks.listeners),
         )
 
     def _included(self, retried: list[Record]) -> list[Record]:
@@ -200,6 +218,12 @@ class TaskService:
         return {"matched": len(matched), "changed": changed}
 
 
+def _running_step(record: Record) -> pb.StepTry | None:
+    if not (step := record.ctx and record.ctx._running_step()):
+        return None
+    return pb.StepTry(name=step.name, try_number=step.try_number, last_error=step.last_error)
+
+
 def _is_retryable(record: Record) -> bool:
     return record.task.state in RETRYABLE
 
@@ -228,9 +252,4 @@ def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
 
 
 def _wrong_state(record: Record) -> NoVerdict:
-    return _refusal(record, "TASK_NOT_FINISHED", f"is {State(record.task.state).name}")
-
-
-def _refusal(record: Record, reason: str, problem: str) -> NoVerdict:
-    id = record.task.task_id
-    return NoVerdict(Code.FAILED_PRECONDITION, reason, f"the task {id} {problem}", task_id=id)
+    return refusal(record, "TASK_NOT_FINISHED", f"is {State(record.task.state).name}")

@@ -19,7 +19,8 @@ from .._sync_queries import _SyncQueries
 from .._text import quote
 from .._time import Duration, milliseconds, seconds
 from .._worker import Worker
-from . import outbox
+from ..v1.task_pb2 import SendSignalRequest
+from . import outbox, signals
 from .transport import FakeTransport
 
 P = TypeVar("P")
@@ -46,6 +47,7 @@ class RecordedTask:
     manual: bool = False
     parent_id: str | None = None
     child_name: str = ""
+    clean_up: bool = False
 
 
 class _Recorder:
@@ -79,6 +81,7 @@ class _Recorder:
                     manual=record.task.manual,
                     parent_id=record.task.parent_id or None,
                     child_name=record.task.child_name,
+                    clean_up=record.task.clean_up,
                 )
                 for record in self._fake.tasks.history
             ]
@@ -102,24 +105,29 @@ class _Recorder:
         return [decode(task.payload) for task in self.tasks if task.function == target.name]
 
     def advance(self, duration: Duration) -> None:
-        """Let time pass for sleeps and manual tasks. They end or expire, but no task runs yet."""
+        """Let time pass for sleeps, timeouts and manual tasks. No task runs yet."""
         tasks, passed = self._fake.tasks, milliseconds(seconds("duration", duration))
         with tasks.lock:
             tasks.skip_to(tasks.clock + passed)
 
     def relay(self, rows: Iterable[object]) -> None:
-        """Enqueue the rows of an outbox, as its relay would::
+        """Pass on the rows of an outbox, as its relay would::
 
             fake.relay(db.execute(reparto.testing.TAKE_OUTBOX_SQL))
+            fake.relay(db.execute(reparto.testing.TAKE_OUTBOX_SIGNALS_SQL))
 
-        That query may run in a transaction which the test rolls back. Without a database, pass
+        These queries may run in a transaction which the test rolls back. Without a database, pass
         each `OutboxRow`, or its `args` or `params`.
 
         Raises:
             NoVerdict: A balancer would refuse a row.
         """
         for row in rows:
-            self._fake._add(*outbox.task_of(row))
+            if isinstance(request := outbox.request_of(row), SendSignalRequest):
+                with self._fake.tasks.lock:
+                    signals.send(self._fake.tasks, request)
+            else:
+                self._fake._add(request, request.payload)
 
     @contextlib.contextmanager
     def intercept(self) -> Iterator[None]:
@@ -143,6 +151,9 @@ class FakeClient(Client, _Recorder):
     `drain`, find it in `tasks`, answer it, and then wait. It expires if `advance` or a skipped
     sleep outlasts it. One with its own `time_to_live` also expires in a wait that needs nothing
     else, if the test has no other task, timer or thread that could answer.
+
+    The timeout of a wait is a sleep too. So `send` the signals of a task before you wait for it,
+    or let it run with `drain`. A clean-up runs in the `drain` after its parent has failed.
 
     Sizes and times have the limits of a balancer's default settings. There are no other limits,
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop

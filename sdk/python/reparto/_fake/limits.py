@@ -7,6 +7,7 @@ from .._errors import Code, NoVerdict
 from ..v1 import task_pb2 as pb
 
 MAX_PAYLOAD = 3 << 20
+MAX_SAVED = 64 << 20  # the bytes of one task's steps, results of children and signals
 NOTE_OVERHEAD = 24  # bytes that each step, sleep and child counts beyond its name and value
 
 _DAY = 86_400.0
@@ -48,6 +49,15 @@ def time_to_live(task: pb.EnqueueTask) -> float:
     delayed = time.time() + task.delay.ToMilliseconds() / 1000
     start = max(delayed, task.run_at.ToMilliseconds() / 1000)
     return float(task.expire_time.ToMilliseconds() / 1000 - start)
+
+
+def has_own_limit(task: pb.EnqueueTask) -> bool:
+    return bool(task.HasField("time_to_live") or task.HasField("expire_time"))
+
+
+def moved_time_to_live(end: float) -> float:
+    """Return the default time to live of a task whose wait ends so many seconds after its start."""
+    return min(end + _TIME_TO_LIVE, _MAX_TIME_TO_LIVE)
 
 
 def backoff(task: pb.EnqueueTask, failed_attempts: int) -> float:

@@ -9,16 +9,19 @@ import contextvars
 import threading
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import NamedTuple
 
 from .._context import Context, current
 from .._handler_clients import HandlerClients
 from .._steps.blocking import done_within, either, promise
+from .._steps.host import FEATURES
 from .._steps.records import Kind
 from .._steps.saves import Answer, answered
+from .._steps.waits import name_of
 from .._text import quote
 from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import OutputItem
 
 # Seconds for which a rehearsal may lack a call, beyond the time that the attempt took: in general,
 # and once it has made a call that the attempt has not.
@@ -68,10 +71,10 @@ class Trace:
 
     def suspends(self, waits: list[pb.Suspend]) -> None:
         if _has_timeout():
-            name = quote(waits[0].sleep_name or waits[0].children[0])
+            name = quote(name_of(waits[0]))
             self.note_flaw(
                 f"a timeout of asyncio runs during the wait for {name}, and ends with the attempt: "
-                "give the child a time_to_live, or race the wait against sleep_durably"
+                "use the option timeout of that wait"
             )
 
     def note_flaw(self, message: str) -> None:
@@ -81,7 +84,8 @@ class Trace:
 class Rehearsal(Trace):
     """Also the `Sink` of its pass. `expected` are the calls after which it may stop, if known."""
 
-    is_rehearsal = knows_saves = knows_journals = True
+    is_rehearsal = knows_saves = knows_journals = skips_pauses = True
+    features: Collection[str] = FEATURES
 
     def __init__(self, real: Trace, expected: Sequence[Made] | None) -> None:
         super().__init__()
@@ -142,7 +146,7 @@ class Rehearsal(Trace):
         only_notes = save.journal or save.steps and save.steps[0].replace
         return answered(pb.Saved()) if only_notes else self._block()
 
-    def emit(self, ctx: Context, data: bytes) -> None:
+    def emit(self, ctx: Context, item: OutputItem) -> None:
         pass
 
     def log(self, ctx: Context, line: str) -> None:

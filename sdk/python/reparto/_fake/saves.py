@@ -13,6 +13,7 @@ from . import limits
 from .tasks import Record, Tasks
 
 _MAX_LEVELS = 16
+_RECEIVES = pb.STEP_KIND_RECEIVE, pb.STEP_KIND_CLOSE_INBOX
 
 
 def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Saved:
@@ -21,16 +22,19 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
     if not _append_to_journal(record, save.journal):
         message = f"the task's journal would exceed its {records.MAX_BYTES} bytes"
         return worker_pb2.Saved(error=pb.Error(reason="JOURNAL_FULL", message=message))
+    names = len(record.sizes)
     for step in save.steps:
         if (old := record.steps.get(step.name)) and not step.replace:
             continue
         grows = len(step.value) - old.value_bytes if old else _size(step.name, step.value)
-        if error := _grow(tasks, record, grows):
+        if error := _check_value(tasks, step.value) or _grow(tasks, record, step.name, grows):
             return worker_pb2.Saved(error=error)
         kind = pb.STEP_KIND_CHECKPOINT if step.replace else pb.STEP_KIND_STEP
         entry = _add_step(record, step.name, kind, began=-step.duration_ms)
         entry.value, entry.value_bytes = step.value, len(step.value)
         record.saved_seq = len(tasks.changes) + 1
+    if save.HasField("receive"):
+        _receive(record, save.receive, saved)
     for child in save.children:
         try:
             started = record.children.get(child.name) or _start(tasks, record, child)
@@ -41,13 +45,15 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
             saved.digests.append(0)
     if save.HasField("wait") and all(each.task_id for each in saved.children):
         if (name := save.wait.sleep_name) and name not in record.sleeps:
-            if refused := _grow(tasks, record, _size(name)):
+            if refused := _grow(tasks, record, name, _size(name)):
                 return worker_pb2.Saved(error=refused)
             record.sleeps[name] = tasks.clock + save.wait.sleep_ms
             _add_step(record, name, pb.STEP_KIND_SLEEP, ends=save.wait.sleep_ms)
         saved.ready = tasks.is_over(record, save.wait)
         for name in save.wait.children if saved.ready else ():
             saved.inputs.append(_input(record.children[name]))
+    if len(record.sizes) > names and "traceparent" not in record.task.metadata:
+        record.traceparent = record.traceparent or save.traceparent
     return saved
 
 
@@ -55,17 +61,36 @@ def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> N
     """Give an assignment what its task has saved."""
     assignment.takes_saves = not record.submitted
     assignment.journal.extend(record.journal)
+    assignment.journal_outdated = record.journal_outdated
+    assignment.signals.extend(record.inbox.taken())
+    if record.traceparent:
+        assignment.metadata["traceparent"] = record.traceparent
     assignment.inputs.extend(map(_input, record.children.values()))
     for name, step in record.steps.items():
         if record.sleeps.get(name, 0) <= tasks.clock:
             replace, slept = step.kind == pb.STEP_KIND_CHECKPOINT, name in record.sleeps
-            assignment.steps.add(name=name, value=step.value, replace=replace, slept=slept)
+            added = assignment.steps.add(name=name, value=step.value, replace=replace, slept=slept)
+            added.received = step.kind in _RECEIVES
 
 
 def end_journal(record: Record, last: LastRecord) -> None:
     if last.replaces_journal:
         record.journal, record.journal_bytes = [], 0
+        record.journal_outdated = False
     _append_to_journal(record, last.journal)
+
+
+def _receive(record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved) -> None:
+    name = receive.name
+    if name not in record.steps:
+        if not (receive.or_none or receive.close_inbox or record.inbox.has_unread(receive.signal)):
+            return
+        record.inbox.take(receive)
+        record.grow(name, _size(name))
+        kind = pb.STEP_KIND_CLOSE_INBOX if receive.close_inbox else pb.STEP_KIND_RECEIVE
+        _add_step(record, name, kind)
+    saved.steps.add(name=name, received=True)
+    saved.signals.extend(record.inbox.taken(name))
 
 
 def _append_to_journal(record: Record, content: bytes) -> bool:
@@ -83,13 +108,20 @@ def _size(name: str, value: bytes = b"") -> int:
     return limits.NOTE_OVERHEAD + len(name.encode()) + len(value)
 
 
-def _grow(tasks: Tasks, record: Record, more: int) -> pb.Error | None:
+def _check_value(tasks: Tasks, value: bytes) -> pb.Error | None:
+    if len(value) <= tasks.max_payload:
+        return None
+    message = f"a value may have at most {tasks.max_payload} bytes"
+    return pb.Error(reason="NOTES_TOO_LARGE", message=message)
+
+
+def _grow(tasks: Tasks, record: Record, name: str, more: int) -> pb.Error | None:
     """Count further bytes among what a task has saved, unless they are too many."""
-    if more > 0 and len(record.request.payload) + record.saved_bytes + more > tasks.max_payload:
-        what = "payload, steps and results of children"
-        message = f"{what} may have at most {tasks.max_payload} bytes"
+    if more > 0 and record.saved_bytes + more > tasks.max_saved:
+        what = "steps, signals and results of children"
+        message = f"{what} may have at most {tasks.max_saved} bytes"
         return pb.Error(reason="NOTES_TOO_LARGE", message=message)
-    record.saved_bytes += more
+    record.grow(name, more)
     return None
 
 
@@ -107,7 +139,8 @@ def _add_step(
 
 
 def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
-    if parent.level == _MAX_LEVELS and not child.detach:
+    detached = child.detach or child.on_abort
+    if parent.level == _MAX_LEVELS and not detached:
         message = f"a task may have {_MAX_LEVELS} levels of children: detach this one"
         raise NoVerdict(Code.FAILED_PRECONDITION, "TOO_MANY_LEVELS", message)
     if parent.task.task_id in child.task.after.task_ids and not child.detach:
@@ -118,26 +151,33 @@ def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
         task_id=_options.new_id(), key=inherited.key, priority=inherited.priority
     )
     request.MergeFrom(child.task)
+    if child.on_abort:
+        request.after.task_ids.append(inherited.task_id)
+        request.after.always = request.after.omit_results = True
     limits.check_new(request, False, tasks.max_payload)
-    if error := _grow(tasks, parent, _size(child.name, request.task_id.encode())):
+    if error := _grow(tasks, parent, child.name, _size(child.name, request.task_id.encode())):
         raise NoVerdict(Code.FAILED_PRECONDITION, error.reason, error.message)
     record = parent.children[child.name] = tasks.add(request)
     record.digest = digest_of(request.function, request.payload)
-    record.parent, record.level = parent, 0 if child.detach else parent.level + 1
+    record.parent, record.level = parent, 0 if detached else parent.level + 1
     record.task.parent_id, record.task.child_name = parent.task.task_id, child.name
-    record.task.detached = child.detach
+    record.task.detached, record.task.clean_up = detached, child.on_abort
+    record.omits_result = child.omit_result
     parent.task.has_saves, parent.task.failed_attempts = True, 0
     return record
 
 
 def _input(child: Record) -> pb.Input:
     task = child.task
-    state = task.state if child.done else None
+    state, failure = task.state if child.done else None, task.failure
+    if child.result_too_large:
+        state = pb.TASK_STATE_FAILED
+        failure = pb.Failure(reason="RESULT_TOO_LARGE", message="its parent has no room for it")
     return pb.Input(
         name=task.child_name,
         task_id=task.task_id,
         state=state,
-        result=task.result,
-        failure=task.failure,
+        result=b"" if child.omits_result or child.result_too_large else task.result,
+        failure=failure,
         digest=child.digest,
     )

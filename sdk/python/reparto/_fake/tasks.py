@@ -1,6 +1,7 @@
 """The tasks of a fake, and their changes of state. Callers hold `Tasks.lock`."""
 
 import asyncio
+import math
 import re
 import sys
 import threading
@@ -16,6 +17,7 @@ from .._threads import post, resolve
 from ..v1 import task_pb2 as pb
 from ..v1.worker_pb2 import Suspend
 from . import limits
+from .inbox import Inbox
 from .replay import Made
 
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
@@ -46,7 +48,13 @@ class Record:
     journal: list[bytes] = field(default_factory=list)
     journal_bytes: int = 0
     begun: list[Made] = field(default_factory=list)  # for check_replay: since its last failure
-    saved_bytes: int = 0  # of its steps, its children and their results
+    journal_outdated: bool = False
+    inbox: Inbox = field(default_factory=Inbox)
+    traceparent: str = ""  # from its first save, if its metadata has none
+    sizes: dict[str, int] = field(default_factory=dict)  # the bytes of its names, in their order
+    saved_bytes: int = 0  # of those, and of its signals
+    omits_result: bool = False  # its parent does not get that
+    result_too_large: bool = False  # for its parent
     saved_seq: int = 0  # of the last change before its last step
     sleeps: dict[str, int] = field(default_factory=dict)  # their ends, by Tasks.clock
     waits: list[Suspend] = field(default_factory=list)  # while it is suspended
@@ -62,16 +70,34 @@ class Record:
         return not (self.done or self.open or self.ctx or self.waits or self.task.manual)
 
     @property
+    def clean_ups(self) -> list["Record"]:
+        return [child for child in self.children.values() if child.task.clean_up]
+
+    @property
     def wakes_at(self) -> int | None:
         """The end of the first sleep that it waits for."""
         return min((self.sleeps[w.sleep_name] for w in self.waits if w.sleep_name), default=None)
+
+    @property
+    def may_be_needed(self) -> bool:
+        """Whether its parent may be waiting for it."""
+        return not (self.done or self.task.clean_up)
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether it has not succeeded, and a retry needs no name."""
+        return self.task.state in RETRYABLE and not self.clean_ups
 
     def needs(self) -> Iterator["Record"]:
         """Yield the tasks that run before this one, for as long as it waits."""
         yield from (each for each in self.dependencies if each in self.open)
         children = list(self.children.values()) if self.waits else []
         many = len(children) > 16  # to run the handler after each would take quadratic time
-        yield from (each for each in children if (self.waits or many) and not each.done)
+        yield from (each for each in children if (self.waits or many) and each.may_be_needed)
+
+    def grow(self, name: str, size: int) -> None:
+        self.sizes[name] = self.sizes.get(name, 0) + size
+        self.saved_bytes += size
 
     def stop(self, reason: str) -> None:
         """Cancel the running attempt, from any thread."""
@@ -85,6 +111,11 @@ def invalid(reason: str, message: str) -> NoVerdict:
     return NoVerdict(Code.INVALID_ARGUMENT, reason, message)
 
 
+def refusal(record: Record, reason: str, problem: str) -> NoVerdict:
+    id = record.task.task_id
+    return NoVerdict(Code.FAILED_PRECONDITION, reason, f"the task {id} {problem}", task_id=id)
+
+
 def wake(waiters: list[asyncio.Future[None]]) -> None:
     while waiters:
         waiter = waiters.pop()
@@ -94,6 +125,7 @@ def wake(waiters: list[asyncio.Future[None]]) -> None:
 class Tasks:
     def __init__(self, blobs: bool) -> None:
         self.max_payload = sys.maxsize if blobs else limits.MAX_PAYLOAD
+        self.max_saved = max(self.max_payload, limits.MAX_SAVED)
         self.lock = threading.RLock()
         self.history: list[Record] = []  # also the submitted and deleted ones
         self.stored: dict[str, Record] = {}
@@ -101,6 +133,7 @@ class Tasks:
         self.waiters: list[asyncio.Future[None]] = []  # for any change
         self.clock = 0  # milliseconds of sleep that were skipped
         self.sleepers: dict[Record, None] = {}
+        self.listeners: dict[Record, None] = {}  # they wait for a signal
         self.unanswered: dict[Record, int] = {}  # manual tasks, with their deadlines by `clock`
         self.checks_replay = False
         self.mismatch = ""  # what that check has found, until it is raised
@@ -151,6 +184,8 @@ class Tasks:
     def is_over(self, record: Record, wait: Suspend) -> bool:
         if wait.sleep_name:
             return record.sleeps[wait.sleep_name] <= self.clock
+        if wait.signal:
+            return record.inbox.has_unread(wait.signal)
         ended = (record.children[name].done for name in reversed(wait.children))
         return any(ended) if wait.any else all(ended)
 
@@ -159,13 +194,22 @@ class Tasks:
         record.awaited = {n for w in waits for n in w.children if not record.children[n].done}
         if record.wakes_at:
             self.sleepers[record] = None
-        self._resume_if_over(record)
+        if any(wait.signal for wait in waits):
+            self.listeners[record] = None
+        self._move_deadline(record)
+        self.resume_if_over(record)
+
+    def resume_if_over(self, record: Record) -> None:
+        if any(self.is_over(record, wait) for wait in record.waits):
+            self._end_waits(record)
+        self.queue(record)
 
     def skip_to(self, clock: int) -> None:
-        """Let time pass for the tasks that sleep, and those that wait for an answer."""
+        """Let time pass for the tasks that sleep, and those that wait for an answer or a signal."""
         before, self.clock = self.clock, clock
         askers = (each.parent for each in self.unanswered if each.parent)
-        for record in dict.fromkeys(each for each in askers if each.waits and not each.wakes_at):
+        waiting = dict.fromkeys([*askers, *self.listeners])
+        for record in [each for each in waiting if each.waits and not each.wakes_at]:
             record.skipped += (clock - before) / 1000
             if record.skipped >= record.time_to_live and not record.done:
                 self._expire(record)
@@ -176,10 +220,16 @@ class Tasks:
             if record.skipped >= record.time_to_live:
                 self._expire(record)
             elif end <= clock:
-                self._resume_if_over(record)
+                self.resume_if_over(record)
         for record, deadline in list(self.unanswered.items()):
             if deadline <= clock and not record.done:
                 self._expire(record)
+
+    def deadline_of(self, record: Record) -> int | None:
+        """Return when a task expires that only an answer or a signal can help, by `clock`."""
+        if record in self.listeners:
+            return self.clock + math.ceil(1000 * (record.time_to_live - record.skipped)) + 1
+        return self.unanswered.get(record)
 
     def changed(self, record: Record) -> None:
         self.changes.append(record)
@@ -195,7 +245,7 @@ class Tasks:
             record = ended.pop()
             if (parent := record.parent) and record.task.child_name in parent.awaited:
                 parent.awaited.remove(record.task.child_name)
-                self._resume_if_over(parent)
+                self.resume_if_over(parent)
             for child in record.children.values():
                 if not child.done and not child.task.detached:
                     child.stop("PARENT_FINISHED")
@@ -206,7 +256,11 @@ class Tasks:
                 if dependent.done or record not in dependent.open:
                     continue
                 dependent.open.remove(record)
-                if record.task.state in RETRYABLE and not dependent.request.after.always:
+                if dependent.task.clean_up and record.task.state not in RETRYABLE:
+                    needless = pb.Failure(reason="PARENT_SUCCEEDED", message="its parent succeeded")
+                    self._end(dependent, pb.TASK_STATE_CANCELLED, needless)
+                    ended.append(dependent)
+                elif record.task.state in RETRYABLE and not dependent.request.after.always:
                     self._end(dependent, pb.TASK_STATE_CANCELLED, _blame(dependent, record))
                     ended.append(dependent)
                 else:
@@ -226,7 +280,7 @@ class Tasks:
                 failed = (d for d in record.dependencies if d.task.state in RETRYABLE)
                 reopened += failed
             recent = (each for each in record.children.values() if each.seq > record.saved_seq)
-            reopened += (each for each in recent if each.task.state in RETRYABLE)
+            reopened += (each for each in recent if each.can_continue)
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
             record.task.callback_task_id = ""
@@ -259,14 +313,20 @@ class Tasks:
     def _expire(self, record: Record) -> None:
         self.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
 
-    def _resume_if_over(self, record: Record) -> None:
-        if any(self.is_over(record, wait) for wait in record.waits):
-            self._end_waits(record)
-        self.queue(record)
+    def _move_deadline(self, record: Record) -> None:
+        """Let a default time to live outlast the waits of a task."""
+        if limits.has_own_limit(record.request):
+            return
+        ends = [record.sleeps[wait.sleep_name] for wait in record.waits if wait.sleep_name]
+        ends += (self.unanswered.get(record.children[name], 0) for name in record.awaited)
+        end = record.skipped + (max(ends, default=0) - self.clock) / 1000
+        if end >= record.time_to_live:
+            record.time_to_live = limits.moved_time_to_live(end)
 
     def _end_waits(self, record: Record) -> None:
         record.waits, record.awaited = [], set()
         self.sleepers.pop(record, None)
+        self.listeners.pop(record, None)
 
     def _enter(self, record: Record) -> None:
         record.open = {each for each in record.dependencies if not each.done}
@@ -283,11 +343,13 @@ class Tasks:
         task.ClearField("waiting")
         self._end_waits(record)
         self.unanswered.pop(record, None)
-        if record.parent:
-            record.parent.saved_bytes += len(task.result)
+        if (parent := record.parent) and task.result and not record.omits_result:
+            record.result_too_large = parent.saved_bytes + len(task.result) > self.max_saved
+            if not record.result_too_large:
+                parent.grow(task.child_name, len(task.result))
         if failure:
             task.failure.reason, task.failure.message = failure.reason, failure.message
-            task.failure.error_type = failure.error_type
+            task.failure.error_type, task.failure.step = failure.error_type, failure.step
         if record.request.HasField("on_finish"):
             task.callback_task_id = self.add(_callback(record)).task.task_id
         self.changed(record)

@@ -24,6 +24,7 @@ from . import limits
 from .admin import AdminService
 from .attempts import Attempt
 from .calls import TaskService
+from .restarts import Restarts
 from .schedules import ScheduleService
 from .tasks import Record, Tasks, invalid, wake
 
@@ -165,8 +166,8 @@ class FakeTransport:
             with self.tasks.lock:
                 if seq != len(self.tasks.changes) or last.done or self._skip_time(blocked):
                     continue
-                change = self._next(self.tasks.waiters)  # only an answer can help
-                limited = [each for each in blocked if _has_own_limit(each)]
+                change = self._next(self.tasks.waiters)  # only an answer or a signal can help
+                limited = [each for each in blocked if limits.has_own_limit(each.request)]
                 deadline = self._first_deadline(limited)
             await asyncio.wait([change], timeout=_ANSWER_SECONDS if deadline else None)
             with self.tasks.lock:
@@ -174,8 +175,8 @@ class FakeTransport:
                     self.tasks.skip_to(max(deadline, self.tasks.clock))
 
     def _first_deadline(self, records: list[Record]) -> int | None:
-        """Return when the first manual one of these expires."""
-        return min(filter(None, map(self.tasks.unanswered.get, records)), default=None)
+        """Return when the first of these expires that needs an answer or a signal."""
+        return min(filter(None, map(self.tasks.deadline_of, records)), default=None)
 
     def _raise_mismatch(self) -> None:
         with self.tasks.lock:
@@ -250,7 +251,7 @@ class FakeTransport:
         record, sent = self.tasks.find(request.task_id), 0
         if not (position := re.fullmatch(r"(\d+):(\d+)", request.after or "0:0")):
             raise invalid("AFTER", f"invalid after {quote(request.after)}: give a position")
-        last = int(position[1]), int(position[2])
+        after, restarts = (int(position[1]), int(position[2])), Restarts(record.continued)
         kinds = {pb.OutputKind.Name(kind).rpartition("_")[2].lower() for kind in request.kinds}
         async with self._completing([record] if request.follow else []) as completing:
             while True:
@@ -260,14 +261,11 @@ class FakeTransport:
                         self._next(record.waiters) if request.follow and not record.done else None
                     )
                 for item in items:
-                    if (item.attempt, item.number) > last:
-                        restarted, last = 0 < last[0] < item.attempt, (item.attempt, item.number)
-                        wanted = not kinds or item.WhichOneof("content") in kinds
-                        yield pb.ReadOutputResponse(
-                            items=[item] * wanted,
-                            restarted=restarted and item.attempt not in record.continued,
-                            position=f"{last[0]}:{last[1]}",
-                        )
+                    response = restarts.response_for(item)
+                    if (item.attempt, item.number) > after:
+                        if not kinds or item.WhichOneof("content") in kinds:
+                            response.items.append(item)
+                        yield response
                 if not change:
                     return
                 await _either(change, completing)
@@ -308,14 +306,10 @@ def _inputs_too_large(record: Record, most: int) -> pb.Failure | None:
     after = record.request.after
     results = [] if after.pipe or after.omit_results else record.dependencies
     inputs = sum(len(each.task.result) for each in results)
-    if (size := len(record.request.payload) + record.saved_bytes + inputs) <= most:
+    if (size := len(record.request.payload) + inputs) <= most:
         return None
     message = f"payload and inputs have {size} bytes; at most {most} are allowed: set omit_results"
     return pb.Failure(reason="NOTES_TOO_LARGE", message=message)
-
-
-def _has_own_limit(record: Record) -> bool:
-    return bool(record.request.HasField("time_to_live") or record.request.HasField("expire_time"))
 
 
 def _is_alone() -> bool:

@@ -27,6 +27,8 @@ from .pipe import CRASH_FD, ChildEnd
 from .relay import RelayedOutputs, RelayedRecords
 from .spawn import DUMP_SIGNAL, STOP_SIGNALS
 
+_STEP_PERIOD = 0.1  # seconds between two looks at the step that runs
+
 
 def main() -> None:
     _leave_signals_to_parent()
@@ -163,12 +165,19 @@ class _Child:
         encoded: bytes,
         received: float,
         sizes: tuple[int, int, int, bool],
-        knows: tuple[bool, bool],
+        knows: tuple[bool, bool, list[str]],
     ) -> None:
         answers, task = self._pool.answers, pb.AssignTask.FromString(encoded)
         answers.max_result, answers.max_message, answers.min_blob, answers.snoozes = sizes
         self._outputs.begin(task.token, knows)
         self._pool.add([task], received)
+        if task.takes_saves:
+            self._loop.call_later(_STEP_PERIOD, self._watch_steps, task.token)
+
+    def _watch_steps(self, token: int) -> None:
+        if ctx := self._pool.running(token):
+            self._outputs.report_step(ctx)
+            self._loop.call_later(_STEP_PERIOD, self._watch_steps, token)
 
     def _answer(self, frame: bytes) -> None:
         self._outputs.end()

@@ -22,6 +22,7 @@ from .._stack import crash_stack, handler_stack
 from .._steps.saves import answered
 from .._threads import post, resolve
 from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import OutputItem
 from .pipe import ParentEnd
 from .relay import write_record
 from .spawn import DUMP_SIGNAL, describe_exit, interpreter, spawn
@@ -102,7 +103,7 @@ class Process:
         ctx._interruptible, ctx._on_cancel = False, self._cancel
         sizes = limits.max_result, limits.max_message, limits.min_blob, limits.snoozes
         assert ctx._sink
-        knows = ctx._sink.knows_saves, ctx._sink.knows_journals
+        knows = ctx._sink.knows_saves, ctx._sink.knows_journals, list(ctx._sink.features)
         self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes, knows))
         if self._max_memory:
             self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, self.tasks)
@@ -186,6 +187,8 @@ class Process:
             ctx._report(pb.Progress.FromString(content))
         elif kind == "log":
             ctx._sink.log(ctx, content)
+        elif kind == "step":
+            ctx._relayed_step = pb.RunningStep.FromString(content) if content else None
         elif kind == "save":
             save = pb.WorkRequest.FromString(content).saves[0]
             address = pb.Saved(token=save.token, number=save.number)  # the sink has its own numbers
@@ -196,7 +199,7 @@ class Process:
             answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
         elif not ctx._reason:
             taken = "taken", ctx._assignment.token
-            if blocked := ctx._sink.emit(ctx, content):
+            if blocked := ctx._sink.emit(ctx, OutputItem.FromString(content)):
                 blocked.add_done_callback(
                     lambda done: None if done.exception() else self._pipe.send(taken)
                 )

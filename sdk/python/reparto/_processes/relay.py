@@ -13,6 +13,7 @@ from .._context import Context
 from .._output import Outputs
 from .._steps.saves import Answer, Saves, answered
 from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import OutputItem
 from .pipe import ChildEnd
 
 _PROGRESS_INTERVAL = 0.05  # a loop that reports each step must not keep the parent busy
@@ -32,12 +33,14 @@ class RelayedOutputs(Outputs):
         self._progress: pb.Progress | None = None  # not yet sent
         self._progress_due = 0.0
         self._saves = Saves(0)
+        self._running_step: pb.RunningStep | None = None  # as last sent
 
-    def begin(self, token: int, knows: tuple[bool, bool]) -> None:
+    def begin(self, token: int, knows: tuple[bool, bool, list[str]]) -> None:
         with self._lock:
             self._token, self._progress_due = token, 0.0
             self._saves = Saves(token)
-            self.knows_saves, self.knows_journals = knows
+            self.knows_saves, self.knows_journals, self.features = knows
+            self._running_step = None
 
     def contact(self, ctx: Context) -> Answer:
         return self.save(ctx, pb.Save())  # the parent answers an empty one itself
@@ -57,10 +60,11 @@ class RelayedOutputs(Outputs):
             if saved.token == self._token:
                 self._saves.answer(saved)
 
-    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
+    def emit(self, ctx: Context, item: OutputItem) -> Future[None] | None:
         with self._lock:
             ctx.raise_if_cancelled()
-            if not (self._takes(ctx) and self._pipe.send("emit", self._token, data)):
+            encoded = item.SerializeToString()
+            if not (self._takes(ctx) and self._pipe.send("emit", self._token, encoded)):
                 return None
             self._untaken.append(Future())
             return self._untaken[-1]
@@ -78,6 +82,14 @@ class RelayedOutputs(Outputs):
                 self.tick()
             elif not scheduled:
                 self._loop.call_soon_threadsafe(self._loop.call_later, wait, self.tick)
+
+    def report_step(self, ctx: Context) -> None:
+        """Tell the parent if the step that runs has changed."""
+        with self._lock:
+            step = ctx._running_step()
+            if ctx._assignment.token == self._token and step != self._running_step:
+                self._running_step = step
+                self._pipe.send("step", self._token, step.SerializeToString() if step else b"")
 
     def taken(self, token: int) -> None:
         with self._lock:

@@ -37,7 +37,7 @@ def rebuild(saved: dict[str, Any]) -> tuple[BaseException, bool]:
                 args = [_read(each) for each in saved.get("args", [saved["text"]])]
                 error = _instance(kind, [arg for arg, _ in args], [each for each, _ in members])
                 exact = name == saved["classes"][0] and len(found) == 1 and "lossy" not in saved
-                exact &= _restore_fields(error, saved) and _text(error) == saved["text"]
+                exact &= _restore_fields(error, saved) and text_of(error) == saved["text"]
                 if "cause" in saved:
                     error.__cause__ = rebuild(saved["cause"])[0]
                 return error, exact and all(each for _, each in members + args)
@@ -64,7 +64,7 @@ class _Describer:
         kinds = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
         last = next(i for i, kind in enumerate(kinds) if kind.__module__ == "builtins")
         saved: dict[str, Any] = {"classes": [class_name(kind) for kind in kinds[: last + 1]]}
-        saved["text"] = _text(error)
+        saved["text"] = text_of(error)
         if members := members_of(error):
             saved["args"] = [clip(getattr(error, "message", ""), _TEXT_BYTES)]
             saved["members"] = [self.describe(members[0])]
@@ -86,7 +86,7 @@ class _Describer:
             return self._small(value)
         except ValueError:
             self._lossy = True
-            text = _text(value) if self._bytes > _TEXT_BYTES else ""
+            text = text_of(value) if self._bytes > _TEXT_BYTES else ""
             self._bytes -= len(text)
             return text
 
@@ -177,7 +177,7 @@ def _read(written: Any) -> tuple[Any, bool]:
     return nested.read(written, _is_harmless), True
 
 
-def _text(value: object) -> str:
+def text_of(value: object) -> str:
     try:
         return clip(str(value), _TEXT_BYTES)
     except Exception:

@@ -8,12 +8,12 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 from .._errors import Fail, Snooze, Suspended, TaskFailed
 from .._text import quote
 from ..v1 import worker_pb2 as pb
-from . import branches, forgetting
+from . import branches, forgetting, revision
 from .activity import Activity, Call
 from .blocking import now
 from .branches import Branches
@@ -43,6 +43,7 @@ class _Body:
     scope: Scope | None = None  # once it has made a call
     names: list[str] = field(default_factory=list)  # that its calls have claimed, at any depth
     outer: "_Body | None" = None
+    step: str = ""  # its name
 
 
 _bodies: contextvars.ContextVar[_Body] = contextvars.ContextVar("reparto.body")
@@ -71,27 +72,48 @@ class Course:
         if host.observer:
             self.activity.on_suspend = host.observer.suspends
 
+    @property
+    def keeps_journal(self) -> bool:
+        return self._journal.is_stored
+
     @contextlib.contextmanager
-    def call(self, kind: str, names: Sequence[str], label: str = "") -> Iterator[Call]:
-        """Claim names for a call. If that fails, the handler may try them again."""
+    def call(
+        self,
+        kind: str,
+        names: Sequence[str],
+        label: str = "",
+        is_final: Callable[[], bool] = lambda: False,
+    ) -> Iterator[Call]:
+        """Claim names for a call. After an error that is not final, the handler may try again."""
         claimed: Sequence[str] = ()
+        label = label or (names[0] if names else "")
         try:
-            with self.activity.call(label or (names[0] if names else "")) as call:
+            with self.activity.call(label) as call:
                 self.names.claim(kind, names)
                 claimed = names
-                body: _Body | None = self._current()
-                while body and body.key:
-                    body.names += names
-                    body = body.outer
+                self._note_claim(names)
                 yield call
         except BaseException as error:
-            if not (kind == "child" and isinstance(error, TaskFailed)):  # that outcome is final
+            child_has_failed = kind == "child" and isinstance(error, TaskFailed)
+            if not (child_has_failed or isinstance(error, Exception) and is_final()):
                 self.names.release(claimed)
             if isinstance(error, Exception):
-                self._scope().note_error(error)
+                self._scope().note_error(label if claimed else "", error)
             elif self.activity.suspension or self.activity.verdict:
                 _keep_task_quiet()
             raise
+
+    def timeout(self, name: str, milliseconds: int | None) -> pb.Suspend | None:
+        """Return the sleep that limits a wait. `name` is its own, or that of a child."""
+        if milliseconds is None:
+            return None
+        body = self._current()
+        if body.key and name not in body.names:
+            # A replay skips a saved step, so its waits must not count among those outside it.
+            name = f"{body.step}~{name}"
+        sleep = self.names.claim_timeout(name)
+        self._note_claim([sleep])
+        return pb.Suspend(sleep_name=sleep, sleep_ms=milliseconds)
 
     def follow(
         self,
@@ -121,6 +143,33 @@ class Course:
             with self._journal.lock:
                 self._scope().failures.note_handling(error)
 
+    def failure_of(self, name: str, error: Exception) -> Failure | None:
+        """Return the record of the error that the call with this name has just raised."""
+        with self._journal.lock:
+            return self._scope().failures.last(name, error)
+
+    def note_retry(self, entry: Entry, pause: int) -> None:
+        self._journal.update(entry, retried=True, pause=pause)
+
+    def blame(self, error: BaseException) -> str:
+        """Return the name of the call whose error has ended the handler; empty if there is none."""
+        with self._journal.lock:
+            failure = forgetting.blamed(self._top.failures, error)
+        if not failure:
+            return ""
+        if failure.entry and failure.entry.key.startswith(Kind.START):
+            return failure.name.removesuffix("/")
+        if failure.entry and failure.entry.key.startswith(Kind.WAIT):
+            return str(getattr(failure.error, "name", "") or failure.name)  # one of its children
+        return failure.name
+
+    def revise(self) -> NoReturn:
+        """Call it in place of the handler, if a retry has removed names. It ends the attempt."""
+        self._journal.drop(revision.outdated(self._journal.all_entries(), self._task))
+        record = self._journal.last_record(self._finished_steps, suspended=False)
+        self.last_record = record._replace(replaces_journal=True)
+        raise Snooze(_AT_ONCE)
+
     def renew(self, ticket: Ticket) -> None:
         """See `Scope.renew`."""
         self._scope().renew(ticket)
@@ -148,7 +197,7 @@ class Course:
     @contextlib.contextmanager
     def within(self, ticket: Ticket, call: Call) -> Iterator[None]:
         """Run the function of a step in the block. If that is unwound, it has no outcome."""
-        body = _Body(self, ticket.key, ticket.branch, outer=self._current())
+        body = _Body(self, ticket.key, ticket.branch, outer=self._current(), step=ticket.name)
         before = _bodies.set(body)
         try:
             yield
@@ -238,6 +287,12 @@ class Course:
         body = _bodies.get(None)
         return body if body and body.course is self else self._body
 
+    def _note_claim(self, names: Sequence[str]) -> None:
+        body: _Body | None = self._current()
+        while body and body.key:
+            body.names += names
+            body = body.outer
+
     def _scope(self) -> Scope:
         return self._scope_of(self._current())
 
@@ -283,7 +338,7 @@ class Course:
         with self._journal.lock:
             if not body.scope.failures.nearest(error, implicit=True):
                 return False
-            failure = Failure("", error, None, branches.current(), fresh=True)
+            failure = Failure(body.step, error, None, branches.current(), fresh=True)
             self._scope_of(body.outer).failures.add(failure)
         return True
 
@@ -339,7 +394,8 @@ class Course:
             missing = set(self._journal.entries("")).difference(self._top.passed)
             for entry in missing:
                 self._journal.update(entry, raced=False)
-            self._journal.drop(e for e in missing if not e.failed)  # a deploy may be rolled back
+            # A deploy may be rolled back.
+            self._journal.drop(e for e in missing if not (e.failed or e.timeout))
         if self._top.order.disturbed:
             self._store_present_order()
 
@@ -358,7 +414,8 @@ class Course:
         for scope in scopes:
             tries: dict[str, list[Entry]] = {}
             for entry in self._journal.entries(scope):
-                if entry.failed and entry.then == entry.key and entry.key not in saved:
+                is_open = entry.then == entry.key and entry.key not in saved
+                if entry.failed and is_open and not entry.retried:
                     tries.setdefault(entry.key, []).append(entry)
                 elif entry.event is not Event.MADE:
                     tries.pop(entry.key, None)

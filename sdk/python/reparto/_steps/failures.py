@@ -17,7 +17,7 @@ VERDICTS = Fail, Retry, Snooze
 # These wrap the error during which they are raised, also without `from`.
 _WRAPPERS = *VERDICTS, asyncio.CancelledError, asyncio.TimeoutError
 _MOST_LINKS = 32  # from an error to its causes and members
-_EFFECTS = Kind.STEP, Kind.START, Kind.CALL, Kind.CHECKPOINT
+_EFFECTS = Kind.STEP, Kind.START, Kind.CALL, Kind.CHECKPOINT, Kind.RECEIVE
 _PAUSES = Kind.SLEEP, Kind.CURSOR
 
 
@@ -71,6 +71,12 @@ class Failures:
 
     def knows(self, error: BaseException) -> bool:
         return id(error) in self._by_error
+
+    def last(self, name: str, error: BaseException) -> Failure | None:
+        """Return the last failure of the call with this name that has raised this error."""
+        return next(
+            (f for f in reversed(self._by_error.get(id(error), ())) if f.name == name), None
+        )
 
     def note_call(self, key: str, branch: Branch) -> None:
         self._made.add(key)

@@ -93,6 +93,11 @@ def plan(entries: list[Entry], failures: Failures, error: BaseException) -> Forg
     return result
 
 
+def blamed(failures: Failures, error: BaseException) -> Failure | None:
+    """Return the failure that an error is or wraps, also by a `raise` without `from`."""
+    return next(iter(failures.nearest(error, implicit=_is_raised_in_except(error))), None)
+
+
 def _is_setback(entry: Entry) -> bool:
     """A MADE may stand for a timeout that has cancelled nothing."""
     return entry.failed or entry.event is Event.MADE

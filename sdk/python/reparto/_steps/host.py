@@ -2,15 +2,20 @@
 
 import contextvars
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol
 
+from .._errors import Fail
+from .._text import quote
 from .._tracing import Tracing
 from ..v1 import worker_pb2 as pb
 from .saves import Answer
 
 log = logging.getLogger("reparto")
+
+#: All that `Ack.features` may have for this SDK.
+FEATURES = frozenset({"signals", "clean-up", "omit-result"})
 
 _warned: set[tuple[str, str]] = set()  # functions, with the kinds of their flaws
 
@@ -41,6 +46,9 @@ class Host:
     #: See `Sink.contact`.
     contact: Callable[[], Answer | None]
     knows_journals: bool
+    #: See `Sink`.
+    features: Collection[str]
+    skips_pauses: bool
     #: The asyncio task of the handler, if it has one.
     main: object
     #: Reports whether context variables are those of this attempt.
@@ -51,6 +59,12 @@ class Host:
     remaining: Callable[[], float]
     tracing: Tracing | None
     observer: Observer | None
+
+    def require(self, name: str, feature: str, what: str) -> None:
+        """Raise Fail unless the balancer has a feature that the call with this name needs."""
+        if feature not in self.features:
+            why = f'the balancer is too old for {what} (feature "{feature}"): update it'
+            raise Fail(f"can't save {quote(name)}: {why}", reason="FEATURE_MISSING")
 
     def note_flaw(self, kind: str, message: str) -> None:
         """Warn of a mistake in the handler, once for each function and kind."""

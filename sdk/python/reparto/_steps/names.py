@@ -1,5 +1,6 @@
 """Checks the names of a task's steps, sleeps and children."""
 
+import hashlib
 import re
 import threading
 from collections.abc import Iterable, Sequence
@@ -10,20 +11,22 @@ from ..v1 import worker_pb2 as pb
 
 MAX_NAMES = 10_000
 
+_NAME_BYTES = 128
+_TIMEOUT = "~timeout"
 _NAME = re.compile(r"[^\0-\x1f\x7f-\x9f\ud800-\udfff]+")
 
 
 class Names:
-    """Any thread may use it. A kind is "step", "checkpoint", "sleep" or "child"."""
+    """Any thread may use it. A kind is "step", "checkpoint", "sleep", "receive" or "child"."""
 
     def __init__(self, task: pb.AssignTask) -> None:
         self._lock = threading.Lock()
         self._used: set[str] = set()  # in this attempt
         self._read: set[str] = set()  # by `saved`, in this attempt
         self._kinds = {each.name: "child" for each in task.inputs if each.name} | {
-            step.name: "sleep" if step.slept else "checkpoint" if step.replace else "step"
-            for step in task.steps
+            step.name: _kind_of(step) for step in task.steps
         }
+        self._timeouts: dict[str, int] = {}  # so many numbers of each name are certainly used
 
     def is_used(self, name: str) -> bool:
         return name in self._used
@@ -47,7 +50,21 @@ class Names:
     def release(self, names: Iterable[str]) -> None:
         """Let the handler try these again."""
         with self._lock:
-            self._used.difference_update(names)
+            for name in names:
+                self._used.discard(name)
+                if _TIMEOUT in name:
+                    self._timeouts.clear()
+
+    def claim_timeout(self, name: str) -> str:
+        """Return the name of the sleep for the next wait with a timeout under this name."""
+        with self._lock:
+            while True:
+                number = self._timeouts[name] = self._timeouts.get(name, 0) + 1
+                sleep = derived(name, _TIMEOUT if number == 1 else f"{_TIMEOUT}/{number}")
+                if sleep not in self._used:
+                    self._check(sleep, "sleep")
+                    self._used.add(sleep)
+                    return sleep
 
     def note_read(self, name: str) -> None:
         """Raise Fail unless the name may have a value."""
@@ -64,7 +81,22 @@ class Names:
             raise Fail(message, reason="STEP_NAME_REUSED")
 
 
-def check_name(name: object) -> None:
-    if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= 128):
-        message = f"invalid name {quote(name)}: give 1 to 128 bytes without control characters"
+def check_name(name: object, what: str = "name") -> None:
+    if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= _NAME_BYTES):
+        message = f"invalid {what} {quote(name)}: give 1 to 128 bytes without control characters"
         raise Fail(message, reason="INVALID_STEP")
+
+
+def derived(name: str, suffix: str) -> str:
+    """Return the name of a sleep that belongs to a call; see TIMEOUTS in worker.proto."""
+    if len((name + suffix).encode()) > _NAME_BYTES:
+        name = hashlib.sha256(name.encode()).hexdigest()[:32]
+    return name + suffix
+
+
+def _kind_of(step: pb.Step) -> str:
+    if step.slept:
+        return "sleep"
+    if step.received:
+        return "receive"
+    return "checkpoint" if step.replace else "step"

@@ -33,6 +33,7 @@ class Kind(str, enum.Enum):
     START = "b"
     CALL = "c"
     WAIT = "w"
+    RECEIVE = "r"
     CHECKPOINT = "k"
     CURSOR = "u"  # a checkpoint that the handler has read; see `cursor_key`
 
@@ -74,6 +75,12 @@ class Entry:
     survived: str = ""
     #: It came after a failure that is forgotten, so its call may come later now, or never.
     follows_change: bool = False
+    #: The key of the sleep that was over before this wait for children. That is no failure.
+    timeout: str = ""
+    #: The step's options have let another try follow the failure.
+    retried: bool = False
+    #: The number of the durable sleep before that try; 0 for none.
+    pause: int = 0
     #: Its place in the journal; not a field of the record.
     number: int = -1
 
@@ -84,7 +91,8 @@ class Entry:
     @property
     def matters(self) -> bool:
         """Whether a replay needs it also if no other entry follows."""
-        return self.failed or self.raced and self.event is not Event.FORGOTTEN
+        decided = self.failed or bool(self.timeout)
+        return decided or self.raced and self.event is not Event.FORGOTTEN
 
 
 _LETTERS = {
@@ -101,6 +109,9 @@ _LETTERS = {
     "x": "reversed",
     "o": "survived",
     "g": "follows_change",
+    "l": "timeout",
+    "n": "retried",
+    "z": "pause",
 }
 _DEFAULTS = Entry("")
 

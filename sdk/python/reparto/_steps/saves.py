@@ -30,12 +30,12 @@ def answered(saved: pb.Saved | None) -> Answer:
     return answer
 
 
-def check_answer(name: str, saved: pb.Saved | None) -> pb.Saved:
+def check_answer(name: str, saved: pb.Saved | None, verb: str = "save") -> pb.Saved:
     """Return an answer, or raise the error that it means for the call with this name."""
     if saved is None:
         raise asyncio.CancelledError("the attempt has ended")
     if saved.HasField("error"):
-        raise refusal(f"can't save {quote(name)}", saved.error)
+        raise refusal(f"can't {verb} {quote(name)}", saved.error)
     return saved
 
 
@@ -66,7 +66,7 @@ class Saves:
         if max(len(save.children), len(save.wait.children)) > _FEW or _has_dependencies(save):
             frame = Alone(frame)
         self._last += 1
-        self._awaited += len(save.wait.children) + bool(save.wait.sleep_name)
+        self._awaited += len(save.wait.children) + bool(save.wait.sleep_name or save.wait.signal)
         self._open[save.number] = frame, (answer := promise())
         if send:
             send(frame)

@@ -10,6 +10,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from .._errors import WaitTimeout
+from .._text import quote
 from . import branches, copies
 from .activity import Activity
 from .blocking import done_within, now
@@ -59,6 +61,8 @@ class Ticket:
     fresh: bool = False
     #: A sibling's failure has cancelled it, and its step was allowed to finish.
     shielded: bool = False
+    #: As in `Entry`. The call then raises WaitTimeout.
+    timeout: str = ""
 
 
 class Scope:
@@ -100,6 +104,8 @@ class Scope:
                 raise asyncio.CancelledError
             try:
                 await self._perform(ticket, work)
+                if ticket.timeout:
+                    raise WaitTimeout(f"the wait for {quote(name)} has timed out")
                 value = outcome()
             except Exception as error:
                 await self._receive(ticket, error)
@@ -133,11 +139,11 @@ class Scope:
         with self._journal.lock:
             self.failures.note_call(key, branches.current())
 
-    def note_error(self, error: BaseException) -> None:
+    def note_error(self, name: str, error: BaseException) -> None:
         """Record the error of a call, unless `follow` has."""
         with self._journal.lock:
             if not self.failures.knows(error) and not self._shared.activity.over.done():
-                self.failures.add(Failure("", error, None, branches.current(), fresh=True))
+                self.failures.add(Failure(name, error, None, branches.current(), fresh=True))
 
     def renew(self, ticket: Ticket) -> None:
         """Call it before new work. The call's entry no longer holds, as after a retry by hand."""
@@ -213,6 +219,9 @@ class Scope:
                 self.order.stir()
 
     async def _perform(self, ticket: Ticket, work: Callable[[Ticket], Awaitable[object]]) -> None:
+        if ticket.past and ticket.past.timeout:
+            ticket.timeout = ticket.past.timeout
+            return
         if (past := ticket.past) and past.error is not None and not past.rerun:
             copy, exact = copies.rebuild(past.error)
             if exact or past.acted or past.then:
@@ -239,9 +248,10 @@ class Scope:
             entry = ticket.past
             if entry:
                 self._pass(ticket.position)
-            elif ticket.ordered or ticket.error or ticket.vacancy != NEW:
+            elif ticket.ordered or ticket.error or ticket.timeout or ticket.vacancy != NEW:
                 raced = self._raced if ticket.ordered else branches.is_borrowed(ticket.branch)
                 outcome = Entry(ticket.key, self.key, raced=raced, error=ticket.error)
+                outcome.timeout = ticket.timeout
                 entry = self._record(ticket, outcome)
             if error is None:
                 self.failures.note_acted(ticket.key)

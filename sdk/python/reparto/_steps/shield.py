@@ -29,6 +29,8 @@ class Shield:
         self._awaited: Any = None  # the future for which the function waits at present
         self._held: asyncio.TimerHandle | None = None  # while a cancellation is held back
         self._owed = False  # the function gets a cancellation when it next runs
+        #: `interrupt` was called.
+        self.interrupted = False
 
     @property
     def holding(self) -> bool:
@@ -43,6 +45,12 @@ class Shield:
         if self._held and self._awaited is not None:
             self._held.cancel()
             self._held = None
+            self._owed = not self._awaited.cancel()
+
+    def interrupt(self) -> None:
+        """Cancel the function, but not its task."""
+        if self._awaited is not None:
+            self.interrupted = True
             self._owed = not self._awaited.cancel()
 
     def cancel(self, *args: Any, **kwargs: Any) -> bool:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
 from .._function import Async, Function, Plain, Returns
 from .._graphs import Step
+from .._options import EnqueueOptions
 from .._time import Duration
 from .children import ChildOptions
+from .inbox import Signal
+from .retries import StepOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -22,12 +25,19 @@ class SyncChild(Protocol[R_co]):
     name: str
     id: str
 
-    def result(self) -> R_co:
+    def result(self, *, timeout: Duration | None = None) -> R_co:
         ...
 
 
 class SyncSteps(Protocol):
-    def step(self, name: str, function: Callable[[], R], *, returns: object = ...) -> R:
+    def step(
+        self,
+        name: str,
+        function: Callable[[], R],
+        *,
+        returns: object = ...,
+        **options: Unpack[StepOptions],
+    ) -> R:
         ...
 
     def checkpoint(self, name: str, value: object, *, returns: object = ...) -> None:
@@ -118,25 +128,48 @@ class SyncSteps(Protocol):
 
     @overload
     def call(
-        self, name: str, function: Async[P, R], payload: P, **options: Unpack[ChildOptions]
+        self,
+        name: str,
+        function: Async[P, R],
+        payload: P,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[ChildOptions],
     ) -> R:
         ...
 
     @overload
     def call(
-        self, name: str, function: Plain[P, R], payload: P, **options: Unpack[ChildOptions]
+        self,
+        name: str,
+        function: Plain[P, R],
+        payload: P,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[ChildOptions],
     ) -> R:
         ...
 
     @overload
     def call(
-        self, name: str, function: Step[R] | Function[None, R], **options: Unpack[ChildOptions]
+        self,
+        name: str,
+        function: Step[R] | Function[None, R],
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[ChildOptions],
     ) -> R:
         ...
 
     @overload
     def call(
-        self, name: str, function: str, payload: object = None, **options: Unpack[ChildOptions]
+        self,
+        name: str,
+        function: str,
+        payload: object = None,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[ChildOptions],
     ) -> bytes:
         ...
 
@@ -148,12 +181,51 @@ class SyncSteps(Protocol):
         payload: object = None,
         *,
         returns: Returns[R],
+        timeout: Duration | None = None,
         **options: Unpack[ChildOptions],
     ) -> R:
         ...
 
-    def wait_all(self, children: Iterable[SyncChild[R]]) -> list[R]:
+    def wait_all(
+        self, children: Iterable[SyncChild[R]], *, timeout: Duration | None = None
+    ) -> list[R]:
         ...
 
-    def wait_any(self, name: str, children: Iterable[SyncChild[R]]) -> SyncChild[R]:
+    def wait_any(
+        self, name: str, children: Iterable[SyncChild[R]], *, timeout: Duration | None = None
+    ) -> SyncChild[R]:
+        ...
+
+    @overload
+    def on_abort(
+        self, name: str, function: Plain[P, Any], payload: P, **options: Unpack[EnqueueOptions]
+    ) -> None:
+        ...
+
+    @overload
+    def on_abort(
+        self,
+        name: str,
+        function: Step[Any] | Function[None, Any],
+        **options: Unpack[EnqueueOptions],
+    ) -> None:
+        ...
+
+    @overload
+    def on_abort(
+        self, name: str, function: str, payload: object = None, **options: Unpack[EnqueueOptions]
+    ) -> None:
+        ...
+
+    @overload
+    def receive(self, name: str, signal: str, *, timeout: Duration | None = None) -> bytes:
+        ...
+
+    @overload
+    def receive(
+        self, name: str, signal: str, *, timeout: Duration | None = None, returns: Returns[R]
+    ) -> R:
+        ...
+
+    def close_inbox(self, name: str) -> list[Signal]:
         ...

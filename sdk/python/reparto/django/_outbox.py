@@ -11,7 +11,7 @@ from django.db import connections
 
 from .._errors import Code, NoVerdict
 from .._graphs import Step
-from .._outbox import OUTBOX_SQL, outbox_row
+from .._outbox import OUTBOX_SQL, OutboxRow, outbox_row
 from ._call import PATH
 
 _FIND = """
@@ -43,9 +43,12 @@ class Outbox:
 
     def add(self, step: Step[bytes]) -> str:
         row = outbox_row(step.function, step.payload, **step.options)
+        self.execute(row)
+        return row.id
+
+    def execute(self, row: OutboxRow) -> None:
         with connections[self.database].cursor() as cursor:
             cursor.execute(OUTBOX_SQL, row.args)
-        return row.id
 
     def find(self, id: str) -> Row | None:
         """Ask this before the balancer: the relay deletes a row after its task is stored."""

@@ -19,6 +19,7 @@ from django.utils.json import normalize_json
 
 from .._errors import RepartoError
 from .._info import Attempt, State, TaskInfo
+from .._outbox import outbox_signal
 from .._output_items import OutputItem
 from .._time import Duration, seconds
 from ._call import Call
@@ -92,6 +93,16 @@ class TaskResult(tasks.TaskResult):
         result = None if fail and value is None else json.dumps(normalize_json(value))
         self._arrived().client.answer(self.id, result, fail=fail, message=message)
         self.refresh()
+
+    def send(self, signal: str, value: Any = None, *, id: str = "") -> None:
+        """Send the task a signal; see `Client.send`.
+
+        With an outbox, it is sent if the current transaction commits. Otherwise it is sent at once.
+        """
+        if outbox := self.task.get_backend()._outbox:
+            outbox.execute(outbox_signal(self.id, signal, value, id=id))
+        else:
+            self._arrived().client.send(self.id, signal, value, id=id)
 
     def _arrived(self, end: float | None = None) -> Any:
         """Return the backend, once the balancer has the task."""

@@ -113,6 +113,33 @@ def test_row_in_the_outbox_hides_no_outcome(shop, database):
     assert shop.shell(read) == "SUCCESSFUL [[1], {}]\n"
 
 
+SIGNALS = """
+import contextlib
+from django.db import transaction
+from shop.tasks import echo
+
+with transaction.atomic():
+    result = echo.using(id="a").enqueue()
+    result.send("message", "kept")
+with contextlib.suppress(KeyError), transaction.atomic():
+    result.send("message", "undone")
+    raise KeyError
+"""
+
+
+@pytest.mark.parametrize(("outbox", "values"), [(True, [b"kept"]), (False, [b"kept", b"undone"])])
+def test_signal_follows_its_transaction_only_with_the_outbox(shop, database, sync, outbox, values):
+    if outbox:
+        shop.append("settings.py", "OPTIONS['outbox'] = 'default'")
+        shop.run("manage.py", "migrate")
+    shop.shell(SIGNALS)
+    if outbox:
+        shop.relay(database)
+        with psycopg.connect(database, autocommit=True) as db:
+            eventually(lambda: not db.execute("SELECT FROM reparto_outbox.signal").rowcount)
+    assert [each.value for each in sync.get("a", steps=True, payload=True).signals] == values
+
+
 MIGRATION = """
 from django.db import migrations
 from shop.tasks import echo

@@ -29,6 +29,8 @@ def act(ctx: reparto.Context, failures: int) -> None:
         ctx.call("child", "plain", 0, delay="100ms")
     if ctx.task_id == "slow":
         ctx.sleep(100)
+    if ctx.task_id == "known":
+        ctx.step("charge", lambda: open("/missing"))
     if ctx.attempt <= failures:
         raise reparto.Snooze("1ms") if ctx.task_id == "snooze" else ConnectionError()
 
@@ -75,6 +77,8 @@ def test_each_failed_task_is_one_event_with_its_own_scope(project, sync, process
     assert users == {"known": "ada", "exhausted": "eve"} | dict.fromkeys(
         ["anonymous", "invalid", last]
     )
+    assert found["known"]["tags"]["reparto.step"] == "charge"
+    assert "reparto.step" not in found["anonymous"]["tags"]
     event = found["exhausted"]
     assert (event["tags"]["reparto.attempt"], event["transaction"]) == (3, "retried")
     assert event["exception"]["values"][0]["type"] == "ConnectionError"

@@ -11,11 +11,12 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from reparto import ChildFailed
+from reparto import ChildFailed, StepTimeout, WaitTimeout
 
-from .world import Down
+from .world import TRIES, Down
 
-_WAITS = "call sleep fan_out approval".split()
+_PLAIN_WAITS = "call sleep fan_out tries patient listen undo".split()
+_WAITS = [*_PLAIN_WAITS, "approval", "limited_step"]
 _PLAIN = "seq seq catch catch flag cleanup collect nested pool".split()
 _ASYNC = "seq catch catch flag cleanup collect nested gather settle race race limited".split()
 _TIMED = ["wait_for"]
@@ -59,15 +60,22 @@ def generate(seed, plain=False):
                 timeouts.clear()
             inner = [timed or made.kind in _TIMED + _UNSEEN] + [timed] * rng.randint(1, 2)
             made.parts = [node(depth - 1, each) for each in inner]
-        elif not timed and rng.randrange(3) == 0:
-            made.kind = rng.choice(_WAITS[:3] if plain else _WAITS)
+        elif not timed and rng.randrange(2) == 0:
+            made.kind = rng.choice(_PLAIN_WAITS if plain else _WAITS)
             made.fails = rng.choice([()] * 9 + [ALWAYS])
+            if made.kind == "tries":
+                made.fails = made.fails or rng.choice([[1], [1], [1, 2], [1, 2, 3]])
         else:
             made.kind = rng.choice(["step"] * 5 + ["loop"])
             made.fails = rng.choice([()] * 14 + [[1]] * 5 + [[1, 2], [1, 2], [2], ALWAYS])
         return made
 
-    last = [Node("nap", "sleep"), Node("query", "query"), Node("last", "step")]
+    last = [
+        Node("nap", "sleep"),
+        Node("query", "query"),
+        Node("end", "close"),
+        Node("last", "step"),
+    ]
     return Node("top", "seq", [node(3, False), node(2, False), *last])
 
 
@@ -113,12 +121,60 @@ class Async(_Interpreter):
         return [asyncio.ensure_future(self.run(part, seen)) for part in node.parts]
 
     async def step(self, node, seen):
-        async def effect():
-            number = self.world.begin_step(self.ctx, node.name, seen)
-            await asyncio.sleep(self.world.random.choice([0, 0.01, 0.1, 0.1, 0.7, 1.6]))
-            self._end(node, number)
+        await self.ctx.step(node.name, lambda: self._effect(node, seen))
 
-        await self.ctx.step(node.name, effect)
+    async def _effect(self, node, seen):
+        number = self.world.begin_step(self.ctx, node.name, seen)
+        await asyncio.sleep(self.world.random.choice([0, 0.01, 0.1, 0.1, 0.7, 1.6]))
+        self._end(node, number)
+
+    async def limited_step(self, node, seen):
+        try:
+            await self.ctx.step(node.name, lambda: self._effect(node, seen), timeout=0.05003)
+        except StepTimeout:
+            await self.step(Node(f"{node.name}/else", "step"), seen := seen | {node.name: "late"})
+            return seen
+        return seen | {node.name: "in time"}
+
+    async def tries(self, node, seen):
+        async def effect():
+            try:
+                await self._effect(node, seen)
+            except Down:
+                self.world.fail_try(node.name)
+                raise
+
+        backoff = self.world.random.choice([0.1, 5])
+        await self.ctx.step(node.name, effect, attempts=TRIES, backoff=backoff)
+
+    async def patient(self, node, seen):
+        self._prepare(node.name, node, seen)
+        child = await self.ctx.start(node.name, "child")
+        for turn in range(2):
+            try:
+                await child.result(timeout=0.2)
+                return seen | {f"{node.name}/{turn}": "in time"}
+            except WaitTimeout:
+                seen = seen | {f"{node.name}/{turn}": "late"}
+                await self.step(Node(f"{node.name}/remind/{turn}", "step"), seen)
+        return seen
+
+    async def listen(self, node, seen):
+        self.world.reasons[node.name] = seen
+        timeout = self.world.random.choice([None, 0.3, 1])
+        try:
+            values = [await self.ctx.receive(node.name, "s", timeout=timeout, returns=int)]
+        except WaitTimeout:
+            values = []
+        return seen | {node.name: self.world.received(node.name, values)}
+
+    async def close(self, node, seen):
+        values = [each.value(int) for each in await self.ctx.close_inbox(node.name)]
+        return seen | {node.name: self.world.received(node.name, values)}
+
+    async def undo(self, node, seen):
+        self._prepare(node.name, node, seen)
+        await self.ctx.on_abort(node.name, "child")
 
     async def query(self, node, seen):
         self.world.query()
@@ -277,10 +333,50 @@ class Plain(_Interpreter):
         return getattr(self, node.kind)(node, seen) or seen
 
     def step(self, node, seen):
-        def effect():
-            self._end(node, self.world.begin_step(self.ctx, node.name, seen))
+        self.ctx.step(node.name, lambda: self._effect(node, seen))
 
-        self.ctx.step(node.name, effect)
+    def _effect(self, node, seen):
+        self._end(node, self.world.begin_step(self.ctx, node.name, seen))
+
+    def tries(self, node, seen):
+        def effect():
+            try:
+                self._effect(node, seen)
+            except Down:
+                self.world.fail_try(node.name)
+                raise
+
+        backoff = self.world.random.choice([0.1, 5])
+        self.ctx.step(node.name, effect, attempts=TRIES, backoff=backoff)
+
+    def patient(self, node, seen):
+        self._prepare(node.name, node, seen)
+        child = self.ctx.start(node.name, "child")
+        for turn in range(2):
+            try:
+                child.result(timeout=0.2)
+                return seen | {f"{node.name}/{turn}": "in time"}
+            except WaitTimeout:
+                seen = seen | {f"{node.name}/{turn}": "late"}
+                self.step(Node(f"{node.name}/remind/{turn}", "step"), seen)
+        return seen
+
+    def listen(self, node, seen):
+        self.world.reasons[node.name] = seen
+        timeout = self.world.random.choice([None, 0.3, 1])
+        try:
+            values = [self.ctx.receive(node.name, "s", timeout=timeout, returns=int)]
+        except WaitTimeout:
+            values = []
+        return seen | {node.name: self.world.received(node.name, values)}
+
+    def close(self, node, seen):
+        values = [each.value(int) for each in self.ctx.close_inbox(node.name)]
+        return seen | {node.name: self.world.received(node.name, values)}
+
+    def undo(self, node, seen):
+        self._prepare(node.name, node, seen)
+        self.ctx.on_abort(node.name, "child")
 
     def query(self, node, seen):
         self.world.query()

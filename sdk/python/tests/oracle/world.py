@@ -12,10 +12,14 @@ from reparto._context import current
 from reparto._executor import Executor
 from reparto._failure import failure_of
 from reparto._steps.blocking import promise
+from reparto._steps.host import FEATURES
 from reparto.v1 import task_pb2
 from reparto.v1 import worker_pb2 as pb
 
+from .signals import Signals
+
 MOST_PASSES, MAX_ATTEMPTS = 2000, 6
+TRIES = 2  # of a step with attempts
 
 
 class Down(Exception):
@@ -30,6 +34,7 @@ class World:
     """`kills` is the share of the points at which the worker dies, once at each."""
 
     knows_saves = knows_journals = True
+    features = FEATURES
 
     def __init__(self, seed, kills, threads=False):
         self.random = random.Random(seed)
@@ -37,12 +42,15 @@ class World:
         self.judged = self.excused = self.killed = 0
         self.tries = Counter()
         self.values = {}
+        self.signals = Signals()
+        self._failed_tries = Counter()  # since the last kill or failed attempt
         self.answered = set()  # the manual children that have their answers
         self.reasons = {}  # the decisions on which each child depends
         self.failing_children = set()
         self.pool_size = 1  # the seed does not determine how more threads interleave
         self.outages = 0  # how often `query` will still fail
         self._kills, self._threads = kills, threads
+        self.skips_pauses = threads  # they have no virtual time
         self._decided = {}
         self._finished = set()  # the steps whose work has ended since the last kill
         self._checkpoints = set()
@@ -79,6 +87,19 @@ class World:
             if not ctx.cancelled:
                 self._finished.add(name)
 
+    def fail_try(self, name):
+        """Call it when the function of a step with attempts fails."""
+        self._failed_tries[name] += 1
+        if self._failed_tries[name] > TRIES:
+            self.faults.append(f"{name} has too many tries")
+
+    def received(self, name, values):
+        """Return the values that the handler has got, after comparing them with the inbox."""
+        self.judged += 1
+        if values != self.signals.taken.get(name):
+            self.faults.append(f"{name} has got {values}, not {self.signals.taken.get(name)}")
+        return values
+
     def query(self):
         """Stand for a service that the handler uses outside its steps."""
         if self.outages:
@@ -91,10 +112,12 @@ class World:
             if self.random.random() < self._kills:
                 self.killed += 1
                 self._finished.clear()
+                self._failed_tries.clear()
                 self._end(ctx)
 
     def _excuse(self):
         """After a failed attempt, a loop over one name may begin again unless it has succeeded."""
+        self._failed_tries.clear()
         for key in list(self._decided):
             if key.endswith("/try") and key.removesuffix("/try") not in self.values:
                 del self._decided[key]
@@ -108,7 +131,8 @@ class World:
     def save(self, ctx, save):
         with self._lock:
             answer = promise()
-            names = [each.name for each in [*save.steps, *save.children]] + [save.wait.sleep_name]
+            names = [each.name for each in [*save.steps, *save.children]]
+            names += [save.wait.sleep_name, save.receive.name]
             place = tuple(names), bool(save.journal) and len(self.journal)
             self.point(ctx, "unsaved", place)
             saved = None if ctx.cancelled else self._apply(save)
@@ -139,8 +163,13 @@ class World:
             if self._note_progress(child.name):
                 self.rely(self.reasons.get(child.name, {}))
                 took = self.random.choice([0, 0.05, 0.3, 2])
-                self._ends[child.name] = None if child.task.manual else self._now() + took
+                self._ends[child.name] = (
+                    None if child.task.manual or child.on_abort else self._now() + took
+                )
             saved.children.add(task_id=child.name)
+        if name := save.receive.name:
+            self.rely(self.reasons.get(name, {}))
+            self.signals.receive(save.receive, self._now(), saved)
         if save.HasField("wait"):
             if (name := save.wait.sleep_name) and self._note_progress(name):
                 self._sleeps.add(name)
@@ -163,6 +192,8 @@ class World:
         return self._ends[name]
 
     def _end_of(self, wait):
+        if wait.signal:
+            return self.signals.next_arrival()
         times = map(self._time_of, wait.children or [wait.sleep_name])
         return min(times) if wait.any else max(times)
 
@@ -178,6 +209,7 @@ class World:
             task_id="t", function="f", attempt=attempt, time_remaining_ms=10**9, takes_saves=True
         )
         task.journal.extend(self.journal)
+        self.signals.add_to(task, self.signals.taken)
         for name, value in self.values.items():
             task.steps.add(name=name, value=value, replace=name in self._checkpoints)
         for name in self._ends:

@@ -1,0 +1,51 @@
+"""A support chat that ends after an hour of silence.
+
+It needs a balancer: $REPARTO_BALANCER or localhost. It sends two messages, prints the replies, and
+then cancels the chat, which runs its clean-up.
+"""
+
+import asyncio
+import itertools
+from functools import partial
+
+from reparto import Client, Context, WaitTimeout, Worker
+
+worker = Worker()
+
+
+async def reply(ctx: Context, text: str) -> None:
+    await ctx.emit(f"You asked: {text}")  # a real one would stream the answer of a model
+
+
+@worker.task("chat")
+async def chat(ctx: Context, user: str) -> None:
+    await ctx.on_abort("close", "tickets.close", user)
+    for turn in itertools.count():
+        try:
+            text = await ctx.receive(f"message/{turn}", "message", timeout="1h", returns=str)
+        except WaitTimeout:
+            return
+        await ctx.step(f"reply/{turn}", partial(reply, ctx, text), attempts=5, timeout="60s")
+
+
+@worker.task("tickets.close")
+async def close_ticket(user: str) -> str:
+    return f"closed the ticket of {user}"
+
+
+async def main() -> None:
+    async with worker, Client() as client:
+        id = await client.enqueue(chat, "ada")
+        replies = client.output(id, kinds="data")
+        for text in "Where is my parcel?", "Can I change the address?":
+            await client.send(id, "message", text)  # also before the run waits
+            print((await anext(replies)).text)
+        await replies.aclose()
+
+        await client.cancel(id)
+        async for clean_up in client.list(parent_id=id):
+            print(await client.wait(clean_up.id, returns=str))
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

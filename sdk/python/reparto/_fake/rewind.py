@@ -1,0 +1,28 @@
+"""What a retry does to the saves of a fake's task. Callers hold `Tasks.lock`."""
+
+from .._text import quote
+from .tasks import Record, refusal
+
+
+def rewind(record: Record, from_name: str) -> None:
+    """Remove a name, all later ones and the clean-ups; or raise why the task can't be retried."""
+    clean_ups = record.clean_ups
+    if clean_ups and not (from_name and all(each.done for each in clean_ups)):
+        advice = "once they have ended, retry it with from_name"
+        raise refusal(record, "CLEAN_UP_BEGUN", f"has clean-ups: {advice}")
+    if not from_name:
+        return
+    names = list(record.sizes)
+    if from_name not in names and from_name != record.task.failure.step:
+        raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(from_name)}")
+    removed = set(names[names.index(from_name) :] if from_name in names else ())
+    removed.update(each.task.child_name for each in clean_ups)
+    for name in removed:
+        record.saved_bytes -= record.sizes.pop(name)
+        record.steps.pop(name, None)
+        record.sleeps.pop(name, None)
+        if child := record.children.pop(name, None):
+            child.parent = None
+    record.inbox.put_back(removed)
+    record.journal_outdated = bool(record.journal)
+    record.begun = []

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -21,7 +22,7 @@ const OutboxSQL = "SELECT reparto_outbox.enqueue_bytes($1, $2, $3)"
 // maxOutboxPayload is the limit of that function, in bytes.
 const maxOutboxPayload = 3 << 20
 
-// Row is a task for OutboxSQL.
+// Row is a task or a signal for OutboxSQL.
 type Row struct {
 	// ID is the task's ID. The balancer knows it a moment after the commit: see Client.WaitForArrival.
 	ID string
@@ -86,6 +87,34 @@ func OutboxMapJoin(ctx context.Context, each DurableTask, payloads [][]byte, joi
 		return nil, err
 	}
 	return outboxRows(ctx, tasks)
+}
+
+// OutboxSignal encodes a signal, which is sent if the transaction commits, and only then. It arrives after the
+// tasks and signals with this task ID that are in the outbox before it. The arguments are those of Client.Send.
+//
+//	row, err := client.OutboxSignal("order-7", client.Signal{Name: "paid", Value: receipt})
+//	_, err = tx.Exec(ctx, client.OutboxSQL, row.Args()...)
+//
+// The error is an *Error, as in OutboxRow.
+func OutboxSignal(taskID string, s Signal) (Row, error) {
+	if err := s.check(taskID); err != nil {
+		return Row{}, err
+	}
+	target := Task{ID: taskID}
+	if len(s.Value) > maxOutboxPayload {
+		const advice = "store it in your own table, and pass its key"
+		problem := fmt.Sprintf("the value has %d bytes, and the outbox takes %d", len(s.Value), maxOutboxPayload)
+		return Row{}, target.invalid(reason.SignalValue, problem+"; "+advice)
+	}
+	if s.ID == "" {
+		s.ID = newID()
+	}
+	options, err := json.Marshal(map[string]string{"task_id": taskID, "signal": s.Name, "signal_id": s.ID})
+	if err != nil {
+		return Row{}, target.invalid(reason.Options, err.Error())
+	}
+	// Drivers send a nil payload as NULL.
+	return Row{ID: taskID, function: "signal", options: string(options), payload: append([]byte{}, s.Value...)}, nil
 }
 
 func outboxRows(ctx context.Context, tasks []DurableTask) (rows []Row, err error) {

@@ -2,6 +2,7 @@ package repartotest
 
 import (
 	"context"
+	"encoding/json"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,6 +16,12 @@ const TakeOutboxSQL = `WITH taken AS (DELETE FROM reparto_outbox.task WHERE refu
 SELECT function, payload, (options || jsonb_build_object('task_id', id))::text AS options
 FROM taken ORDER BY seq`
 
+// TakeOutboxSignalsSQL is the same for the signals. Run it after TakeOutboxSQL.
+const TakeOutboxSignalsSQL = `WITH taken AS (DELETE FROM reparto_outbox.signal WHERE refusal IS NULL RETURNING *)
+SELECT 'signal' AS function, value AS payload,
+	jsonb_build_object('task_id', task_id, 'signal', name, 'signal_id', signal_id)::text AS options
+FROM taken ORDER BY seq`
+
 // Rows is the result of a query, from pgx or database/sql.
 type Rows interface {
 	Next() bool
@@ -22,7 +29,7 @@ type Rows interface {
 	Err() error
 }
 
-// Relay enqueues rows for the outbox, without a database. If one is refused, it ends the test.
+// Relay passes on rows for the outbox, without a database. If one is refused, it ends the test.
 func (b *Balancer) Relay(ctx context.Context, rows ...client.Row) {
 	b.t.Helper()
 	c := b.Client()
@@ -52,6 +59,17 @@ func (b *Balancer) RelayQuery(ctx context.Context, rows Rows) {
 
 func (b *Balancer) relay(ctx context.Context, c *client.Client, function string, payload []byte, options string) {
 	b.t.Helper()
+	var row struct {
+		TaskID   string  `json:"task_id"`
+		Signal   *string `json:"signal"`
+		SignalID string  `json:"signal_id"`
+	}
+	if json.Unmarshal([]byte(options), &row) == nil && row.Signal != nil {
+		if _, err := c.Send(ctx, row.TaskID, client.Signal{Name: *row.Signal, ID: row.SignalID, Value: payload}); err != nil {
+			b.t.Fatalf("relay the signal %q: %v", *row.Signal, err)
+		}
+		return
+	}
 	t, response := &pb.EnqueueTask{}, &pb.EnqueueResponse{}
 	err := protojson.Unmarshal([]byte(options), t)
 	if err == nil {

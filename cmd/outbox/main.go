@@ -34,11 +34,14 @@ application calls a SQL function in its PostgreSQL:
   SELECT reparto_outbox.enqueue('receipt', '{"order":7}', '{"key":"acme"}');
 
 Once the transaction has committed, outbox moves the task to a balancer. If it is
-rolled back, there is no task. 'outbox install' creates the function.
+rolled back, there is no task. 'outbox install' creates the function. Signals take
+the same way:
+
+  SELECT reparto_outbox.send('order-7', 'paid', '{"cents":4000}');
 
 While the balancer is unreachable or full, tasks wait in the database. Nothing is
 lost or stored twice if outbox, the database or the balancer stops. Run two of
-them for availability: they take turns. Tasks that the balancer refuses for good
+them for availability: they take turns. Rows that the balancer refuses for good
 stay in the table; 'outbox status' shows them.
 
 Exit codes: 0 stopped by a signal, 1 an error, 2 wrong usage, 3 TLS with the
@@ -59,8 +62,8 @@ type flags struct {
 func newCommand() *cobra.Command {
 	c, _ := newFlags()
 	c.AddCommand(newInstall(), newSQL(), newStatus(),
-		newChange("retry", "Send refused tasks again", "will be sent again", outbox.Retry),
-		newChange("discard", "Delete refused tasks", "discarded", outbox.Discard))
+		newChange("retry", "Send refused tasks and signals again", "will be sent again", outbox.Retry),
+		newChange("discard", "Delete refused tasks and signals", "discarded", outbox.Discard))
 	return c
 }
 

@@ -117,7 +117,7 @@ func newSQL() *cobra.Command {
 
 func newStatus() *cobra.Command {
 	d, output, limit := &database{}, cli.Choice{Value: "text", Allowed: []string{"text", "json"}}, 0
-	c := d.command("status", "Show how many tasks wait, and those that were refused", func(c *cobra.Command) error {
+	c := d.command("status", "Show how many tasks and signals wait, and those that were refused", func(c *cobra.Command) error {
 		if limit < 0 {
 			return cli.Usagef("--limit is %d; give 0 or more", limit)
 		}
@@ -140,7 +140,7 @@ func newStatus() *cobra.Command {
 		})
 	})
 	c.Flags().Var(&output, "output", "the form of the output")
-	c.Flags().IntVar(&limit, "limit", 100, "list at most this many refused tasks")
+	c.Flags().IntVar(&limit, "limit", 100, "list at most this many refused tasks and signals")
 	return c
 }
 
@@ -157,7 +157,11 @@ func printStatus(to io.Writer, s outbox.Status, refused []outbox.Refused) error 
 		lines = append(lines, "", "ID\tFUNCTION\tCREATED\tREFUSAL")
 	}
 	for _, r := range refused {
-		lines = append(lines, strings.Join([]string{printable(r.ID), printable(r.Function), r.CreatedAt.UTC().Format(time.RFC3339), printable(r.Refusal)}, "\t"))
+		what := r.Function
+		if r.Signal != "" {
+			what = "signal " + r.Signal
+		}
+		lines = append(lines, strings.Join([]string{printable(r.ID), printable(what), r.CreatedAt.UTC().Format(time.RFC3339), printable(r.Refusal)}, "\t"))
 	}
 	if more := s.Refused - int64(len(refused)); more > 0 && len(refused) > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more; --limit lists them", more))
@@ -196,13 +200,13 @@ func newChange(use, short, done string, change func(context.Context, *pgx.Conn, 
 			slices.Sort(changed)
 			missing := slices.DeleteFunc(ids, func(id string) bool { _, found := slices.BinarySearch(changed, id); return found })
 			if len(missing) > 0 {
-				return fmt.Errorf("no refused task has the ID %.200q; status lists them", missing[:min(len(missing), 10)])
+				return fmt.Errorf("no refused task or signal has the ID %.200q; status lists them", missing[:min(len(missing), 10)])
 			}
 			return nil
 		})
 	}}
 	d.addFlag(c.Flags())
-	c.Flags().BoolVar(&all, "all", false, "all refused tasks, in place of IDs")
+	c.Flags().BoolVar(&all, "all", false, "all refused tasks and signals, in place of IDs")
 	cli.NoVariable(c.Flags(), "all")
 	return c
 }

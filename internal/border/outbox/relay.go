@@ -1,5 +1,6 @@
 // Package outbox moves tasks from a table in an application's PostgreSQL to a balancer. The
 // application adds them in its own transactions, so a task exists exactly if its transaction commits.
+// Signals take the same way, in a second table.
 //
 //	_, err := outbox.Install(ctx, conn)
 //	r := outbox.NewRelay(client.New(balancer), outbox.Options{Connect: connect, Poll: time.Second, Log: log})
@@ -55,6 +56,7 @@ type Relay struct {
 	distant distantRows
 	apart   map[string]*call // by function
 	sending sync.WaitGroup
+	signals *signalRelay
 	// limit is the most rows in a request. It is halved to find a row that makes a whole request fail.
 	limit int
 }
@@ -65,6 +67,7 @@ var errStarting = errors.New("the relay is starting")
 func NewRelay(c *client.Client, o Options) *Relay {
 	r := &Relay{client: c, o: o, held: newHolds(), apart: map[string]*call{}, limit: maxRows}
 	r.distant.last = time.Now()
+	r.signals = newSignalRelay(c, o.Log)
 	r.trouble.Store(&errStarting)
 	return r
 }
@@ -81,6 +84,7 @@ func (r *Relay) Ready() error {
 func (r *Relay) Run(ctx context.Context) {
 	defer r.disconnect(ctx)
 	defer r.endApart()
+	defer r.signals.end()
 	afterErrors := backoff.NewExponentialBackOff()
 	afterErrors.InitialInterval, afterErrors.MaxInterval = 100*time.Millisecond, 2*time.Second
 	for idle := time.Duration(0); ; {
@@ -116,7 +120,7 @@ func (r *Relay) try(ctx context.Context) (busy bool, err error) {
 		err = CheckVersion(ctx, r.conn)
 	}
 	if err == nil {
-		busy, err = transact(ctx, r.conn, func(tx pgx.Tx) (bool, error) { return r.round(ctx, tx) })
+		busy, err = transact(ctx, r.conn, func(tx pgx.Tx) (bool, error) { return r.rounds(ctx, tx) })
 	}
 	if hasCode(err, invalidBytes, untranslatable) {
 		err = errors.Join(err, refuseUnreadable(ctx, r.conn))
@@ -127,10 +131,21 @@ func (r *Relay) try(ctx context.Context) (busy bool, err error) {
 	return busy && err == nil, err
 }
 
+// rounds moves tasks, and then signals, which may have waited for them.
+func (r *Relay) rounds(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
+	if busy, err = r.round(ctx, tx); err != nil {
+		return false, err
+	}
+	arrived, err := r.signals.round(ctx, tx)
+	r.relayed.Add(int64(arrived))
+	return busy || arrived > 0, err
+}
+
 func (r *Relay) disconnect(ctx context.Context) {
 	if r.conn != nil {
 		_ = r.conn.Close(ctx) // it ends the connection in any case
 		r.conn = nil
+		r.signals.usable = false
 	}
 }
 

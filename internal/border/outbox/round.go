@@ -63,7 +63,7 @@ func (r *Relay) round(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
 		return false, err
 	}
 	r.relayed.Add(int64(len(v.accepted)))
-	return len(rows)+len(v.accepted) > 0, v.record(ctx, tx)
+	return len(rows)+len(v.accepted) > 0, v.record(ctx, tx, taskTable)
 }
 
 // invoke makes a call, unless it is empty. It may be called concurrently.
@@ -160,8 +160,7 @@ func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *
 }
 
 func (r *Relay) refuse(v *verdicts, row *row, why string) {
-	why = fmt.Sprintf("%.*s", maxRefusal, storable(r.conn, why))
-	v.refused, v.refusals = append(v.refused, row.Seq), append(v.refusals, why)
+	v.refuse(r.conn, row.Seq, why)
 	r.o.Log.Error("a row is refused for good; see outbox status", "task_id", row.ID, "function", row.Function)
 }
 
@@ -180,12 +179,17 @@ func (r *Relay) hold(row *row, e *pb.Error) {
 	}
 }
 
-func (v *verdicts) record(ctx context.Context, tx pgx.Tx) (err error) {
+func (v *verdicts) refuse(conn *pgx.Conn, seq int64, why string) {
+	why = fmt.Sprintf("%.*s", maxRefusal, storable(conn, why))
+	v.refused, v.refusals = append(v.refused, seq), append(v.refusals, why)
+}
+
+func (v *verdicts) record(ctx context.Context, tx pgx.Tx, table string) (err error) {
 	if len(v.accepted) > 0 {
-		_, err = tx.Exec(ctx, "DELETE FROM reparto_outbox.task WHERE seq = ANY($1)", v.accepted)
+		_, err = tx.Exec(ctx, "DELETE FROM "+table+" WHERE seq = ANY($1)", v.accepted)
 	}
 	if len(v.refused) > 0 && err == nil {
-		_, err = tx.Exec(ctx, `UPDATE reparto_outbox.task t SET refusal = r.refusal
+		_, err = tx.Exec(ctx, `UPDATE `+table+` t SET refusal = r.refusal
 			FROM unnest($1::bigint[], $2::text[]) r (seq, refusal) WHERE t.seq = r.seq`, v.refused, v.refusals)
 	}
 	return err

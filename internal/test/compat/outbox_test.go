@@ -98,6 +98,25 @@ func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
 	}
 }
 
+func TestOutbox_SignalsBesideAnEarlierRelay_StayUntouched(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	earlier, url := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t)
+	conn := installOutbox(t, today(t), url)
+	must(conn.Exec(t.Context(), outboxRows+`SELECT reparto_outbox.send('timed', 'message', 'kept')`))(t)
+	if got := relayAll(t, earlier, url, conn).tasks.GetTasks(); len(got) != 4 {
+		t.Errorf("the tasks are %v; want 4", got)
+	}
+	if p := earlier.start(t, "outbox", "discard", "--all", "--from", url); p.Exit() != 0 {
+		t.Fatal(p.Output())
+	}
+	var waiting int
+	check(t, conn.QueryRow(t.Context(), "SELECT count(*) FROM reparto_outbox.signal WHERE refusal IS NULL").Scan(&waiting))
+	if waiting != 1 {
+		t.Errorf("%d signals wait; want 1", waiting)
+	}
+}
+
 func installOutbox(t *testing.T, by programs, url string) *pgx.Conn {
 	t.Helper()
 	if p := by.start(t, "outbox", "install", url); p.Exit() != 0 {

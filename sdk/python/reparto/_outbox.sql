@@ -6,6 +6,7 @@ DECLARE
 	is_new boolean;
 	routine text;
 	definer regrole;
+	granted record;
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
@@ -32,6 +33,29 @@ IF is_new THEN
 	-- With these, the relay reads past any number of rows that must wait or were refused.
 	CREATE INDEX task_function ON reparto_outbox.task (function, seq) WHERE refusal IS NULL;
 	CREATE INDEX task_refused ON reparto_outbox.task (seq) WHERE refusal IS NOT NULL;
+END IF;
+
+IF to_regclass('reparto_outbox.signal') IS NULL THEN
+	-- Signals on their way to a balancer. A relay of an earlier release leaves this table alone. Its
+	-- seq comes from the sequence of the tasks, and so gives the order of both.
+	CREATE TABLE reparto_outbox.signal (
+		seq        bigint PRIMARY KEY,
+		task_id    text COLLATE "C" NOT NULL,
+		name       text COLLATE "C" NOT NULL,
+		signal_id  text COLLATE "C" NOT NULL,
+		value      bytea NOT NULL,
+		began_at   timestamptz NOT NULL DEFAULT transaction_timestamp(),
+		created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+		refusal    text -- why it was refused for good
+	) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, autovacuum_vacuum_cost_delay = 0);
+	CREATE INDEX signal_waiting ON reparto_outbox.signal (seq) WHERE refusal IS NULL;
+	-- It gets the owner and the grants of the tasks, so that writers and relays need no new ones.
+	SELECT c.relowner INTO definer FROM pg_class c WHERE c.oid = 'reparto_outbox.task'::regclass;
+	EXECUTE concat('ALTER TABLE reparto_outbox.signal OWNER TO ', definer);
+	FOR granted IN SELECT a.* FROM pg_class c, aclexplode(c.relacl) a WHERE c.oid = 'reparto_outbox.task'::regclass LOOP
+		EXECUTE concat('GRANT ', granted.privilege_type, ' ON reparto_outbox.signal TO ',
+			CASE granted.grantee WHEN 0 THEN 'PUBLIC' ELSE granted.grantee::regrole::text END);
+	END LOOP;
 END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
@@ -121,7 +145,7 @@ BEGIN
 		ELSE
 			want := 'up to 128 letters, digits and ._:@-';
 		END IF;
-	WHEN 'key' THEN
+	WHEN 'key', 'signal', 'signal_id' THEN
 		-- The classes of regular expressions depend on the locale, and bytes do not.
 		IF octet_length(convert_to(plain, 'UTF8')) <= 128 AND encode(convert_to(plain, 'UTF8'), 'hex') !~ '^(..)*([01]|7f|c2[89])' THEN
 			RETURN to_jsonb(plain);
@@ -205,7 +229,34 @@ BEGIN
 	RAISE invalid_parameter_value USING MESSAGE = concat('reparto_outbox: invalid option ', path, ': ', left(given::text, 130), ': it must be ', want);
 END $body$;
 
--- Adds a task to the transaction of the caller, and returns its ID.
+-- Adds a signal, and returns its ID. Only enqueue_bytes has the right to the table.
+CREATE OR REPLACE FUNCTION reparto_outbox.add_signal(content bytea, options jsonb) RETURNS text
+LANGUAGE plpgsql AS $body$
+DECLARE
+	target text := options ->> 'task_id';
+	id text;
+	problem text;
+BEGIN
+	-- Unlike a new task, the target may have the ID of a child, a callback or a schedule.
+	options := reparto_outbox.normal_object('', options - 'task_id', '{"signal": "signal", "signalid": "signal_id"}');
+	problem := CASE
+		WHEN target IS NULL OR length(target) > 128 OR target !~ '^[A-Za-z0-9._:@-]+$'
+			THEN concat('task ID ', quote_nullable(left(target, 130)), ': give that of the task which gets the signal')
+		WHEN coalesce(options ->> 'signal', '') = '' THEN 'signal: give its name'
+		WHEN content IS NULL THEN 'value NULL: give an empty one'
+		WHEN octet_length(content) > 3 << 20 THEN concat('value of ', octet_length(content), ' bytes: give at most 3 MiB')
+	END;
+	IF problem IS NOT NULL THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'reparto_outbox: invalid ' || problem;
+	END IF;
+	id := coalesce(nullif(options ->> 'signal_id', ''), gen_random_uuid()::text);
+	INSERT INTO reparto_outbox.signal (seq, task_id, name, signal_id, value)
+	VALUES (nextval(pg_get_serial_sequence('reparto_outbox.task', 'seq')), target, options ->> 'signal', id, content);
+	RETURN id;
+END $body$;
+
+-- Adds a task to the transaction of the caller, and returns its ID. With signal as the function and
+-- as an option, it adds a signal. So a program needs one statement, which earlier versions refuse by name.
 CREATE OR REPLACE FUNCTION reparto_outbox.enqueue_bytes(function text, payload bytea, options jsonb DEFAULT '{}') RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
 DECLARE
@@ -216,6 +267,9 @@ BEGIN
 		options := (options #>> '{}')::jsonb;
 	END IF;
 	options := coalesce(nullif(options, 'null'), '{}');
+	IF function = 'signal' AND options -> 'signal' IS NOT NULL THEN
+		RETURN reparto_outbox.add_signal(payload, options);
+	END IF;
 	IF function IS NULL OR length(function) > 128 OR function !~ '^[A-Za-z0-9./-][A-Za-z0-9._/-]*$' THEN
 		problem := concat('function ', quote_nullable(left(function, 130)), ': give 1 to 128 letters, digits and ._/- that don''t begin with _');
 	ELSIF payload IS NULL THEN
@@ -255,14 +309,28 @@ BEGIN
 	RETURN reparto_outbox.enqueue_bytes(function, convert_to(payload, 'UTF8'), options);
 END $body$;
 
+-- Adds a signal to the transaction of the caller, and returns its ID. It needs the right to enqueue_bytes.
+CREATE OR REPLACE FUNCTION reparto_outbox.send_bytes(task_id text, signal text, value bytea, signal_id text DEFAULT NULL) RETURNS text
+LANGUAGE plpgsql AS $body$
+BEGIN
+	RETURN reparto_outbox.enqueue_bytes('signal', value, jsonb_build_object('task_id', task_id, 'signal', signal, 'signal_id', signal_id));
+END $body$;
+
+-- As send_bytes, with a text as UTF-8. It needs the right to enqueue.
+CREATE OR REPLACE FUNCTION reparto_outbox.send(task_id text, signal text, value text DEFAULT '', signal_id text DEFAULT NULL) RETURNS text
+LANGUAGE plpgsql AS $body$
+BEGIN
+	RETURN reparto_outbox.enqueue('signal', value, jsonb_build_object('task_id', task_id, 'signal', signal, 'signal_id', signal_id));
+END $body$;
+
 -- An upgrade keeps the grants. It also keeps option_problem of version 1, which a running call may need.
 IF is_new THEN
 	REVOKE ALL ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes FROM PUBLIC;
 END IF;
-GRANT EXECUTE ON FUNCTION reparto_outbox.version, reparto_outbox.schema_version TO PUBLIC;
+GRANT EXECUTE ON FUNCTION reparto_outbox.version, reparto_outbox.schema_version, reparto_outbox.send, reparto_outbox.send_bytes TO PUBLIC;
 -- enqueue_bytes calls these as its owner, and another role may be running this statement.
 SELECT p.proowner INTO definer FROM pg_proc p WHERE p.oid = 'reparto_outbox.enqueue_bytes(text, bytea, jsonb)'::regprocedure;
-FOREACH routine IN ARRAY ARRAY['schema_version', 'seconds', 'normal_object', 'normal_option'] LOOP
+FOREACH routine IN ARRAY ARRAY['schema_version', 'seconds', 'normal_object', 'normal_option', 'add_signal', 'send', 'send_bytes'] LOOP
 	EXECUTE concat('ALTER FUNCTION reparto_outbox.', routine, ' OWNER TO ', definer);
 END LOOP;
 END $install$;

@@ -113,6 +113,8 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 			details = fmt.Sprintf("%d%% %s", int(p.GetPercent()), p.GetMessage())
 		} else if n.State == runs.Missing {
 			details = "deleted, or you may not see it"
+		} else if n.NotNeeded() {
+			details = "clean-up, not needed"
 		} else if n.CleanUp {
 			details = "clean-up"
 		} else if len(n.After) > 3 {

@@ -139,6 +139,16 @@ func (w *town) question() string {
 	return question.TaskId
 }
 
+// listener returns the ID of a task of the principal "other" that takes signals, and does not start.
+func (w *town) listener() string {
+	w.t.Helper()
+	later := &pb.EnqueueTask{TaskId: "listener", Function: "images.resize", Delay: durationpb.New(time.Hour)}
+	if _, err := pb.NewTaskServiceClient(w.conn).Enqueue(w.as("other"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{later}}); err != nil {
+		w.t.Error(err)
+	}
+	return later.TaskId
+}
+
 // errWithheld means that a call succeeded without the payload of a task.
 var errWithheld = errors.New("OK, without it")
 
@@ -302,6 +312,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.AnswerTask(ctx, &pb.AnswerTaskRequest{TaskId: w.question()})
 			return err
 		}},
+		{"TaskService.SendSignal", func(ctx context.Context) error {
+			_, err := tasks.SendSignal(ctx, &pb.SendSignalRequest{TaskId: w.listener(), Name: "paid"})
+			return err
+		}},
 		{"TaskService.RetryTask", func(ctx context.Context) error {
 			_, err := tasks.RetryTask(ctx, &pb.RetryTaskRequest{TaskId: theirs})
 			return err
@@ -338,6 +352,9 @@ func (w *town) calls(theirs string) []row {
 		{"POST /v1/tasks/ID/cancel", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/cancel") }},
 		{"POST /v1/tasks/ID/answer", func(ctx context.Context) error {
 			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+w.question()+"/answer")
+		}},
+		{"POST /v1/tasks/ID/signals/NAME", func(ctx context.Context) error {
+			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+w.listener()+"/signals/paid")
 		}},
 		{"POST /v1/tasks/ID/retry", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/retry") }},
 		{"POST /v1/tasks/ID/run-now", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/run-now") }},

@@ -25,7 +25,7 @@ type taskData struct {
 	AwaitsQuestion         bool // on this page, and nothing else
 	Cause                  *causeData
 	Run                    *runData
-	// Version changes with the state, when an attempt ends, and at the first saved step, and with the unread signals.
+	// Version changes with the state, when an attempt ends, at the first saved step, and with the unread signals.
 	Version  string
 	NoRetry  string
 	Stack    *named // a title and the stack
@@ -127,6 +127,7 @@ var waitWords = map[string]string{
 	"worker":       "WaitWorker",
 	"turn":         "WaitTurn",
 	"older-task":   "WaitOlderTask",
+	"signal":       "WaitSignal",
 	"cancel":       "WaitCancel",
 }
 

@@ -99,6 +99,9 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		if n.CleanUp {
 			row.Sub += " · " + p.T["CleanUp"]
 		}
+		if n.NotNeeded() {
+			row.Note = p.T["NotNeeded"]
+		}
 		if n.State == runs.Running {
 			row.Note = p.progress(n.Progress).Text
 		}

@@ -38,6 +38,7 @@ var runWords = map[string]text{
 	"UnreadSignals":  {"Unread signals", "Señales sin leer"},
 	"StepTry":        {"Try %d. The one before: %s", "Intento %d. El anterior: %s"},
 	"CleanUp":        {"clean-up", "limpieza"},
+	"NotNeeded":      {"Not needed: its parent has succeeded.", "No hizo falta: su tarea madre terminó bien."},
 	"CleanUpOf":      {"Clean-up of", "Limpieza de"},
 	"EarlierSteps":   {"Earlier steps: %s", "Pasos anteriores: %s"},
 	"ListThem":       {"List", "Lista"},

@@ -8,6 +8,7 @@ var taskWords = map[string]text{
 	"WaitSleep":        {"the end of a sleep", "el fin de una pausa"},
 	"WaitChildren":     {"its children", "a sus tareas hijas"},
 	"WaitDependencies": {"its dependencies", "a sus dependencias"},
+	"WaitSignal":       {"a signal", "una señal"},
 	"WaitAnswer":       {"an answer", "una respuesta"},
 	"WaitWorker":       {"the return of its worker", "el regreso de su trabajador"},
 	"WaitTurn":         {"its turn in its key", "su turno en su clave"},

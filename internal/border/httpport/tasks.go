@@ -3,7 +3,6 @@ package httpport
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -198,24 +197,20 @@ var dependentsParameter = option[pb.RetryTaskRequest]{"include_dependents", func
 	return err
 }}
 
-var fromParameter = option[pb.RetryTaskRequest]{"from_name", func(req *pb.RetryTaskRequest, v string) error {
-	if v == "" || !utf8.ValidString(v) { // an empty one would be a plain retry
-		return errors.New("give the name of a step, sleep, receive or child, or leave the parameter out")
-	}
-	req.FromName = v
-	return nil
-}}
-
 var retryNames = names{
-	query: []string{dependentsParameter.name, fromParameter.name}, misplaced: []string{"from", "from_step"},
+	query: []string{dependentsParameter.name, "from_name"}, misplaced: []string{"from", "from_step"},
 }
 
 func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 	req := &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))}
-	for _, parameter := range []option[pb.RetryTaskRequest]{dependentsParameter, fromParameter} {
-		if _, err := parameter.apply(req, r.URL.Query()[parameter.name]); err != nil {
-			return api.Invalid("query", parameter.name+": "+err.Error())
+	if _, err := dependentsParameter.apply(req, r.URL.Query()[dependentsParameter.name]); err != nil {
+		return api.Invalid("query", dependentsParameter.name+": "+err.Error())
+	}
+	if from, given := r.URL.Query()["from_name"]; given {
+		if len(from) > 1 || from[0] == "" || !utf8.ValidString(from[0]) { // an empty one would be a plain retry
+			return badParameter("from_name", "give the name of one step, sleep, receive or child, or leave the parameter out")
 		}
+		req.FromName = from[0]
 	}
 	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, req)
 	if err != nil {

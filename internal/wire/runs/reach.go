@@ -67,6 +67,9 @@ func (n *Node) stopped() bool {
 	return n.State == Cancelled && n.Failure.GetReason() == string(reason.DependencyFailed)
 }
 
+// NotNeeded reports whether the task is a clean-up that was cancelled because its parent has succeeded.
+func (n *Node) NotNeeded() bool { return n.Failure.GetReason() == string(reason.ParentSucceeded) }
+
 // EndedAncestor returns the task whose retry lets the focus run again, since a child ends with its
 // parent. It returns nil if the focus can run by itself.
 func (r *Run) EndedAncestor() *Node {

@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import {
   createClient,
+  defineFunction,
   Fail,
   json,
   outboxRow,
@@ -13,6 +14,7 @@ import {
   Snooze,
   TaskFailed,
   TaskFateUnknown,
+  WaitTimeout,
   Worker,
 } from "@reparto/sdk/node";
 
@@ -37,31 +39,76 @@ function released(task, value, signal) {
 
 class ExamError extends Error {}
 
+function integer(value) {
+  if (Number.isInteger(value)) return value;
+  throw new TypeError("no integer");
+}
+
+const numbered = defineFunction("exam.child", { output: integer });
+
+/** Each gets its order, and the state of the pass: the task, its context, its children and the counts of tries. */
 const durableCalls = {
-  step: ({ name, value = "", reason }, { step }, _, task) =>
-    step(name, () => {
+  step(order, pass) {
+    const { name, value = "", reason, calls = [], n = 0, hang } = order;
+    const { task, context, tries } = pass;
+    async function action({ signal }) {
       emit("step", { task: task.id, text: name });
+      await makeCalls(calls, pass);
       if (reason) throw new Fail(reason, "the step has failed");
-      return value;
-    }),
-  checkpoint: ({ name, value = "" }, { checkpoint }) => checkpoint(name, value),
-  saved: ({ name }, { saved }) => saved(name),
-  sleep: ({ name, after_ms = 0 }, { sleep }) => sleep(name, after_ms),
-  start: async ({ name, value }, { start }, children) =>
-    (children[name] = await start(name, "exam.child", value)).id,
-  result: async ({ name }, _, children) => (await children[name].result()).text(),
-  wait_any: async ({ name }, { waitAny }, children) => (await waitAny(name, Object.values(children))).id,
+      tries[name] = (tries[name] ?? 0) + 1;
+      if (tries[name] <= n) throw new Error(`try ${tries[name]}`);
+      return hang ? released(task, value, signal) : value;
+    }
+    return context.step(name, action, {
+      attempts: order.attempts,
+      backoff: order.backoff_ms,
+      timeout: order.timeout_ms,
+    });
+  },
+  emit: ({ value = "" }, { context }) => context.emit(value),
+  checkpoint: ({ name, value = "" }, { context }) => context.checkpoint(name, value),
+  saved: ({ name }, { context }) => context.saved(name),
+  sleep: ({ name, after_ms = 0 }, { context }) => context.sleep(name, after_ms),
+  async start({ name, value = "", omit_result: omitResult, manual, json }, { context, children }) {
+    children[name] = await context.start(name, json ? numbered : "exam.child", value, { omitResult, manual });
+    return children[name].id;
+  },
+  result: async ({ name, timeout_ms: timeout }, { children }) =>
+    (await children[name].result({ timeout })).text(),
+  call: async ({ name, value, timeout_ms: timeout }, { context }) =>
+    (await context.call(name, "exam.child", value, { timeout })).text(),
+  wait_any: async ({ name, timeout_ms: timeout }, { context, children }) =>
+    (await context.waitAny(name, Object.values(children), { timeout })).id,
+  async wait_all({ timeout_ms: timeout }, { context, children }) {
+    const sorted = Object.keys(children)
+      .sort()
+      .map((name) => children[name]);
+    return (await context.waitAll(sorted, { timeout })).map((result) => result.text()).join("+");
+  },
+  on_abort: ({ name, value }, { context }) => context.onAbort(name, "exam.child", value),
+  receive: async ({ name, signal, timeout_ms: timeout }, { context }) =>
+    (await context.receive(name, signal, { timeout, schema: integer })).json(),
+  close_inbox: async ({ name }, { context }) =>
+    (await context.closeInbox(name)).map((each) => `${each.name}/${each.id}=${each.json()}`).join("+"),
 };
 
-const actions = {
-  async run(order, task, context) {
-    const [yielded, children] = [[], {}];
-    for (const each of order.calls) {
-      const made = durableCalls[each.do](each, context, children, task);
-      yielded.push((await (each.swallow ? made.catch(() => "swallowed") : made)) ?? "-");
+async function makeCalls(calls, pass) {
+  const yielded = [];
+  for (const each of calls) {
+    try {
+      yielded.push((await durableCalls[each.do](each, pass)) ?? "-");
+    } catch (error) {
+      if (each.swallow) yielded.push("swallowed");
+      else if (each.catch && error instanceof WaitTimeout) yielded.push("timeout");
+      else if (each.catch && error.reason === "STEP_VALUE_INVALID") yielded.push("invalid");
+      else throw error;
     }
-    return yielded.join();
-  },
+  }
+  return yielded.join();
+}
+
+const actions = {
+  run: ({ calls }, task, context) => makeCalls(calls, { task, context, children: {}, tries: {} }),
   typed: ({ message }) => Promise.reject(new ExamError(message)),
   snooze: ({ after_ms }) => Promise.reject(new Snooze(after_ms)),
   return: ({ value }) => value,
@@ -174,6 +221,14 @@ const operations = {
       op,
       async ({ signal }) => void (await client.answer(op.id, op.payload, { fail: op.reason, signal })),
     ),
+  send: (op) =>
+    call(
+      op,
+      async ({ signal }) =>
+        void (await client.send(op.id, op.signal, op.payload, { id: op.signal_id, signal })),
+    ),
+  retry: (op) =>
+    call(op, async ({ signal }) => void (await client.retry(op.id, { fromName: op.from, signal }))),
   reschedule: (op) =>
     call(op, async ({ signal }) => void (await client.reschedule(op.id, { delay: op.delay_ms, signal }))),
   chain(op) {
@@ -192,14 +247,16 @@ const operations = {
       const options = { after: op.after, kinds: op.kinds, follow: !!op.follow, signal };
       for await (const item of client.output(op.id, options)) {
         const { position, kind, percent: n, restarted, skipped } = item;
+        const steps = { step: item.step, restarted_step: item.restartedStep };
         if (kind !== "notice")
-          emit("item", { call: op.call, position, kind, text: item.text(), n, restarted, skipped });
+          emit("item", { call: op.call, position, kind, text: item.text(), n, restarted, skipped, ...steps });
       }
     }),
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-emit("hello", { sdk: "TypeScript", features: ["steps", "journal", "manual", "reschedule"] });
+const features = "steps journal manual reschedule timeouts tries step-names pages clean-up signals questions";
+emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

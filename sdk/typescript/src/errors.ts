@@ -18,15 +18,18 @@ export class TaskFailed extends Error {
   readonly retry: boolean;
   /** The class of the handler's error, such as `TypeError`, or of the `cause` of its `Fail`. Empty if there is none. */
   readonly errorType: string;
+  /** The name of the step, or other call of the handler, whose error it is. Empty if there is none. */
+  readonly step: string;
 
   constructor(
-    failure: { reason: Reason; message: string; retry?: boolean; errorType?: string },
+    failure: { reason: Reason; message: string; retry?: boolean; errorType?: string; step?: string },
     readonly taskId: string,
   ) {
     super(failure.message || failure.reason);
     this.reason = failure.reason;
     this.retry = failure.retry ?? false;
     this.errorType = failure.errorType ?? "";
+    this.step = failure.step ?? "";
   }
 }
 

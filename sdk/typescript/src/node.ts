@@ -31,13 +31,18 @@ export { sentryHooks } from "./worker/sentry.js";
 export type {
   Child,
   ChildOptions,
+  CleanUpOptions,
   DurableContext,
   DurableHandler,
+  Signal,
   Steps,
   Stored,
+  TimeoutOptions,
+  Try,
+  TryOptions,
   ValueSchema,
 } from "./worker/steps/api.js";
-export { ChildFailed, Suspended } from "./worker/steps/errors.js";
+export { ChildFailed, StepTimeout, Suspended, WaitTimeout } from "./worker/steps/errors.js";
 export type { ErrorClass } from "./worker/steps/saved-error.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 

@@ -12,6 +12,7 @@ import {
   trace,
   type Context,
   type Span,
+  type Tracer,
   type TracerProvider,
 } from "@opentelemetry/api";
 import type { TaskSpan, TracedTask, Tracing } from "./tracing.js";
@@ -48,7 +49,7 @@ export function openTelemetry(provider: TracerProvider = trace.getTracerProvider
       const kind = verb === "submit" ? SpanKind.CLIENT : SpanKind.PRODUCER;
       const attributes = attributesOf("send", task);
       const span = clients.startSpan(`${verb} ${task.function}`, { kind, attributes }, parent);
-      return taskSpan(trace.setSpan(parent, span), span);
+      return taskSpan(clients, trace.setSpan(parent, span), span);
     },
     process(task, workerId) {
       // A span that is active around the worker's `run` has nothing to do with the task.
@@ -60,9 +61,9 @@ export function openTelemetry(provider: TracerProvider = trace.getTracerProvider
         { kind: SpanKind.CONSUMER, attributes },
         parent,
       );
-      return taskSpan(trace.setSpan(parent, span), span);
+      return taskSpan(workers, trace.setSpan(parent, span), span);
     },
-    remote: (metadata) => taskSpan(extract(ROOT_CONTEXT, metadata)),
+    remote: (metadata) => taskSpan(workers, extract(ROOT_CONTEXT, metadata)),
     inject: (metadata) => inject(context.active(), metadata),
     async flush() {
       const real = provider instanceof ProxyTracerProvider ? provider.getDelegate() : provider;
@@ -80,10 +81,18 @@ function attributesOf(operation: string, task: TracedTask) {
   };
 }
 
-function taskSpan(inside: Context, span?: Span): TaskSpan {
+function taskSpan(tracer: Tracer, inside: Context, span?: Span): TaskSpan {
+  // Without a context manager, no span is ever active.
+  const current = () => (hasSpan(context.active()) ? context.active() : inside);
   return {
     run: (action) => context.with(inside, action),
     inject: (metadata) => inject(inside, metadata),
+    injectActive: (metadata) => inject(current(), metadata),
+    step(name) {
+      const parent = current();
+      const step = tracer.startSpan("step", { attributes: { "reparto.step": name } }, parent);
+      return taskSpan(tracer, trace.setSpan(parent, step), step);
+    },
     end({ taskId, attempt, workerId, reason }) {
       if (!span) return;
       if (taskId) span.setAttribute("messaging.message.id", taskId);

@@ -11,6 +11,8 @@ export type {
   Attempt,
   Result,
   RetriedDependents,
+  RunningStep,
+  SignalInfo,
   StepInfo,
   TaskChange,
   TaskDetails,
@@ -21,6 +23,7 @@ export type {
   After,
   ArrivalOptions,
   BulkOptions,
+  RetryFromOptions,
   RetryTaskOptions,
   CallOptions,
   EnqueueOptions,
@@ -45,6 +48,7 @@ export {
 export type { Outcome } from "./client/outcomes.js";
 export type { OutputItem, OutputKind } from "./client/output-item.js";
 export type { RescheduleOptions, RescheduleResult, RescheduleTasksOptions } from "./client/reschedule.js";
+export type { SendOptions, SentSignal } from "./client/send.js";
 export {
   defineFunction,
   text,

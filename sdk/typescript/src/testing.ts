@@ -5,10 +5,12 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { format } from "node:util";
+import { create } from "@bufbuild/protobuf";
 import { pause } from "./abort.js";
 import { EMPTY, encode, type Data } from "./content.js";
 import { scriptedRun } from "./fake/scripted-run.js";
 import { TaskState } from "./gen/reparto/v1/task_pb.js";
+import { SignalSchema, type Signal } from "./gen/reparto/v1/worker_pb.js";
 import { defaultLogger } from "./log.js";
 import { onlyNames } from "./names.js";
 import { Fail, Task, type WorkerContext } from "./worker/handler.js";
@@ -37,6 +39,8 @@ type Overrides = Partial<
   inputs?: readonly (Data | Fail)[];
   /** The outcomes of children, by name. A wait for any other rejects the call with `Suspended`. */
   children?: Readonly<Record<string, Data | Fail>>;
+  /** The values of the signals in the inbox, by name. A wait for a further one times out, or rejects like that. */
+  signals?: Readonly<Record<string, readonly Data[]>>;
 };
 
 const checkOverrides = onlyNames<Overrides>("call", {
@@ -55,13 +59,14 @@ const checkOverrides = onlyNames<Overrides>("call", {
   client: true,
   inputs: true,
   children: true,
+  signals: true,
 });
 const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true, args: true });
 
 /**
  * Calls a handler without a balancer, and returns or throws what the handler does. For the handler
  * of a typed function, pass `json(value)`. `overrides` sets properties of the task and its context.
- * All steps run, and sleeps end at once. To test a handler that runs again, use `FakeClient`.
+ * All steps run, and sleeps and the timeouts of waits end at once. To test a handler that runs again, use `FakeClient`.
  */
 export async function call<In, Out>(
   handler: DurableHandler<In, Out>,
@@ -83,7 +88,7 @@ export async function call<In, Out>(
   const outcomes = new Map<string, Uint8Array | Fail>();
   for (const [name, outcome] of Object.entries(overrides.children ?? {}))
     outcomes.set(name, outcome instanceof Fail ? outcome : await bytesOf(outcome));
-  const run = scriptedRun(id, outcomes, signal);
+  const run = scriptedRun(id, outcomes, await inboxOf(overrides.signals), signal);
   const context: DurableContext = {
     ...callsOf(run),
     get suspended() {
@@ -117,6 +122,18 @@ export async function call<In, Out>(
 async function bytesOf(value: Data): Promise<Uint8Array> {
   const data = encode("payload", value);
   return data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
+}
+
+async function inboxOf(signals: Overrides["signals"] = {}): Promise<Signal[]> {
+  const inbox: Signal[] = [];
+  for (const [name, values] of Object.entries(signals)) {
+    if (!Array.isArray(values)) throw new TypeError(`invalid signals.${name}: pass an array of values`);
+    for (const value of values as Data[])
+      inbox.push(
+        create(SignalSchema, { name, signalId: `${inbox.length + 1}`, value: await bytesOf(value) }),
+      );
+  }
+  return inbox;
 }
 
 async function inputOf(taskId: string, value: Data | Fail): Promise<Input> {

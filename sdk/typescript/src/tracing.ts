@@ -26,6 +26,10 @@ export interface TaskSpan {
   run<T>(action: () => T): T;
   /** Returns the metadata with this span. */
   inject(metadata: Record<string, string>): Record<string, string>;
+  /** Returns the metadata with the active span, or with this one if none is active. */
+  injectActive(metadata: Record<string, string>): Record<string, string>;
+  /** Starts the span of a step, below the active span or else this one. */
+  step(name: string): TaskSpan;
   end(outcome: SpanOutcome): void;
 }
 

@@ -97,6 +97,10 @@ await new Worker({
     },
     { retryOn: ProcessDied },
   )
+  .task("signalled", async (_, { receive, step, emit }) => {
+    const message = await receive("first", "m");
+    await step("reply", () => emit(message.text()).then(() => once(events, "never")));
+  })
   .task("saga", async (task, { step, sleep }) => {
     const charge = () => (task.attempt === 1 ? Promise.reject(new Declined()) : "charged");
     const declined = await step("charge", charge).catch((error) => error instanceof Declined);

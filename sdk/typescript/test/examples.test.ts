@@ -14,6 +14,14 @@ test("the examples for Node work together, and end by themselves", async () => {
   expect(await w.ended).toBe(0);
 });
 
+test("the chat answers each message, and ends after its timeout", async () => {
+  const chat = node("examples/chat.mjs", (await balancer()).grpc);
+  expect(await chat.ended).toBe(0);
+  expect(chat.output()).toBe(
+    "reply/0: You have asked: Where is my parcel?\nreply/1: You have asked: Can I change the address?\n2 turns\n",
+  );
+});
+
 /** Serves the example, and the SDK alone as sdk.js. */
 async function serve() {
   const servedir = "examples/browser";

@@ -18,7 +18,14 @@ async function startAll(stored: string[], items: string[]): Promise<string> {
     const digests = children.map(({ name }) => digestOf("f", Buffer.from(payloads.get(name)!)));
     return create(SavedSchema, { children: children.map(({ name }) => ({ taskId: name })), digests });
   };
-  const assigned = { function: "main", steps: [], inputs: [], journal: [], attemptRemainingMs: 0n };
+  const assigned = {
+    function: "main",
+    steps: [],
+    inputs: [],
+    signals: [],
+    journal: [],
+    attemptRemainingMs: 0n,
+  };
   const { signal } = new AbortController();
   const run = new Run({ assigned, signal, save, logger, errors: new ErrorClasses() });
   const children = await callsOf(run).startAll("list", "f", items);

@@ -127,3 +127,26 @@ test("a suspension is no error of its span", async () => {
   await expect.poll(() => span("process parent")).toBeDefined();
   expect(span("process parent").status.code).toBe(SpanStatusCode.UNSET);
 });
+
+test("a run is one trace although its caller sends none, with a span for each step that really runs", async () => {
+  const b = await balancer();
+  const w = new Worker({ balancer: b.grpc, logger, tracing })
+    .task("part", () => {})
+    .task("whole", async (_, { step, start }) => {
+      const fails = ({ attempt }: { attempt: number }) => attempt === 1 && Promise.reject(new Error("down"));
+      await step("first", fails, { attempts: 2, backoff: 1001 });
+      await step("second", async () => void (await start("child", "part", "", { detach: true })));
+    });
+  void w.run();
+  onTestFinished(() => w.stop());
+  await client(b.grpc).run("whole", "");
+  await expect.poll(() => span("process part")).toBeDefined();
+  expect(new Set(exporter.getFinishedSpans().map((each) => each.spanContext().traceId)).size).toBe(1);
+  expect(all("step").map(({ attributes, status }) => [attributes["reparto.step"], status.code])).toEqual([
+    ["first", SpanStatusCode.ERROR],
+    ["first", SpanStatusCode.UNSET],
+    ["second", SpanStatusCode.UNSET],
+  ]);
+  expectChild("step", "process whole");
+  expect(span("process part").parentSpanContext?.spanId).toBe(all("step")[2]!.spanContext().spanId);
+});

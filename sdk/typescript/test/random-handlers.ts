@@ -2,12 +2,22 @@
 
 import { createHash } from "node:crypto";
 import { Retry } from "../src/worker/fail.js";
-import type { DurableContext } from "../src/worker/steps/api.js";
-import { ChildFailed, Suspended } from "../src/worker/steps/errors.js";
+import type { DurableContext, TryOptions } from "../src/worker/steps/api.js";
+import { ChildFailed, Suspended, WaitTimeout } from "../src/worker/steps/errors.js";
 import { SimulatedRun, type Point } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
 
 const LEAVES = ["step", "step", "step", "step", "call", "start", "any child", "sleep", "again", "checkpoint"];
+const TIMED_LEAVES = [
+  "tries",
+  "tries",
+  "timed",
+  "timed call",
+  "receive",
+  "receive",
+  "either signal",
+  "clean-up",
+];
 const BRANCHES = ["try", "try", "try", "finally", "rethrow", "nest", "sequence", "for await", "all", "race"];
 const RARE_BRANCHES = ["race", "any", "allSettled", "limiter", "later"];
 
@@ -51,6 +61,10 @@ function nameOf(error: unknown): string {
   return `${error.name} ${error.message} ${(error.cause as { code?: string })?.code}`;
 }
 
+function unlessTimeout(error: unknown): undefined {
+  if (!(error instanceof WaitTimeout)) throw error;
+}
+
 function randomOf(seed: number): (below: number) => number {
   let state = createHash("sha256").update(`${seed}`).digest().readUInt32BE();
   return (below) => {
@@ -72,12 +86,12 @@ function generate(seed: number): Node {
     error: random(ERRORS.length),
   });
   const tree = (depth: number): Node => {
-    if (depth === 0 || random(4) === 0) return node(pick(LEAVES), []);
+    if (depth === 0 || random(4) === 0) return node(pick(random(3) ? LEAVES : TIMED_LEAVES), []);
     const parts = Array.from({ length: 2 + random(2) }, () => tree(depth - 1));
     return node(pick([...BRANCHES, ...RARE_BRANCHES]), parts);
   };
   const first = node(pick(["approval", "timeout", "step", "step"]), []);
-  return node("sequence", [first, tree(3), tree(2), node("step", [])]);
+  return node("sequence", [first, tree(3), tree(2), node("close", []), node("step", [])]);
 }
 
 export const MODES = ["waits", "after saves", "everywhere"] as const;
@@ -104,6 +118,8 @@ class Trial {
   readonly #killed = new Set<string>();
   /** The steps whose functions have returned in an attempt that was not killed afterwards. */
   readonly #finished = new Set<string>();
+  /** The receive that has got each signal, by its number. */
+  readonly #received = new Map<number, string>();
   /** The decisions of this attempt that rest on an error. */
   #caught: { id: string; error: unknown }[] = [];
   #thrown: unknown;
@@ -125,6 +141,7 @@ class Trial {
       errors: [Declined],
       retryOn: () => true,
       maxAttempts: 4,
+      signalMs: [10, 400, 3000][seed % 3],
       latency: () => this.#random(3),
       kills: (point, what) => this.#kills(point, what),
       onFailure: () => this.#excuse(),
@@ -140,7 +157,22 @@ class Trial {
     const end = await this.#simulation.run().catch(String);
     if (end.startsWith("{")) this.#rely(JSON.parse(end) as Decisions);
     else if (!/^failed: (HANDLER_ERROR|DEPENDENCY_FAILED)$/.test(end)) this.#verdict.fault ??= `end: ${end}`;
+    const raced = this.#simulation.takenBy.flatMap((name) => /^(.*) [ab]$/.exec(name)?.[1] ?? []);
+    if (new Set(raced).size < raced.length) this.#verdict.fault ??= "the loser of a race has taken a signal";
     return this.#verdict;
+  }
+
+  /** Notes that a call has got signals, and returns that decision. */
+  #got(id: string, numbers: number[], seen: Decisions): Decisions {
+    const before = Object.values(seen).flatMap(
+      (choice) => /^signals (.+)/.exec(choice)?.[1]!.split(",") ?? [],
+    );
+    for (const number of numbers) {
+      if ((this.#received.get(number) ?? id) !== id) this.#verdict.fault ??= `signal ${number} came twice`;
+      if (before.some((each) => Number(each) >= number)) this.#verdict.fault ??= `signal ${number} came late`;
+      this.#received.set(number, id);
+    }
+    return { [id]: `signals ${numbers}` };
   }
 
   /** Kills the attempt once at each point of the mode. */
@@ -173,8 +205,14 @@ class Trial {
     }
   }
 
-  #step({ id, failures, error }: Node, seen: Decisions, { step, signal }: DurableContext, ms = 40) {
-    return step(id, async () => {
+  #step(
+    { id, failures, error }: Node,
+    seen: Decisions,
+    { step, signal }: DurableContext,
+    ms = 40,
+    options?: TryOptions,
+  ) {
+    const action = async () => {
       this.#rely(seen);
       if (this.#simulation.steps.has(id) || this.#finished.has(id)) this.#verdict.fault ??= `repeat: ${id}`;
       const run = (this.#runs.get(id) ?? 0) + 1;
@@ -182,7 +220,8 @@ class Trial {
       await pause(this.#random(ms));
       if (run <= failures) throw ERRORS[error]!();
       if (!signal.aborted) this.#finished.add(id);
-    });
+    };
+    return options ? step(id, action, options) : step(id, action);
   }
 
   /** Returns the decisions on which the code after the node rests. */
@@ -210,6 +249,41 @@ class Trial {
         const children = await context.startAll(id, "child", [payload, payload]);
         return { [id]: (await context.waitAny(id, children)).name };
       }
+      case "tries":
+        return this.#step(node, seen, context, 40, { attempts: 3, backoff: node.error % 2 ? 10 : 1500 });
+      case "clean-up":
+        return context.onAbort(id, "child", payload);
+      case "timed":
+      case "timed call": {
+        const child = node.kind === "timed" ? await context.start(id, "child", payload) : undefined;
+        const options = { timeout: 10 + 3 * node.error };
+        for (let i = 0; i < 2; i++) {
+          const wait = child?.result(options) ?? context.call(id, "child", payload, options);
+          if (await wait.catch(unlessTimeout)) return { [id]: `wait ${i}`, [`${id} wait ${i}`]: "result" };
+          await this.#step(
+            { ...node, id: `${id} remind ${i}` },
+            { ...seen, [`${id} wait ${i}`]: "timeout" },
+            context,
+          );
+        }
+        return { [id]: "given up" };
+      }
+      case "receive": {
+        const signal = await context
+          .receive(id, "m", { timeout: node.error % 2 ? 30 : "1h" })
+          .catch(unlessTimeout);
+        return this.#got(id, signal ? [Number(signal.text())] : [], seen);
+      }
+      case "either signal": {
+        const signal = await Promise.race([context.receive(`${id} a`, "m"), context.receive(`${id} b`, "m")]);
+        return this.#got(id, [Number(signal.text())], seen);
+      }
+      case "close":
+        return this.#got(
+          id,
+          (await context.closeInbox(id)).map((signal) => Number(signal.text())),
+          seen,
+        );
       case "again":
         for (let i = 0; ; i++) {
           try {

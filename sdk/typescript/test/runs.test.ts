@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { json, Retry, Snooze, Worker, type DurableHandler } from "@reparto/sdk/node";
+import { json, Retry, Snooze, Worker, type DurableHandler, type Fail } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { encodeValue } from "../src/worker/steps/stored.js";
@@ -96,14 +96,20 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     expect(await all(c.list({ parentId: result.taskId }))).toHaveLength(6);
   });
 
-  test("names count towards the size of a run", async () => {
-    const { c } = await serve(async (_, { step }) => {
-      await step("large", () => "x".repeat((3 << 20) - 1000));
-      let count = 0;
-      while (await step(`${count}`.padStart(100), () => true).catch(() => false)) count++;
-      return `${count}`;
+  test("a run holds more than one message, and each value at most one", async () => {
+    const { c } = await serve(async (task, { step, startAll, waitAll }) => {
+      const children = await startAll(
+        "part",
+        "echo",
+        ["a", "b", "c"].map((each) => each.repeat(2 << 20)),
+      );
+      const parts = await waitAll(children);
+      const values = [await step("x", () => "x".repeat(2 << 20)), await step("y", () => "y".repeat(2 << 20))];
+      if (task.attempt < 3) throw new Snooze(1);
+      const refusal = await step("z", () => "z".repeat((3 << 20) + 1)).catch((error: Fail) => error.reason);
+      return `${[...parts.map((part) => part.text()), ...values].map((text) => text[0]! + text.length / 2 ** 20)} ${refusal}`;
     });
-    expect((await c.run("main", "")).text()).toBe("7");
+    expect((await c.run("main", "")).text()).toBe("a2,b2,c2,x2,y2 NOTES_TOO_LARGE");
   });
 
   test("a step keeps what JSON has no form for, and warns of what it changes", async () => {

@@ -5,7 +5,9 @@ import { TaskState } from "../src/gen/reparto/v1/task_pb.js";
 import {
   AssignTaskSchema,
   SavedSchema,
+  StepSchema,
   type Child,
+  type Receive,
   type Saved,
   type Step,
   type Suspend,
@@ -32,6 +34,8 @@ export interface Scenario extends HandlerOptions, Pick<WorkerOptions, "errors"> 
   /** Is called when a child is stored. By default it succeeds after 50 ms. */
   onChild?(name: string, payload: string): { ms: number; fails?: boolean };
   onFailure?(outcome: Outcome): void;
+  /** Signal N, from 0, has the name "m", and arrives after N times so many milliseconds. Default: none does. */
+  signalMs?: number;
   latency?(): number;
   /** Each attempt reaches a worker that has just started. Default: true. */
   restarts?: boolean;
@@ -71,6 +75,8 @@ export class Effects {
 export class SimulatedRun {
   readonly steps = new Map<string, Step>();
   readonly children = new Map<string, { endsAt: number; fails?: boolean }>();
+  /** The name under which each signal was taken, by its number. */
+  readonly takenBy: string[] = [];
   readonly saves: SaveRequest[] = [];
   readonly outcomes: Outcome[] = [];
   readonly warnings: string[] = [];
@@ -80,6 +86,7 @@ export class SimulatedRun {
   slotMs = 0;
   readonly #sleeps = new Map<string, number>();
   #failures = 0;
+  #closed = false;
   #worker?: Worker;
 
   constructor(
@@ -98,7 +105,10 @@ export class SimulatedRun {
         const outcome = await this.#attempt();
         this.slotMs += performance.now() - began;
         const end = outcome && (await this.#after(outcome));
-        if (end !== undefined) return end;
+        if (end === undefined) continue;
+        // The clock of the next call begins at 0 again.
+        for (const [name, at] of this.#sleeps) this.#sleeps.set(name, at - performance.now());
+        return end;
       }
       return "stuck";
     });
@@ -181,15 +191,17 @@ export class SimulatedRun {
       attemptRemainingMs: BigInt(this.scenario.attemptTimeout ?? 0),
       steps: [...this.steps.values(), ...slept.map(([name]) => ({ name, slept: true }))],
       inputs: [...this.children.keys()].map((name) => this.#inputOf(name)),
+      signals: this.#signals(),
       journal: [...this.journal],
     });
   }
 
   #save(request: SaveRequest): Saved {
-    const { steps = [], children = [], wait, journal } = request;
+    const { steps = [], children = [], wait, journal, receive } = request;
     this.saves.push(request);
     const reason = this.#append(journal) ? this.scenario.refuses?.(request) : "JOURNAL_FULL";
     if (reason) return create(SavedSchema, { error: { reason, retryAfterMs: 1n } });
+    if (receive) return this.#receive(receive);
     for (const step of steps) {
       if (!this.steps.has(step.name)) this.#failures = 0;
       if (step.replace || !this.steps.has(step.name)) this.steps.set(step.name, step);
@@ -203,6 +215,33 @@ export class SimulatedRun {
       ready,
       inputs: ready ? wait.children.map((name) => this.#inputOf(name)) : [],
     });
+  }
+
+  #receive({ name, orNone, closeInbox }: Receive): Saved {
+    if (!this.steps.has(name)) {
+      const has = () => this.#nextSignalAt() <= performance.now();
+      if (!has() && !orNone && !closeInbox) return create(SavedSchema);
+      for (let more = true; more && has(); more = closeInbox) this.takenBy.push(name);
+      this.steps.set(name, create(StepSchema, { name, received: true }));
+      this.#closed ||= closeInbox;
+      this.#failures = 0;
+    }
+    const signals = this.#signals().filter(({ takenBy }) => takenBy === name);
+    return create(SavedSchema, { steps: [this.steps.get(name)!], signals });
+  }
+
+  #nextSignalAt(): number {
+    const { signalMs } = this.scenario;
+    return signalMs === undefined || this.#closed ? Infinity : this.takenBy.length * signalMs;
+  }
+
+  #signals() {
+    return this.takenBy.map((takenBy, i) => ({
+      name: "m",
+      signalId: `${i}`,
+      value: Buffer.from(`${i}`),
+      takenBy,
+    }));
   }
 
   #append(record: Uint8Array | undefined): boolean {
@@ -219,7 +258,8 @@ export class SimulatedRun {
     this.#failures = 0;
   }
 
-  #endOf({ sleepName, children, any }: Suspend): number {
+  #endOf({ sleepName, children, any, signal }: Suspend): number {
+    if (signal) return this.#nextSignalAt();
     if (sleepName) return this.#sleeps.get(sleepName)!;
     return (any ? Math.min : Math.max)(...children.map((name) => this.children.get(name)!.endsAt));
   }
@@ -231,10 +271,21 @@ export class SimulatedRun {
   }
 }
 
-function describe({ steps = [], children = [], wait, suspend, journal }: SaveRequest & Outcome): string {
+function describe({
+  steps = [],
+  children = [],
+  wait,
+  suspend,
+  journal,
+  receive,
+}: SaveRequest & Outcome): string {
   const waits = (wait ? [wait] : (suspend ?? [])).map(
-    ({ sleepName, children }) => `wait ${sleepName}${children}`,
+    ({ sleepName, children, signal }) => `wait ${sleepName}${children}${signal}`,
   );
   const record = journal?.length ? [`record ${journal.length}`] : [];
-  return [...[...steps, ...children].map(({ name }) => name), ...waits, ...record].join(" ");
+  return [
+    ...[...steps, ...children, ...(receive ? [receive] : [])].map(({ name }) => name),
+    ...waits,
+    ...record,
+  ].join(" ");
 }

@@ -26,6 +26,7 @@ import { chain, independent, mapJoin, type Step } from "./graphs.js";
 import {
   detailsOf,
   infoOf,
+  signalInfoOf,
   stepInfoOf,
   type Result,
   type TaskChange,
@@ -37,6 +38,7 @@ import { checkNames } from "./names.js";
 import type {
   ArrivalOptions,
   BulkOptions,
+  RetryFromOptions,
   RetryTaskOptions,
   CallOptions,
   EnqueueOptions,
@@ -60,6 +62,7 @@ import {
   type RescheduleResult,
   type RescheduleTasksOptions,
 } from "./reschedule.js";
+import { send, type SendOptions, type SentSignal } from "./send.js";
 import { tracedEnqueue, tracedSubmit } from "./spans.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
@@ -298,6 +301,7 @@ export class Client {
     );
     const details = detailsOf(task!);
     if (steps) details.steps = task!.steps.map(stepInfoOf);
+    if (steps && task!.signals.length > 0) details.signals = task!.signals.map(signalInfoOf);
     if (payload) details.payload = await this.#contents.payloadOf(task!, signal);
     return details;
   }
@@ -349,16 +353,35 @@ export class Client {
     return answer(this.#caller, id, value, options);
   }
 
+  /**
+   * Puts a signal into the inbox of an enqueued task, and resolves once it is on disk. The handler takes it with
+   * `receive`, and need not wait for it yet. After a broken connection the client repeats the request, which never
+   * makes a second signal. It rejects with TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED or INBOX_FULL.
+   *
+   * ```ts
+   * await client.send("chat-7", "message", "Where is my parcel?");
+   * await client.send("order-9", "address", json(address), { id: requestId });
+   * ```
+   */
+  send(id: string, name: string, value?: Data, options: SendOptions = {}): Promise<SentSignal> {
+    return send(this.#caller, { taskId: id, name, value }, options);
+  }
+
   /** Cancels an enqueued task. A finished task is returned unchanged. */
   cancel(id: string, options: CallOptions = {}): Promise<TaskInfo> {
     return this.#change("cancelTask", id, options);
   }
 
   /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
-  async retry(id: string, options: RetryTaskOptions = {}): Promise<TaskInfo> {
-    if (options?.includeDependents === undefined) return this.#change("retryTask", id, options);
-    const { includeDependents, ...rest } = options;
-    return this.#change("retryTask", id, rest, flag("includeDependents", includeDependents));
+  async retry(id: string, options: RetryTaskOptions & RetryFromOptions = {}): Promise<TaskInfo> {
+    if (options?.includeDependents === undefined && options?.fromName === undefined)
+      return this.#change("retryTask", id, options);
+    const { includeDependents, fromName, ...rest } = options;
+    if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
+    return this.#change("retryTask", id, rest, {
+      includeDependents: flag("includeDependents", includeDependents),
+      fromName: string("fromName", fromName ?? ""),
+    });
   }
 
   /** Ends the delay or the backoff of a task; see `reschedule`. A queued task stays as it is. */
@@ -473,14 +496,15 @@ export class Client {
     method: "cancelTask" | "retryTask",
     id: string,
     options: CallOptions,
-    includeDependents = false,
+    { includeDependents = false, fromName = "" } = {},
   ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
-    const request = { taskId: string("id", id), includeDependents };
+    const request = { taskId: string("id", id), includeDependents, fromName };
     const { task, dependents } = await this.#caller.call<{ task?: Task; dependents?: RetriedDependents }>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
+        if (fromName) await this.#caller.require("retry-from", "the option fromName");
         return this.#caller.tasks[method](request, call);
       },
     );

@@ -1,6 +1,6 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { ExplainTaskResponse } from "../gen/reparto/v1/task_pb.js";
-import { dateOf, nameOfState, type TaskState } from "./info.js";
+import { dateOf, nameOfState, runningStepOf, type RunningStep, type TaskState } from "./info.js";
 
 /** Why a task is in its state. The numbers are 0 once it has finished. */
 export interface Explanation {
@@ -32,6 +32,7 @@ export interface Explanation {
   runAt?: Date;
   /** While a worker has the task. Times are milliseconds; `lastHeardAgo` is absent if it is not connected. */
   running?: { workerId: string; attempt: number; elapsed: number; lastHeardAgo?: number };
+  runningStep?: RunningStep;
   /** The dependencies that have no outcome yet, with the first 100 IDs. */
   waiting?: { count: number; ids: string[] };
   /** If it was cancelled with DEPENDENCY_FAILED, the task at which that began. */
@@ -56,6 +57,7 @@ export function explanationOf(x: ExplainTaskResponse): Explanation {
     behindId: x.behindTaskId || undefined,
     runAt: dateOf(x.runAt),
     running: workerId ? { workerId, attempt, elapsed, lastHeardAgo } : undefined,
+    runningStep: runningStepOf(x.runningStep),
     waiting: x.waiting && { count: x.waiting.open, ids: x.waiting.taskIds },
     causeId: x.cause?.taskId,
     schedule: x.scheduleId ? { id: x.scheduleId, time: dateOf(x.scheduledTime) } : undefined,

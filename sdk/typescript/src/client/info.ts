@@ -7,7 +7,9 @@ import {
   NoRetry,
   StepKind,
   TaskState as State,
+  type StepTry,
   type Task,
+  type TaskSignal,
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 
@@ -61,8 +63,8 @@ export interface TaskInfo {
   /** Absent if the task may run at once. */
   runAt?: Date;
   finishedAt?: Date;
-  /** Why a finished task has no result. */
-  failure?: { reason: Reason; message: string; errorType?: string };
+  /** Why a finished task has no result. `step` names the call of its handler whose error that is. */
+  failure?: { reason: Reason; message: string; errorType?: string; step?: string };
   /** The ID of the task that `onFinish` asked for, once this one has finished. */
   callbackId?: string;
   /** The IDs of its dependencies, if it has any. `get` has all, other calls the first 16. */
@@ -88,6 +90,10 @@ export interface TaskInfo {
   manual?: boolean;
   /** The task whose handler has started it, and the name under which it did. */
   parent?: { id: string; childName: string; detached: boolean };
+  /** Its parent has registered it with `onAbort`. */
+  cleanUp?: boolean;
+  /** How many signals its handler has not taken, if there are any. */
+  unreadSignals?: number;
   /** Its handler has saved a step, slept or started a child. */
   hasSaves?: boolean;
   /** The latest report of the last attempt. From `get` and `list`. */
@@ -105,7 +111,7 @@ export interface Attempt {
   /** Absent while it runs. */
   endedAt?: Date;
   /** Why it has no result. `stack` says where the handler failed; end users of an app don't get it. */
-  failure?: { reason: Reason; message: string; errorType?: string; stack?: string };
+  failure?: { reason: Reason; message: string; errorType?: string; step?: string; stack?: string };
   /** The principal that has answered a manual task, if callers are identified. */
   answeredBy?: string;
 }
@@ -113,7 +119,7 @@ export interface Attempt {
 /** What a handler has saved under a name. */
 export interface StepInfo {
   name: string;
-  kind: "step" | "checkpoint" | "sleep";
+  kind: "step" | "checkpoint" | "sleep" | "receive" | "close-inbox";
   /** The attempt that saved it. */
   attempt: number;
   startedAt?: Date;
@@ -123,6 +129,29 @@ export interface StepInfo {
   size: number;
   /** Only with the option `payload`, and the right `payloads`. */
   value?: Content;
+}
+
+/** A signal in the inbox of a task. */
+export interface SignalInfo {
+  name: string;
+  id: string;
+  sentAt?: Date;
+  /** The principal that has sent it, if callers are identified. */
+  sentBy?: string;
+  /** The name under which the handler has taken it. Absent while it is unread. */
+  takenBy?: string;
+  /** As in {@link StepInfo}. */
+  size: number;
+  value?: Content;
+}
+
+/** The step that a handler is in. It is known once the step has run for 200 ms, or begins another try. */
+export interface RunningStep {
+  name: string;
+  /** The number of its try, from 1. */
+  attempt: number;
+  /** The error of the try before. */
+  lastError?: string;
 }
 
 /** What `Client.get` knows about a task. */
@@ -136,6 +165,11 @@ export interface TaskDetails extends TaskInfo {
   children?: Partial<Record<TaskState, number>>;
   /** Oldest first. Only with the option `steps`. */
   steps?: StepInfo[];
+  /** Oldest first. Only with the option `steps`, and if it has any. */
+  signals?: SignalInfo[];
+  /** The names of the signals for which it is suspended. */
+  awaitedSignals?: string[];
+  runningStep?: RunningStep;
   /** Only with the option `payload`. */
   payload?: Content;
 }
@@ -165,6 +199,7 @@ export function infoOf(task: Task): TaskInfo {
       reason: task.failure.reason,
       message: task.failure.message,
       errorType: task.failure.errorType || undefined,
+      step: task.failure.step || undefined,
     },
     callbackId: task.callbackTaskId || undefined,
     after: task.after?.taskIds,
@@ -178,6 +213,8 @@ export function infoOf(task: Task): TaskInfo {
     startedAt: dateOf(task.startTime),
     manual: task.manual || undefined,
     parent: parentId ? { id: parentId, childName, detached } : undefined,
+    cleanUp: task.cleanUp || undefined,
+    unreadSignals: task.unreadSignals || undefined,
     hasSaves: task.hasSaves || undefined,
     progress: progress && { percent: progress.percent, message: progress.message },
     payloadPreview: task.payloadPreview.length > 0 ? task.payloadPreview : undefined,
@@ -198,11 +235,14 @@ export function detailsOf(task: Task): TaskDetails {
         reason: failure.reason,
         message: failure.message,
         errorType: failure.errorType || undefined,
+        step: failure.step || undefined,
         stack: failure.stack || undefined,
       },
     })),
     maxAttempts,
     lostAttempts,
+    awaitedSignals: task.awaitedSignals.length > 0 ? task.awaitedSignals : undefined,
+    runningStep: runningStepOf(task.runningStep),
     children:
       children.length > 0
         ? Object.fromEntries(children.map(({ state, tasks }) => [nameOfState(state), tasks]))
@@ -228,6 +268,22 @@ export function stepInfoOf({
     size: Number(valueBytes),
     value: value.length > 0 ? new Content(value) : undefined,
   };
+}
+
+export function signalInfoOf(signal: TaskSignal): SignalInfo {
+  return {
+    name: signal.name,
+    id: signal.signalId,
+    sentAt: dateOf(signal.sendTime),
+    sentBy: signal.sentBy || undefined,
+    takenBy: signal.takenBy || undefined,
+    size: Number(signal.valueBytes),
+    value: signal.value.length > 0 ? new Content(signal.value) : undefined,
+  };
+}
+
+export function runningStepOf(step: StepTry | undefined): RunningStep | undefined {
+  return step && { name: step.name, attempt: step.tryNumber, lastError: step.lastError || undefined };
 }
 
 export function dateOf(time: Timestamp | undefined): Date | undefined {

@@ -204,6 +204,14 @@ export interface RetryTaskOptions extends CallOptions {
   includeDependents?: boolean;
 }
 
+export interface RetryFromOptions {
+  /**
+   * The name of a step, sleep, receive or child. The task forgets it and all that it has saved after it, and so does
+   * that again. A task whose clean-ups have run needs it. Default: the task continues where it has ended.
+   */
+  fromName?: string;
+}
+
 export interface WatchAllOptions extends CallOptions {
   /**
    * The `position` of the last change that you have processed. Then the tasks that have finished since come

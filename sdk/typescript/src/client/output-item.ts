@@ -4,11 +4,11 @@ import type { OutputItem as Item } from "../gen/reparto/v1/task_pb.js";
 /** A partial result, a log line, or a report of progress. */
 export type OutputKind = "data" | "log" | "progress";
 
-type Place = Pick<OutputItem, "position" | "attempt" | "restarted" | "skipped">;
+type Place = Pick<OutputItem, "position" | "attempt" | "step" | "restarted" | "restartedStep" | "skipped">;
 
 /** One item of a task's output. */
 export class OutputItem {
-  /** A "notice" has no content. It reports `restarted` or `skipped` where no item follows at once. */
+  /** A "notice" has no content. It reports `restarted`, `restartedStep` or `skipped` where no item follows at once. */
   readonly kind: OutputKind | "notice";
   /** Pass it as `after` to continue behind this item. */
   readonly position: string;
@@ -16,6 +16,10 @@ export class OutputItem {
   readonly attempt: number;
   /** A later attempt begins here: discard what you have built from earlier items. */
   readonly restarted: boolean;
+  /** The innermost step whose function has sent this item of data. Empty outside steps. */
+  readonly step: string;
+  /** Unless it is empty, this step runs again from here: discard what you have built from its earlier items. */
+  readonly restartedStep: string;
   /** How many items, of any kind, are missing before this one: they were dropped, or are no longer kept. */
   readonly skipped: number;
   /** 0 to 100, if the kind is "progress". */
@@ -23,16 +27,18 @@ export class OutputItem {
   readonly #text: string;
   readonly #data?: Uint8Array;
 
-  /** @internal `decoder` has seen the data before this item. */
-  constructor(place: Place, content: Item["content"], decoder: InstanceType<typeof TextDecoder>) {
+  /** @internal `decoder` has seen the earlier data of its step. Only data that is not empty needs one. */
+  constructor(place: Place, content: Item["content"], decoder?: InstanceType<typeof TextDecoder>) {
     this.kind = content.case ?? "notice";
     this.position = place.position;
     this.attempt = place.attempt;
     this.restarted = place.restarted;
+    this.step = place.step;
+    this.restartedStep = place.restartedStep;
     this.skipped = place.skipped;
     if (content.case === "data") {
       this.#data = content.value;
-      this.#text = decoder.decode(content.value, { stream: true });
+      this.#text = decoder?.decode(content.value, { stream: true }) ?? "";
     } else if (content.case === "progress") {
       this.percent = content.value.percent;
       this.#text = content.value.message;

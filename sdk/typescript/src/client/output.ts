@@ -38,31 +38,33 @@ export async function* outputOf(
   checkNames.output(options);
   const { signal } = options;
   const request = requestOf(id, options);
-  let decoder = newDecoder();
+  // By step, since the bytes of a character may be in several items, and those of other steps between them.
+  const decoders = new Map<string, TextDecoder>();
   let resumed = !!request.after;
   for await (const response of responses(caller, request, signal)) {
-    let { restarted } = response;
+    let { restarted, restartedStep } = response;
     let skipped = Number(response.skipped);
-    if (restarted || skipped) [decoder, resumed] = [newDecoder(), false];
+    if (restarted || skipped) {
+      decoders.clear();
+      resumed = false;
+    }
+    if (restartedStep) decoders.set(restartedStep, newDecoder());
     // A later version may have further kinds.
     for (const item of response.items.filter(({ content }) => content.case)) {
-      const { attempt, number, content } = item;
-      if (resumed && content.case === "data" && content.value.length > 0) {
-        resumed = false;
-        if (continuesCharacter(content.value)) decoder = await decoderBefore(caller, id, item, signal);
+      const { attempt, number, content, step } = item;
+      if (!decoders.has(step) && content.case === "data" && content.value.length > 0) {
+        const continues = resumed && continuesCharacter(content.value);
+        decoders.set(step, continues ? await decoderBefore(caller, id, item, signal) : newDecoder());
       }
       caller.throwIfEnded(signal);
-      yield new OutputItem(
-        { position: `${attempt}:${number}`, attempt, restarted, skipped },
-        content,
-        decoder,
-      );
-      [restarted, skipped] = [false, 0];
+      const place = { position: `${attempt}:${number}`, attempt, step, restarted, restartedStep, skipped };
+      yield new OutputItem(place, content, decoders.get(step));
+      [restarted, restartedStep, skipped] = [false, "", 0];
     }
-    if (!restarted && !skipped) continue;
+    if (!restarted && !restartedStep && !skipped) continue;
     const position = response.position || request.after;
-    const place = { position, attempt: parseInt(position) || 0, restarted, skipped };
-    yield new OutputItem(place, { case: undefined }, decoder);
+    const place = { position, attempt: parseInt(position) || 0, step: "", restarted, restartedStep, skipped };
+    yield new OutputItem(place, { case: undefined });
   }
 }
 
@@ -150,8 +152,10 @@ async function decoderBefore(caller: Caller, taskId: string, next: Item, signal?
   const request = { taskId, after: "", kinds: [OutputKind.DATA], follow: false };
   for await (const { items, restarted, skipped } of responses(caller, request, signal)) {
     if (restarted || skipped) decoder = newDecoder();
-    for (const { attempt, number, content } of items) {
+    for (const { attempt, number, content, step, begins } of items) {
       if (attempt > next.attempt || (attempt === next.attempt && number >= next.number)) return decoder;
+      if (step !== next.step) continue;
+      if (begins) decoder = newDecoder();
       if (content.case === "data") decoder.decode(content.value, { stream: true });
     }
   }

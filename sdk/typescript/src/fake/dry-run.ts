@@ -65,8 +65,8 @@ export class DryRun implements Host {
     this.#answered.abort();
   }
 
-  save(_: Job, { steps = [], children, wait }: SaveRequest): Promise<Saved> {
-    const isNew = children || wait || steps.some(({ replace }) => !replace);
+  save(_: Job, { steps = [], children, wait, receive }: SaveRequest): Promise<Saved> {
+    const isNew = children || wait || receive || steps.some(({ replace }) => !replace);
     return isNew ? never() : Promise.resolve(create(SavedSchema));
   }
 

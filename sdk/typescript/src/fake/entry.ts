@@ -8,11 +8,13 @@ import {
   type EnqueueTask,
   type OutputItem,
   type Task,
+  type TaskSignal,
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 
 const DAY_MS = 86_400_000;
+export const DEFAULT_LIFE_MS = 7 * DAY_MS;
 const TRACE_KEYS = ["traceparent", "tracestate"];
 
 /** One task of the fake. The `Ledger` changes it. */
@@ -28,12 +30,20 @@ export class Entry {
   /** By name, as its children. */
   readonly steps = new Map<string, TaskStep>();
   readonly children = new Map<string, Entry>();
-  /** What a balancer counts for its steps and children, without the results of those. */
-  namedBytes = 0;
+  /** The names of both in the order in which they were saved, each with the bytes that a balancer counts for it. */
+  readonly names = new Map<string, number>();
+  /** Oldest first. */
+  readonly signals: TaskSignal[] = [];
+  /** The sum of `names`, and the bytes of its signals. */
+  savedBytes = 0;
   parent?: Entry;
+  /** What its parent gets of its result. */
+  delivery: "whole" | "omitted" | "too large" = "whole";
   /** The records that its handler has left, and their size as a balancer counts it. */
   journal: Uint8Array[] = [];
   journalBytes = 0;
+  /** A retry has removed names since then. */
+  journalOutdated = false;
   /** What its suspended handler waits for. */
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */
@@ -63,7 +73,7 @@ export class Entry {
       enqueueTime: timestampFromMs(now),
       runAt: runAt > now ? timestampFromMs(runAt) : undefined,
       expireTime:
-        spec.expireTime ?? timestampFromMs(Math.max(runAt, now) + (msOf(spec.timeToLive) || 7 * DAY_MS)),
+        spec.expireTime ?? timestampFromMs(Math.max(runAt, now) + (msOf(spec.timeToLive) || DEFAULT_LIFE_MS)),
     });
   }
 
@@ -81,11 +91,8 @@ export class Entry {
     return [...this.open, ...new Set(children.filter(({ finished }) => !finished))];
   }
 
-  /** The size of its payload, its steps and the results of its children. */
-  get bytes(): number {
-    let bytes = this.spec.payload.length + this.namedBytes;
-    for (const { task } of this.children.values()) bytes += task.result.length;
-    return bytes;
+  get cleanUps(): Entry[] {
+    return [...this.children.values()].filter(({ task }) => task.cleanUp);
   }
 
   get retentionMs(): number {

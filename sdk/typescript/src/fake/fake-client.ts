@@ -33,7 +33,7 @@ import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
   "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order " +
-  "cluster-limits debounce-max function-defaults keep-first key-patterns";
+  "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
@@ -74,8 +74,10 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
  * await client.task("welcome", welcome).idle();
  * ```
  *
- * Unlike a balancer, it retries at once, unless the wait would outlast the task; a `Snooze` and a sleep wait for
- * `advance`. It has no slots, limits of functions, rights or blob store, and refuses `includeDependents`. It runs
+ * Unlike a balancer, it retries at once, unless the wait would outlast the task; a `Snooze`, a sleep, the timeout
+ * of a wait and a pause above a second between tries wait for `advance`.
+ *
+ * It has no slots, limits of functions, rights or blob store, and refuses `includeDependents`. It runs
  * neither hooks nor `processes`. Its schedules run only by `trigger`, and their times are not checked.
  */
 export class FakeClient extends Client {

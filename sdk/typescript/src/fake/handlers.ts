@@ -2,16 +2,16 @@
 
 import { create } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
-import { FailureSchema, TaskState, type OutputItem } from "../gen/reparto/v1/task_pb.js";
+import { FailureSchema, StepTrySchema, TaskState, type OutputItem } from "../gen/reparto/v1/task_pb.js";
 import { AssignTaskSchema, type AssignTask, type Saved } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
 import { captureConsole } from "../worker/console.js";
 import { Executor, type Equipment } from "../worker/executor.js";
 import { Cancelled } from "../worker/handler.js";
 import { Job, type Host, type Outcome } from "../worker/job.js";
-import type { Sink } from "../worker/output.js";
+import type { Origin, Sink } from "../worker/output.js";
 import { tooLarge } from "../worker/failure.js";
-import type { RunHost, SaveRequest } from "../worker/steps/host.js";
+import type { CurrentStep, RunHost, SaveRequest } from "../worker/steps/host.js";
 import { Stragglers } from "../worker/stragglers.js";
 import { Watchdog } from "../worker/watchdog.js";
 import type { Worker } from "../worker/worker.js";
@@ -19,14 +19,14 @@ import { DryRun } from "./dry-run.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { ReplayCheck } from "./replay-check.js";
-import { Runs } from "./runs.js";
+import { Runs, type SavedPart } from "./runs.js";
 
 /** A test should not pay a second for each wait for an answer. */
 export const LINGER_ALONE_MS = 50;
 
 export class Handlers implements Host {
   readonly limits: Host["limits"];
-  readonly #runs: Runs;
+  readonly runs: Runs;
   readonly #workers = new Set<Worker>();
   readonly #queued = new Set<Entry>();
   /** The jobs whose attempts have not ended. */
@@ -45,7 +45,7 @@ export class Handlers implements Host {
   ) {
     if (checkReplay) this.#checks = new WeakMap();
     this.limits = { payload: maxPayload, minBlob: Infinity, saves: true, journals: true };
-    this.#runs = new Runs(ledger, maxPayload);
+    this.runs = new Runs(ledger, maxPayload);
     ledger.listeners.add((entry) => this.#consider(entry));
   }
 
@@ -105,24 +105,29 @@ export class Handlers implements Host {
 
   save(job: Job, request: SaveRequest): Promise<Saved> {
     const entry = this.#running.get(job)!;
-    const saved = this.#runs.save(entry, request);
+    const saved = this.runs.save(entry, request);
     this.#checks?.get(entry)?.notePoint();
     return Promise.resolve(saved);
   }
 
+  onStep(job: Job, step: CurrentStep | undefined): void {
+    const entry = this.#running.get(job);
+    if (entry) entry.task.runningStep = step && create(StepTrySchema, step);
+  }
+
   sinkOf(job: Job): Sink {
-    const append = (content: OutputItem["content"]) => {
+    const append = (content: OutputItem["content"], origin: Origin = { step: "", begins: false }) => {
       const entry = this.#running.get(job);
       if (!entry || entry.live) return;
       const { attempt } = job.assigned;
       const last = entry.items.at(-1);
       const number = last?.attempt === attempt ? last.number + 1n : 1n;
-      entry.items.push({ $typeName: "reparto.v1.OutputItem", attempt, number, content });
+      entry.items.push({ $typeName: "reparto.v1.OutputItem", attempt, number, content, ...origin });
       if (content.case === "progress") entry.task.progress = content.value;
       for (const listener of entry.listeners) listener();
     };
     return {
-      emit: async (value) => append({ case: "data", value }),
+      emit: async (value, origin) => append({ case: "data", value }, origin),
       log: (value) => append({ case: "log", value }),
       progress: (percent, message) =>
         append({ case: "progress", value: { $typeName: "reparto.v1.TaskProgress", percent, message } }),
@@ -131,10 +136,11 @@ export class Handlers implements Host {
 
   #end(job: Job, entry: Entry, outcome: Outcome): void {
     const { failure, suspend } = outcome;
-    if (failure) this.#runs.record(entry, outcome);
+    if (failure) this.runs.record(entry, outcome);
     if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
-    else if (suspend) this.#runs.suspend(entry, suspend);
-    else if (failure && job.run?.suspended && failure.retry) this.ledger.giveBack(entry, failure);
+    else if (suspend) this.runs.suspend(entry, suspend);
+    else if (failure?.retry && (job.run?.suspended || job.assigned.journalOutdated))
+      this.ledger.giveBack(entry, failure);
     else this.ledger.endAttempt(entry, outcome);
   }
 
@@ -163,7 +169,7 @@ export class Handlers implements Host {
     if (timestampMs(entry.task.expireTime!) <= ledger.now) return ledger.expire(entry);
     ledger.beginAttempt(entry);
     const { settings } = worker;
-    const assign = () => assignmentOf(entry, this.#runs.savedBy(entry), ledger.now);
+    const assign = () => assignmentOf(entry, this.runs.savedBy(entry), ledger.now);
     const job = new Job(assign(), performance.now(), new Stragglers(settings));
     const cancelTimeout = after(job.deadline - performance.now(), () => {
       if (job.answer) return; // `checkReplay` takes none of the attempt's time
@@ -194,11 +200,7 @@ export class Handlers implements Host {
   }
 }
 
-function assignmentOf(
-  { task, spec, dependencies, live }: Entry,
-  saved: Pick<AssignTask, "steps" | "inputs" | "journal">,
-  now: number,
-): AssignTask {
+function assignmentOf({ task, spec, dependencies, live }: Entry, saved: SavedPart, now: number): AssignTask {
   const { taskId, key, priority } = task;
   const piped = spec.after?.pipe ? dependencies[0] : undefined;
   // Copies, as from a network: a handler may change them.
@@ -211,9 +213,8 @@ function assignmentOf(
     attempt: task.attempts.length,
     lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
     payload: Uint8Array.from(piped?.task.result ?? spec.payload),
+    ...saved,
     inputs: [...(piped ? [] : inputs), ...saved.inputs],
-    steps: saved.steps,
-    journal: saved.journal,
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),
     attemptRemainingMs: BigInt(msOf(spec.attemptTimeout)),
     takesOutput: !live,

@@ -17,7 +17,7 @@ import {
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
-import { Entry, msOf } from "./entry.js";
+import { DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
 import { refusal } from "./refusals.js";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
@@ -125,9 +125,7 @@ export class Ledger {
 
   resume(entry: Entry): void {
     entry.task.runAt = undefined;
-    const excess = this.#excess(entry);
-    if (excess) this.#finish(entry, TaskState.FAILED, excess);
-    else this.#set(entry, TaskState.QUEUED);
+    this.#set(entry, TaskState.QUEUED);
   }
 
   answer(entry: Entry, { result = EMPTY, failure }: Outcome): void {
@@ -167,7 +165,7 @@ export class Ledger {
       for (const child of children.values()) if (child.retryable && child.seq > savedAt) again.add(child);
     }
     for (const { task, spec } of again) {
-      const expireTime = timestampFromMs(this.now + (msOf(spec.timeToLive) || 7 * 86_400_000));
+      const expireTime = timestampFromMs(this.now + (msOf(spec.timeToLive) || DEFAULT_LIFE_MS));
       Object.assign(task, {
         state: TaskState.SCHEDULED,
         expireTime,
@@ -216,9 +214,9 @@ export class Ledger {
   }
 
   /** Returns the failure of a task whose inputs are all there, and don't fit into one assignment. */
-  #excess({ spec, dependencies, open, bytes }: Entry): Failure | undefined {
+  #excess({ spec, dependencies, open }: Entry): Failure | undefined {
     if (open.size > 0 || spec.after?.omitResults) return undefined;
-    const size = dependencies.reduce((sum, { task }) => sum + task.result.length, bytes);
+    const size = dependencies.reduce((sum, { task }) => sum + task.result.length, spec.payload.length);
     if (size <= this.maxPayload) return undefined;
     const message = `its payload and inputs have ${size} bytes; maxPayload is ${this.maxPayload}: set omitResults, or join in several steps`;
     return failureOf("NOTES_TOO_LARGE", message);
@@ -272,6 +270,7 @@ export class Ledger {
   #set(entry: Entry, state: TaskState): void {
     entry.task.state = state;
     if (state !== TaskState.SCHEDULED) entry.waits = [];
+    entry.task.runningStep = undefined;
     entry.seq = ++this.seq;
     this.#arm(entry);
     for (const listener of [...entry.listeners, ...this.listeners]) listener(entry);

@@ -16,6 +16,7 @@ import {
   type TaskFilter,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Entry } from "./entry.js";
+import { unread } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
 
 /** Returns the task as `GetTask` does. */
@@ -28,14 +29,18 @@ export function requested(entry: Entry, { view, steps }: GetTaskRequest): Task {
     payload: full ? entry.spec.payload : EMPTY,
     children: Array.from(counts, ([state, tasks]) => create(StateCountSchema, { state, tasks })),
     steps: steps ? Array.from(entry.steps.values(), (step) => (full ? step : { ...step, value: EMPTY })) : [],
+    signals: steps ? entry.signals.map((signal) => (full ? signal : { ...signal, value: EMPTY })) : [],
   };
 }
 
 /** Returns the task as the other calls about one task do. */
-export function detailed({ task, awaited }: Entry): Task {
+export function detailed(entry: Entry): Task {
+  const { task, awaited, waits } = entry;
   const taskIds = awaited.slice(0, 100).map(({ task }) => task.taskId);
   return {
     ...task,
+    unreadSignals: unread(entry).length,
+    awaitedSignals: [...new Set(waits.flatMap(({ signal }) => signal || []))],
     waiting: awaited.length > 0 ? create(WaitingSchema, { open: awaited.length, taskIds }) : undefined,
   };
 }

@@ -8,7 +8,7 @@ import { ErrorInfoSchema } from "../gen/error_details_pb.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
 import { msOf } from "./entry.js";
 
-const YEAR_MS = 365 * 86_400_000;
+export const YEAR_MS = 365 * 86_400_000;
 
 /** Returns an error as a balancer sends it. */
 export function refusal(code: Code, reason: Reason, message: string): ConnectError {

@@ -63,7 +63,7 @@ export class ReplayCheck {
     const { steps, children } = this.entry;
     const isStored = ({ kind, name }: Call) => {
       if (kind === "startAll") return children.has(`${name}/0`);
-      if (kind === "start" || kind === "call") return children.has(name);
+      if (kind === "start" || kind === "call" || kind === "onAbort") return children.has(name);
       return kind !== "result" && kind !== "waitAll" && steps.has(name);
     };
     const assigned = this.assign();

@@ -4,12 +4,14 @@ import { createHash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
+import { quote } from "../check.js";
 import {
+  AfterSchema,
   InputSchema,
   StepKind,
   TaskState,
-  TaskStepSchema,
   type Input,
+  type SendSignalRequest,
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 import {
@@ -23,25 +25,41 @@ import {
 import type { LastRecord } from "../worker/steps/journal.js";
 import { digestOf } from "../worker/steps/matching.js";
 import { JOURNAL_BYTES, RECORD_OVERHEAD } from "../worker/steps/records.js";
-import { MAX_NAMES } from "../worker/steps/names.js";
 import type { SaveRequest } from "../worker/steps/host.js";
-import type { Entry } from "./entry.js";
+import { DEFAULT_LIFE_MS, msOf, type Entry } from "./entry.js";
+import { Inboxes, taken, unread } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
-import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
+import { bytesOf, Notes } from "./notes.js";
+import { checkTask, checkTimes, frameErrorOf, refusal, YEAR_MS } from "./refusals.js";
 
 const MAX_LEVELS = 16;
-/** What a balancer counts for each name, beside its own bytes. */
-const NAME_OVERHEAD = 24;
+/** The time to live of a clean-up while its parent runs. */
+const UNTIL_PARENT_ENDS_MS = 36_500 * 86_400_000;
+
+/** The part of an assignment that has what the task has saved. */
+export type SavedPart = Pick<AssignTask, "steps" | "inputs" | "signals" | "journal" | "journalOutdated">;
 
 export class Runs {
+  readonly #notes: Notes;
+  readonly #inboxes: Inboxes;
+
   constructor(
     private readonly ledger: Ledger,
     private readonly maxPayload: number,
   ) {
+    this.#notes = new Notes(ledger, maxPayload);
+    this.#inboxes = new Inboxes(ledger, this.#notes);
     ledger.listeners.add((entry) => entry.finished && this.#onFinished(entry));
   }
 
-  save(entry: Entry, { steps = [], children = [], wait, journal }: SaveRequest): Saved {
+  send(request: SendSignalRequest): { signalId: string; existed: boolean } {
+    const entry = this.ledger.get(request.taskId);
+    const sent = this.#inboxes.put(entry, request);
+    this.#wake(entry);
+    return sent;
+  }
+
+  save(entry: Entry, { steps = [], children = [], wait, journal, receive, traceparent }: SaveRequest): Saved {
     const { now } = this.ledger;
     try {
       if (!append(entry, journal))
@@ -50,19 +68,35 @@ export class Runs {
           "JOURNAL_FULL",
           `a journal has at most ${JOURNAL_BYTES} bytes`,
         );
+      if (traceparent && !entry.task.metadata.traceparent)
+        entry.task.metadata = { ...entry.task.metadata, traceparent };
+      if (receive && this.#inboxes.take(entry, receive))
+        return create(SavedSchema, {
+          steps: [{ name: receive.name, received: true }],
+          signals: taken(entry, receive.name),
+        });
       for (const { name, value, replace, durationMs } of steps) {
         const kind = replace ? StepKind.CHECKPOINT : StepKind.STEP;
-        this.#store(entry, { name, value, kind }, [now - Number(durationMs), now]);
+        this.#notes.store(entry, { name, value, kind }, [now - Number(durationMs), now]);
       }
       const started = children.map((child) => this.#start(entry, child));
       const digests = children.map(({ name }) => digestOfChild(entry.children.get(name)));
       if (!wait || started.some(({ error }) => error))
         return create(SavedSchema, { children: started, digests });
       if (wait.sleepName && !entry.steps.has(wait.sleepName))
-        this.#store(entry, { name: wait.sleepName, kind: StepKind.SLEEP }, [now, now + Number(wait.sleepMs)]);
+        this.#notes.store(entry, { name: wait.sleepName, kind: StepKind.SLEEP }, [
+          now,
+          now + Number(wait.sleepMs),
+        ]);
       const ready = this.#isOver(entry, wait);
       const inputs = ready ? wait.children.map((name) => inputOf(entry.children.get(name)!)) : [];
-      return create(SavedSchema, { children: started, digests, ready, inputs });
+      return create(SavedSchema, {
+        children: started,
+        digests,
+        ready,
+        inputs,
+        warning: ready ? "" : warningOf(entry, wait),
+      });
     } catch (error) {
       return create(SavedSchema, { error: frameErrorOf(error) });
     }
@@ -70,18 +104,20 @@ export class Runs {
 
   /** Applies what the result of an attempt that has not succeeded says about the journal. */
   record(entry: Entry, { journal, replacesJournal }: LastRecord): void {
-    if (replacesJournal) Object.assign(entry, { journal: [], journalBytes: 0 });
+    if (replacesJournal) Object.assign(entry, { journal: [], journalBytes: 0, journalOutdated: false });
     append(entry, journal);
   }
 
   suspend(entry: Entry, waits: Suspend[]): void {
     const ends = waits.map((wait) => (wait.sleepName ? endOf(entry.steps.get(wait.sleepName)!) : Infinity));
+    for (const wait of waits) extendLife(entry, latestEndOf(entry, wait));
     this.ledger.suspend(entry, waits, Math.min(...ends));
     this.#wake(entry);
   }
 
   /** Returns what the next assignment gets. */
-  savedBy({ steps, children, journal }: Entry): Pick<AssignTask, "steps" | "inputs" | "journal"> {
+  savedBy(entry: Entry): SavedPart {
+    const { steps, children, journal, journalOutdated } = entry;
     const over = [...steps.values()].filter(
       (step) => step.kind !== StepKind.SLEEP || endOf(step) <= this.ledger.now,
     );
@@ -92,43 +128,18 @@ export class Runs {
           value,
           replace: kind === StepKind.CHECKPOINT,
           slept: kind === StepKind.SLEEP,
+          received: kind === StepKind.RECEIVE || kind === StepKind.CLOSE_INBOX,
         }),
       ),
       inputs: Array.from(children.values(), (child) => ({ ...inputOf(child), digest: digestOfChild(child) })),
+      signals: taken(entry),
       journal: [...journal],
+      journalOutdated,
     };
   }
 
-  #store(
-    entry: Entry,
-    step: Pick<TaskStep, "name" | "kind"> & { value?: Uint8Array },
-    span: [number, number],
-  ): void {
-    const size = step.value?.length ?? 0;
-    const earlier = entry.steps.get(step.name);
-    this.#admit(entry, earlier ? size - earlier.value.length : bytesOf(step.name) + size, !earlier);
-    const [startTime, endTime] = span.map(timestampFromMs);
-    const attempt = entry.task.attempts.length;
-    entry.steps.set(
-      step.name,
-      create(TaskStepSchema, { ...step, attempt, startTime, endTime, valueBytes: BigInt(size) }),
-    );
-    entry.savedAt = this.ledger.seq;
-  }
-
-  /** Counts what a task saves, or throws if that does not fit. */
-  #admit(entry: Entry, bytes: number, isNew: boolean): void {
-    if (bytes > 0 && entry.bytes + bytes > this.maxPayload)
-      throw refusal(
-        Code.FailedPrecondition,
-        "NOTES_TOO_LARGE",
-        `its payload, steps and results exceed maxPayload, ${this.maxPayload} bytes`,
-      );
-    if (isNew) addName(entry);
-    entry.namedBytes += bytes;
-  }
-
-  #start(parent: Entry, { name, task, detach }: Child) {
+  #start(parent: Entry, { name, task, omitResult, onAbort, ...flags }: Child) {
+    const detach = flags.detach || onAbort;
     const known = parent.children.get(name);
     if (known) return { taskId: known.task.taskId };
     try {
@@ -143,7 +154,7 @@ export class Runs {
       const { taskId: parentId, key, priority } = parent.task;
       const digest = createHash("sha256").update(`${parentId} ${parent.seq} ${name}`).digest("hex");
       const taskId = `${parentId.slice(0, 104)}@child-${digest.slice(0, 16)}`;
-      this.#admit(parent, bytesOf(name) + taskId.length, true);
+      this.#notes.count(parent, name, bytesOf(name) + taskId.length);
       const payload = Uint8Array.from(task!.payload);
       const child = this.ledger.enqueue({
         ...task!,
@@ -151,8 +162,13 @@ export class Runs {
         payload,
         key: task!.key || key,
         priority: task!.priority || priority,
+        ...(onAbort && {
+          after: create(AfterSchema, { taskIds: [parentId], always: true, omitResults: true }),
+        }),
       });
-      Object.assign(child.task, { parentId, childName: name, detached: detach });
+      Object.assign(child.task, { parentId, childName: name, detached: detach, cleanUp: onAbort });
+      if (onAbort) child.task.expireTime = timestampFromMs(this.ledger.now + UNTIL_PARENT_ENDS_MS);
+      if (omitResult || onAbort) child.delivery = "omitted";
       child.parent = parent;
       parent.children.set(name, child);
       return { taskId };
@@ -161,7 +177,9 @@ export class Runs {
     }
   }
 
-  #isOver({ steps, children }: Entry, wait: Suspend): boolean {
+  #isOver(entry: Entry, wait: Suspend): boolean {
+    const { steps, children } = entry;
+    if (wait.signal) return unread(entry, wait.signal).length > 0;
     if (wait.sleepName) return endOf(steps.get(wait.sleepName)!) <= this.ledger.now;
     const ended = (name: string) => children.get(name)!.finished;
     // Children mostly end in their order, so the last one decides soonest.
@@ -175,8 +193,47 @@ export class Runs {
   #onFinished(entry: Entry): void {
     for (const child of entry.children.values())
       if (!child.task.detached) this.ledger.cancel(child, "PARENT_FINISHED");
-    if (entry.parent) this.#wake(entry.parent);
+    for (const cleanUp of entry.cleanUps) {
+      if (!entry.retryable) this.ledger.cancel(cleanUp, "PARENT_SUCCEEDED");
+      const { expireTime, timeToLive } = cleanUp.spec;
+      cleanUp.task.expireTime =
+        expireTime ?? timestampFromMs(this.ledger.now + (msOf(timeToLive) || DEFAULT_LIFE_MS));
+    }
+    if (!entry.parent) return;
+    this.#notes.deliver(entry, entry.parent);
+    this.#wake(entry.parent);
   }
+}
+
+/** Returns when a wait is over at the latest, or 0 if nothing says that. */
+function latestEndOf({ steps, children }: Entry, wait: Suspend): number {
+  if (wait.sleepName) return endOf(steps.get(wait.sleepName)!);
+  const open = wait.children.map((name) => children.get(name)!).filter(({ finished }) => !finished);
+  return open.reduce((latest, { task }) => Math.max(latest, timestampMs(task.expireTime!)), 0);
+}
+
+function hasDefaultLife({ spec }: Entry): boolean {
+  return !spec.expireTime && !spec.timeToLive;
+}
+
+/** Moves a default deadline behind the end of a wait. */
+function extendLife(entry: Entry, waitEnd: number): void {
+  const { task } = entry;
+  if (!hasDefaultLife(entry) || waitEnd < timestampMs(task.expireTime!)) return;
+  const longest = timestampMs(task.enqueueTime!) + YEAR_MS;
+  task.expireTime = timestampFromMs(
+    Math.max(Math.min(waitEnd + DEFAULT_LIFE_MS, longest), timestampMs(task.expireTime!)),
+  );
+}
+
+function warningOf(entry: Entry, wait: Suspend): string {
+  if (
+    !wait.sleepName ||
+    hasDefaultLife(entry) ||
+    latestEndOf(entry, wait) < timestampMs(entry.task.expireTime!)
+  )
+    return "";
+  return `the task expires before its sleep ${quote(wait.sleepName)} ends: give it a longer timeToLive, or none`;
 }
 
 /** Returns false if the journal has no room for the record. */
@@ -193,22 +250,6 @@ function digestOfChild(child: Entry | undefined): bigint {
   return child ? digestOf(child.spec.function, child.spec.payload) : 0n;
 }
 
-function bytesOf(name: string): number {
-  return NAME_OVERHEAD + Buffer.byteLength(name);
-}
-
-function addName(entry: Entry): void {
-  const { steps, children, task } = entry;
-  if (steps.size + children.size === MAX_NAMES)
-    throw refusal(
-      Code.FailedPrecondition,
-      "TOO_MANY_STEPS",
-      `the task has ${MAX_NAMES} names: continue in a detached child`,
-    );
-  if (!task.hasSaves) entry.firstSavedIn = task.attempt;
-  Object.assign(task, { hasSaves: true, failedAttempts: 0 });
-}
-
 function levelOf({ parent, task }: Entry): number {
   return parent && !task.detached ? levelOf(parent) + 1 : 0;
 }
@@ -217,12 +258,17 @@ function endOf({ endTime }: TaskStep): number {
   return timestampMs(endTime!);
 }
 
-function inputOf({ task: { taskId, childName, state, failure, result }, finished }: Entry): Input {
+function inputOf({ task: { taskId, childName, state, failure, result }, finished, delivery }: Entry): Input {
+  if (delivery === "too large") {
+    const message = `its result of ${result.length} bytes does not fit beside what its parent has saved: pass omitResult`;
+    const excess = { reason: "RESULT_TOO_LARGE", message };
+    return create(InputSchema, { taskId, name: childName, state: TaskState.FAILED, failure: excess });
+  }
   return create(InputSchema, {
     taskId,
     name: childName,
     state: finished ? state : TaskState.UNSPECIFIED,
     failure,
-    result: Uint8Array.from(result),
+    result: delivery === "whole" ? Uint8Array.from(result) : undefined,
   });
 }

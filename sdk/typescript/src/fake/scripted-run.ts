@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { InputSchema, TaskState } from "../gen/reparto/v1/task_pb.js";
-import { SavedSchema } from "../gen/reparto/v1/worker_pb.js";
+import { SavedSchema, type Receive, type Saved, type Signal } from "../gen/reparto/v1/worker_pb.js";
 import { defaultLogger } from "../log.js";
 import { Fail } from "../worker/fail.js";
 import type { SaveRequest } from "../worker/steps/host.js";
@@ -8,10 +8,14 @@ import { Run } from "../worker/steps/run.js";
 import { ErrorClasses } from "../worker/steps/saved-error.js";
 import { LINGER_ALONE_MS } from "./handlers.js";
 
-/** Returns a run without a balancer. Its sleeps end at once, and only the children in `outcomes` ever end. */
+/**
+ * Returns a run without a balancer. Its sleeps and timeouts end at once, only the children in `outcomes` ever end, and
+ * no signal comes but those in `inbox`.
+ */
 export function scriptedRun(
   id: string,
   outcomes: ReadonlyMap<string, Uint8Array | Fail>,
+  inbox: readonly Signal[],
   signal: AbortSignal,
 ): Run {
   const inputs = Array.from(outcomes, ([name, outcome]) =>
@@ -23,14 +27,32 @@ export function scriptedRun(
         : { state: TaskState.SUCCEEDED, result: outcome }),
     }),
   );
-  const save = ({ children = [], wait }: SaveRequest) =>
+  const save = ({ children = [], wait, receive }: SaveRequest) =>
     Promise.resolve(
-      create(SavedSchema, {
-        children: children.map(({ name }) => ({ taskId: `${id}:${name}` })),
-        ready: !!wait?.sleepName,
-      }),
+      receive
+        ? take(inbox, receive)
+        : create(SavedSchema, {
+            children: children.map(({ name }) => ({ taskId: `${id}:${name}` })),
+            ready: !!wait?.sleepName,
+          }),
     );
-  const assigned = { function: "test", steps: [], inputs, journal: [], attemptRemainingMs: 0n };
+  const assigned = { function: "test", steps: [], inputs, signals: [], journal: [], attemptRemainingMs: 0n };
   const errors = new ErrorClasses();
-  return new Run({ assigned, signal, save, errors, logger: defaultLogger, lingerAloneMs: LINGER_ALONE_MS });
+  return new Run({
+    assigned,
+    signal,
+    journals: true,
+    save,
+    errors,
+    logger: defaultLogger,
+    lingerAloneMs: LINGER_ALONE_MS,
+  });
+}
+
+function take(inbox: readonly Signal[], { name, signal, orNone, closeInbox }: Receive): Saved {
+  const unread = inbox.filter(({ takenBy }) => !takenBy);
+  const signals = closeInbox ? unread : unread.filter((each) => each.name === signal).slice(0, 1);
+  for (const each of signals) each.takenBy = name;
+  const isSaved = signals.length > 0 || orNone || closeInbox;
+  return create(SavedSchema, { signals, steps: isSaved ? [{ name, received: true }] : [] });
 }

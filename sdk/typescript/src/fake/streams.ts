@@ -72,6 +72,16 @@ export async function* watchTasks(
   }
 }
 
+/** The steps that have sent the data which a reader has. "" stands for the code outside steps. */
+class Senders extends Set<string> {
+  /** Returns the step whose earlier data the item replaces, and whether that is all data. */
+  note({ content, step, begins }: OutputItem): { restartedStep: string; isAll: boolean } {
+    const repeats = begins && this.has(step);
+    if (content.case === "data") this.add(step);
+    return { restartedStep: repeats ? step : "", isAll: repeats && this.size === 1 };
+  }
+}
+
 export async function* readOutput(
   entry: Entry,
   { after, kinds, follow }: ReadOutputRequest,
@@ -84,15 +94,18 @@ export async function* readOutput(
   const wanted = ({ content }: OutputItem) => cases.length === 0 || cases.includes(content.case!);
   const restarts = (attempt: number) => attempt <= entry.firstSavedIn;
   let [attempt, position, next] = [first, after, 0];
+  const senders = new Senders();
   yield { position };
   while (!signal.aborted) {
     const item = entry.items[next];
     if (item) {
-      next++;
+      const previous = entry.items[next++ - 1];
+      if (previous && item.attempt > previous.attempt && restarts(item.attempt)) senders.clear();
+      const { restartedStep, isAll } = senders.note(item);
       if (item.attempt < first || (item.attempt === first && item.number <= number)) continue;
-      const restarted = attempt > 0 && item.attempt > attempt && restarts(item.attempt);
+      const restarted = isAll || (attempt > 0 && item.attempt > attempt && restarts(item.attempt));
       [attempt, position] = [item.attempt, `${item.attempt}:${item.number}`];
-      yield { items: [item].filter(wanted), position, restarted };
+      yield { items: [item].filter(wanted), position, restarted, restartedStep };
     } else if (attempt > 0 && entry.task.attempts.length > attempt) {
       attempt = entry.task.attempts.length;
       yield { position: (position = `${attempt}:0`), restarted: restarts(attempt) };

@@ -18,6 +18,7 @@ import type { Logger } from "../log.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
+import { forgetFrom } from "./notes.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
@@ -53,13 +54,14 @@ export class TaskCalls {
         ledger.answer(entry, { result, failure });
         return { task: detailed(entry) };
       },
+      sendSignal: (request) => this.handlers.runs.send(request),
       explainTask: ({ taskId }) => this.#explain(ledger.get(taskId)),
       listTasks: ({ filter, order, previews }) => ({
         tasks: select(ledger, filter, order).map((entry) => listed(entry, previews)),
       }),
       listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
       cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
-      retryTask: ({ taskId }) => this.#retry(taskId),
+      retryTask: ({ taskId, fromName }) => this.#retry(taskId, fromName),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
@@ -119,7 +121,17 @@ export class TaskCalls {
   }
 
   #explain(entry: Entry) {
-    const { taskId, function: name, state, runAt, waiting, cause, attempts } = detailed(entry);
+    const {
+      taskId,
+      function: name,
+      state,
+      runAt,
+      waiting,
+      cause,
+      attempts,
+      runningStep,
+      awaitedSignals,
+    } = detailed(entry);
     const workers = !entry.finished && this.handlers.workerFor(name) ? 1 : 0;
     const why = waiting
       ? ": it waits for other tasks"
@@ -127,7 +139,9 @@ export class TaskCalls {
         ? `: ${name} has no handler`
         : entry.spec.manual && !entry.finished
           ? ": it waits for an answer"
-          : "";
+          : awaitedSignals.length > 0
+            ? ": it waits for a signal"
+            : "";
     const running = state === TaskState.RUNNING && {
       workerId: attempts.at(-1)!.workerId,
       attempt: attempts.length,
@@ -140,6 +154,7 @@ export class TaskCalls {
       workers,
       waiting,
       cause,
+      runningStep,
       ...running,
       ...(state === TaskState.SCHEDULED && { runAt }),
     };
@@ -157,8 +172,10 @@ export class TaskCalls {
     return { task: detailed(entry) };
   }
 
-  #retry(id: string) {
-    const dependents = dependentsLeft(withDependencies([this.ledger.get(id)]));
+  #retry(id: string, fromName: string) {
+    const entry = this.ledger.get(id);
+    if (entry.retryable) forgetFrom(entry, fromName);
+    const dependents = dependentsLeft(withDependencies([entry]));
     return { ...this.#change(id, "retry", ({ retryable }) => retryable), dependents };
   }
 
@@ -166,7 +183,8 @@ export class TaskCalls {
     const selected = request.filter
       ? select(this.ledger, request.filter).filter(({ retryable }) => retryable)
       : [];
-    const applies = ({ retryable, task }: Entry) => retryable && (!task.parentId || task.detached);
+    const applies = ({ retryable, task, cleanUps }: Entry) =>
+      retryable && cleanUps.length === 0 && (!task.parentId || task.detached);
     const again = withDependencies(selected.filter(applies));
     const dependents = dependentsLeft(again);
     const { matched } = this.#changeAll(request, "retry", applies);

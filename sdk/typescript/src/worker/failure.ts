@@ -6,6 +6,7 @@ import { cut } from "./cut.js";
 import { errorTypeOf } from "./error-type.js";
 import { Cancelled, Fail, Retry, Snooze } from "./handler.js";
 import { stackOf } from "./stack.js";
+import { StepTimeout } from "./steps/errors.js";
 
 /** Converts anything that a handler throws. It never throws. */
 export function failureOf(thrown: unknown): Failure {
@@ -13,7 +14,7 @@ export function failureOf(thrown: unknown): Failure {
   try {
     const verdict = thrown instanceof Cancelled ? answerTo(thrown) : verdictIn(thrown);
     return create(FailureSchema, {
-      reason: cut(messageOf(verdict?.reason || "HANDLER_ERROR"), 128),
+      reason: cut(messageOf(verdict?.reason || reasonOf(thrown)), 128),
       message,
       stack: thrown instanceof Cancelled || verdict instanceof Snooze ? "" : stackOf(thrown),
       errorType: verdict instanceof Snooze ? "" : errorTypeOf(thrown),
@@ -45,6 +46,10 @@ function verdictIn(thrown: unknown): Fail | undefined {
   const isVerdict = (error: unknown) => error instanceof Fail;
   const waitOf = (verdict: Fail) => (verdict instanceof Retry ? verdict.after : Number.MAX_VALUE);
   return [...unwrap(thrown, isVerdict)].filter(isVerdict).sort((a, b) => waitOf(b) - waitOf(a))[0];
+}
+
+function reasonOf(thrown: unknown): string {
+  return [...unwrap(thrown)].some((error) => error instanceof StepTimeout) ? "STEP_TIMEOUT" : "HANDLER_ERROR";
 }
 
 function answerTo({ reason, message }: Cancelled): Fail {

@@ -10,7 +10,7 @@ import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
 import type { DurableContext, Steps } from "./steps/api.js";
 import { callsOf } from "./steps/calls.js";
-import type { RunHost, SaveRequest } from "./steps/host.js";
+import type { CurrentStep, RunHost, SaveRequest } from "./steps/host.js";
 import type { Run } from "./steps/run.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
@@ -127,6 +127,8 @@ export interface Host {
   hold?(job: Job, resume: () => void): boolean;
   /** Returns nothing if a step may begin now, and else a promise that resolves once one may. It never rejects. */
   contact?(job: Job): Promise<void> | undefined;
+  /** As `RunHost.onStep`. */
+  onStep?(job: Job, step: CurrentStep | undefined): void;
   /** Returns what a fake changes about the run of a job. */
   runOptions?(job: Job): Pick<RunHost, "lingerAloneMs" | "observer">;
 }
@@ -183,10 +185,11 @@ export class JobContext implements DurableContext {
   get emit(): WorkerContext["emit"] {
     return async (value) => {
       const data = dataOf(value);
+      const { run } = this.#job;
+      const origin = run?.originOfData();
       try {
         if (this.#job.cancelled) throw this.#job.cancelled;
-        const { run } = this.#job;
-        const sent = this.#sink?.emit(data);
+        const sent = this.#sink?.emit(data, origin);
         await (run && sent ? run.during(() => sent) : sent);
       } catch (error) {
         this.#job.mayNoticeStop = true;
@@ -233,6 +236,18 @@ export class JobContext implements DurableContext {
 
   get waitAny(): Steps["waitAny"] {
     return this.#steps.waitAny;
+  }
+
+  get onAbort(): Steps["onAbort"] {
+    return this.#steps.onAbort;
+  }
+
+  get receive(): Steps["receive"] {
+    return this.#steps.receive;
+  }
+
+  get closeInbox(): Steps["closeInbox"] {
+    return this.#steps.closeInbox;
   }
 
   get #steps(): Steps {

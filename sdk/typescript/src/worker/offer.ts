@@ -1,15 +1,14 @@
 // A function that a worker offers: its handler, with the middleware and the retry policy around it.
 
-import { unwrap } from "../causes.js";
-import { quote } from "../check.js";
 import { Content, type TypedFunction } from "../content.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { onlyNames } from "../names.js";
 import { schemaOf } from "../schema.js";
-import { milliseconds, type Duration } from "../time.js";
+import type { Duration } from "../time.js";
 import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext } from "./handler.js";
 import { JobContext } from "./job.js";
+import { isClass, matcherOf, matchesAny, waitsOf } from "./retries.js";
 import type { DurableHandler } from "./steps/api.js";
 import type { ErrorClass } from "./steps/saved-error.js";
 
@@ -42,12 +41,6 @@ const checkOptions = onlyNames<HandlerOptions>(
   "task",
   { retryOn: true, backoff: true },
   { maxAttempts: "pass it with each task, or set the function's default at the balancer" },
-);
-
-const checkBackoff = onlyNames<NonNullable<HandlerOptions["backoff"]>>(
-  "backoff",
-  { initial: true, multiplier: true, maximum: true, jitter: true },
-  { max: "did you mean maximum?" },
 );
 
 type AnyHandler = DurableHandler<unknown, unknown>;
@@ -97,13 +90,7 @@ export class Offer {
 
   /** Reports whether `retryOn` matches. It never throws. */
   retries(thrown: unknown): boolean {
-    return this.#matchers.some((matches) => {
-      try {
-        return matches(thrown);
-      } catch {
-        return false; // such as `error.response.status` for an error without a response
-      }
-    });
+    return matchesAny(this.#matchers, thrown);
   }
 }
 
@@ -119,34 +106,4 @@ async function unlessSuspended(
     if (context.suspended) return undefined;
     throw error;
   }
-}
-
-function isClass(matcher: ErrorMatcher): matcher is abstract new (...args: never[]) => Error {
-  return matcher === Error || matcher.prototype instanceof Error;
-}
-
-function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
-  if (typeof matcher !== "function")
-    throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
-  if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
-  if (matcher.constructor.name === "AsyncFunction")
-    throw new TypeError("invalid retryOn: it is async: pass a function that returns a boolean");
-  return (thrown) => !!(matcher as (error: unknown) => unknown)(thrown);
-}
-
-function waitsOf(backoff: NonNullable<HandlerOptions["backoff"]>): (attempt: number) => number {
-  checkBackoff(backoff);
-  const initial = milliseconds("backoff.initial", backoff.initial) || 100;
-  const maximum = milliseconds("backoff.maximum", backoff.maximum) || Math.max(initial, 10_000);
-  const multiplier = between("backoff.multiplier", backoff.multiplier ?? 2, 1, 100);
-  const jitter = between("backoff.jitter", backoff.jitter ?? 0, 0, 1);
-  return (attempt) => {
-    const wait = Math.min(initial * multiplier ** Math.max(attempt - 1, 0), maximum);
-    return Math.max(Math.round(wait * (1 + jitter * (2 * Math.random() - 1))), 1);
-  };
-}
-
-function between(name: string, value: number, least: number, most: number): number {
-  if (typeof value === "number" && value >= least && value <= most) return value;
-  throw new RangeError(`invalid ${name} ${quote(value)}: pass a number from ${least} to ${most}`);
 }

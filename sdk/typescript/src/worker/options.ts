@@ -85,10 +85,11 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * not logged, but no `Snooze`. It also gets the worker's own failures, such as RESULT_TOO_LARGE, and the timeout of
    * a last attempt whose process was killed while it blocked. It can't affect the task.
    *
-   * `willRetry` means that the error asks for another attempt, and that this was not `task.lastAttempt`. If it returns
-   * a promise, a worker that stops waits up to 5 s for that, and a child process up to 2 s before its next task.
+   * `willRetry` means that the error asks for another attempt, and that this was not `task.lastAttempt`. `step` names
+   * the call whose error it is. If it returns a promise, a worker that stops waits up to 5 s for that, and a child
+   * process up to 2 s before its next task.
    */
-  onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
+  onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean; step?: string }) => unknown;
   /**
    * Your classes of the errors that steps throw. A replay throws a copy of a step's error, and `instanceof` needs its
    * class. The copy has the message, the cause and small plain fields; no constructor is called. The classes of

@@ -15,9 +15,14 @@ const PROGRESS_MS = 200;
 const TURN_MS = 10;
 const DONE = Promise.resolve();
 
+/** The step that has sent an item of data. */
+export type Origin = Pick<OutputItem, "step" | "begins">;
+
+const NO_ORIGIN: Origin = { step: "", begins: false };
+
 /** Receives what a handler sends, after it was checked. */
 export interface Sink {
-  emit(data: Uint8Array): Promise<void>;
+  emit(data: Uint8Array, origin?: Origin): Promise<void>;
   log(line: string): void;
   progress(percent: number, message: string): void;
 }
@@ -62,6 +67,7 @@ interface Source {
 
 interface Blocked {
   data: Uint8Array;
+  origin: Origin;
   resolve(): void;
   reject(reason: unknown): void;
 }
@@ -96,10 +102,11 @@ export class JobOutput implements Sink {
     return this.#sent === this.#items.length && !this.#blocked.peek();
   }
 
-  emit(data: Uint8Array): Promise<void> {
+  emit(data: Uint8Array, origin = NO_ORIGIN): Promise<void> {
     if (!this.source.assigned.takesOutput) return DONE;
-    if (this.#blocked.peek() || !this.#fits(data.length)) return this.#block(data);
-    this.#append({ case: "data", value: data });
+    if (this.#blocked.peek() || !this.#fits(data.length + Buffer.byteLength(origin.step)))
+      return this.#block(data, origin);
+    this.#append({ case: "data", value: data }, origin);
     if (performance.now() - this.#unsentSince < TURN_MS) return DONE;
     this.#unsentSince = performance.now();
     return new Promise((resolve) => setImmediate(resolve));
@@ -162,8 +169,10 @@ export class JobOutput implements Sink {
     return this.#sent < this.#items.length;
   }
 
-  #block(data: Uint8Array): Promise<void> {
-    const waiting = new Promise<void>((resolve, reject) => this.#blocked.push({ data, resolve, reject }));
+  #block(data: Uint8Array, origin: Origin): Promise<void> {
+    const waiting = new Promise<void>((resolve, reject) =>
+      this.#blocked.push({ data, origin, resolve, reject }),
+    );
     if (!this.#watchesSignal) onAbort(this.source.signal, (reason) => this.abandon(reason));
     this.#watchesSignal = true;
     return waiting;
@@ -172,8 +181,8 @@ export class JobOutput implements Sink {
   /** Appends what has waited for room. The last items of a handler need none, or its result would wait. */
   #admit(): void {
     for (let next; (next = this.#blocked.peek()); this.#blocked.shift()) {
-      if (!this.#fits(next.data.length)) return;
-      this.#append({ case: "data", value: next.data });
+      if (!this.#fits(next.data.length + Buffer.byteLength(next.origin.step))) return;
+      this.#append({ case: "data", value: next.data }, next.origin);
       next.resolve();
     }
     if (this.#droppedLines > 0) {
@@ -204,13 +213,15 @@ export class JobOutput implements Sink {
     return this.#bytes + size + ITEM_OVERHEAD <= WINDOW_BYTES;
   }
 
-  #append(content: OutputItem["content"]): void {
+  #append(content: OutputItem["content"], { step, begins } = NO_ORIGIN): void {
     if (!this.due) this.#unsentSince = performance.now();
     const item: OutputItem = {
       $typeName: "reparto.v1.OutputItem",
       attempt: 0,
       number: BigInt(++this.last),
       content,
+      step,
+      begins,
     };
     this.#items.push(item);
     this.#bytes += sizeOf(item);
@@ -218,7 +229,7 @@ export class JobOutput implements Sink {
   }
 }
 
-function sizeOf({ content }: OutputItem): number {
+function sizeOf({ content, step }: OutputItem): number {
   const value = content.case === "progress" ? content.value.message : (content.value ?? "");
-  return ITEM_OVERHEAD + Buffer.byteLength(value);
+  return ITEM_OVERHEAD + Buffer.byteLength(value) + Buffer.byteLength(step);
 }

@@ -1,4 +1,5 @@
 import { create } from "@bufbuild/protobuf";
+import { abortable } from "../abort.js";
 import { EMPTY } from "../content.js";
 import { warnOnce } from "../doubts.js";
 import {
@@ -19,8 +20,11 @@ import { failureOf, isSnooze, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput } from "./output.js";
+import { refused } from "./steps/errors.js";
 import { MAX_NAMES } from "./steps/names.js";
-import type { SaveRequest } from "./steps/host.js";
+import type { CurrentStep, SaveRequest } from "./steps/host.js";
+import { addPages } from "./steps/pages.js";
+import { RunningSteps } from "./steps/running-steps.js";
 import { hasContent, Saves, sizeOfWait } from "./steps/saves.js";
 import type { Stragglers } from "./stragglers.js";
 
@@ -43,6 +47,7 @@ export class Pool implements Host {
   mayStart = () => false;
   stopping?: AbortSignal;
   readonly saves = new Saves();
+  readonly #runningSteps = new RunningSteps(() => this.onChange());
   /** The jobs that have a slot, and wait for `mayStart`. */
   readonly #onHold = new Map<Job, () => void>();
   /** The calls of `cancelAndWait`. */
@@ -117,9 +122,19 @@ export class Pool implements Host {
       this.#running++;
       if (now >= job.deadline) job.expire();
       if (job.cancelled) this.finish(job, { failure: failureOf(job.cancelled) });
+      else if (job.assigned.nextPage.length > 0) void this.#load(job);
       else this.#run(job);
     }
     this.#starting = false;
+  }
+
+  /** Starts a job once it has all pages of its assignment. */
+  async #load(job: Job): Promise<void> {
+    const pages = addPages(job, job.assigned, (page) => this.#send(job, { page }));
+    const error = await abortable(pages, job.signal).catch(() => undefined);
+    const problem = job.cancelled ?? (error && refused("a page of its steps", error));
+    if (problem) this.finish(job, { failure: failureOf(problem) });
+    else this.#run(job);
   }
 
   hold(job: Job, resume: () => void): boolean {
@@ -167,6 +182,7 @@ export class Pool implements Host {
     this.#onHold.delete(job);
     job.finish(outcome);
     this.saves.forget(job);
+    this.#runningSteps.forget(job);
     if (!this.#snoozes && isSnooze(outcome.failure)) {
       const message =
         "the balancer is too old for a snooze, and assigns the task again within 10 s: update it";
@@ -189,7 +205,18 @@ export class Pool implements Host {
     }));
   }
 
-  save(job: Job, request: SaveRequest): Promise<Saved> {
+  async save(job: Job, request: SaveRequest): Promise<Saved> {
+    const saved = await this.#send(job, request);
+    if (saved.nextPage.length > 0)
+      saved.error = await addPages(job, saved, (page) => this.#send(job, { page }));
+    return saved;
+  }
+
+  onStep(job: Job, step: CurrentStep | undefined): void {
+    if (!job.answer) this.#runningSteps.set(job, step);
+  }
+
+  #send(job: Job, request: SaveRequest): Promise<Saved> {
     const saved = this.saves.add(job, request);
     this.onChange();
     return saved;
@@ -261,6 +288,7 @@ export class Pool implements Host {
   beginSession(ack: Ack): void {
     this.limits = limitsOf(ack);
     this.saves.rewind();
+    this.#runningSteps.rewind();
     this.#keepsAnswers = ack.acknowledgesResults;
     this.#snoozes = ack.snoozes;
     this.#finished = new Queue();
@@ -281,7 +309,8 @@ export class Pool implements Host {
     // Answers come before output, so that it can't delay other tasks. Then those that waited for their output.
     room = this.#fillAnswers(frame, room);
     if (this.#withOutput.size > 0) room = this.#fillAnswers(frame, this.#fillOutput(frame, room));
-    if (this.saves.due && frame.saves.length === 0) this.saves.fill(frame, room, this.limits);
+    if (this.saves.due && frame.saves.length === 0) room = this.saves.fill(frame, room, this.limits);
+    this.#runningSteps.fill(frame, room, this.limits.frameTasks);
   }
 
   /** Returns the room that is left. */
@@ -352,6 +381,7 @@ function limitsOf(ack: Ack | undefined) {
   return {
     saves: !!ack?.saves,
     journals: !!ack?.journals,
+    features: ack?.features ?? [],
     payload: Number(limits?.maxPayloadBytes) || 3 << 20,
     message: Number(limits?.maxMessageBytes) || 4 << 20,
     minBlob: Number(limits?.minBlobBytes) || Infinity,
@@ -368,7 +398,8 @@ function overhead({ taskId, resultRef, failure, suspend, journal }: TaskResult):
     resultRef.length +
     suspend.reduce((sum, wait) => sum + sizeOfWait(wait), 0) +
     (failure
-      ? 44 + Buffer.byteLength(failure.reason + failure.message + failure.stack + failure.errorType)
+      ? 48 +
+        Buffer.byteLength(failure.reason + failure.message + failure.stack + failure.errorType + failure.step)
       : 0)
   );
 }

@@ -3,6 +3,7 @@
 import { isError } from "../causes.js";
 import { shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { cut } from "./cut.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
 import type { Task } from "./handler.js";
 import type { Job } from "./job.js";
@@ -16,10 +17,14 @@ export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
   if (performance.now() >= job.deadline) job.expire();
   if (job.cancelled) return failureOf(job.cancelled);
   if (!offer) return failureOf(error);
-  // Each sleep and each child may have cost an attempt, which must not lengthen the backoff.
+  // Each sleep, receive and child may have cost an attempt, which must not lengthen the backoff.
   const { attempt, steps, inputs } = job.assigned;
-  const waits = steps.filter(({ slept }) => slept).length + inputs.filter(({ name }) => name).length;
-  return offer.failure(error, attempt - waits);
+  const waits =
+    steps.filter(({ slept, received }) => slept || received).length +
+    inputs.filter(({ name }) => name).length;
+  const failure = offer.failure(error, attempt - waits);
+  failure.step = cut(job.run?.failedCall(error) ?? "", 128);
+  return failure;
 }
 
 /** Logs the error unless it is a Fail or a Retry, and passes it to `onError`. */
@@ -34,7 +39,10 @@ export function reportFailure(settings: Settings, error: unknown, task: Task, fa
     );
   }
   if (settings.onError && !isSnooze(failureOf(error)))
-    callOnError(settings, error, task, failure.retry && !task.lastAttempt);
+    callOnError(settings, error, task, {
+      willRetry: failure.retry && !task.lastAttempt,
+      ...(failure.step && { step: failure.step }),
+    });
 }
 
 /** Calls `onError`. If that returns a promise, the process waits for it before it ends. */
@@ -42,11 +50,11 @@ export function callOnError(
   { onError, logger }: Settings,
   error: unknown,
   task: Task,
-  willRetry = false,
+  outlook: { willRetry: boolean; step?: string } = { willRetry: false },
 ): void {
   const warn = (thrown: unknown) => logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
   try {
-    const report = onError?.(error, task, { willRetry });
+    const report = onError?.(error, task, outlook);
     if (typeof report === "object" && report) track(Promise.resolve(report).catch(warn));
   } catch (thrown) {
     warn(thrown);

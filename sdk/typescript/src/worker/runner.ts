@@ -163,6 +163,7 @@ export class Runner {
       blobs: true,
       notes: true,
       saves: true,
+      pages: true,
       stopsElsewhere: true,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,

@@ -28,7 +28,7 @@ export function sentryHooks(
   if (typeof sentry?.withIsolationScope !== "function")
     throw new TypeError('invalid SDK of Sentry: pass that of `import * as Sentry from "@sentry/node"`');
   const events = new Events(sentry);
-  const inNewScope = <T>(task: Task, action: () => T) =>
+  const inNewScope = <T>(task: Task, action: (scope: Scope) => T) =>
     sentry.withIsolationScope((scope) => {
       scope.clearBreadcrumbs();
       scope.setTransactionName(task.function);
@@ -38,18 +38,18 @@ export function sentryHooks(
         "reparto.attempt": task.attempt,
       });
       if (task.key) scope.setTags({ "reparto.key": task.key });
-      return action();
+      return action(scope);
     });
   // onError runs outside of the middleware, and so of the scope in which the handler has set its user.
-  const scopes = new WeakMap<Task, (action: () => void) => void>();
+  const scopes = new WeakMap<Task, (action: (scope: Scope) => void) => void>();
   let isFirstTask = true;
 
   return {
     middleware: (task, context, next) =>
-      inNewScope(task, () => {
+      inNewScope(task, (scope) => {
         if (isFirstTask) keepStraysFromSentry(); // the program may call `init` after sentryHooks
         isFirstTask = false;
-        const inScope = AsyncResource.bind((action: () => void) => action());
+        const inScope = AsyncResource.bind((action: (scope: Scope) => void) => action(scope));
         scopes.set(task, inScope);
         if (task.lastAttempt) onTimeout(JobContext.signalOf(context), (error) => events.send(error, inScope));
         return next();
@@ -57,7 +57,13 @@ export function sentryHooks(
     onError(error, task, outlook) {
       if (outlook?.willRetry) return;
       // A task has no scope if its process has died, or if its payload is invalid.
-      events.send(error, scopes.get(task) ?? ((action) => inNewScope(task, action)));
+      const inScope = scopes.get(task) ?? ((action) => inNewScope(task, action));
+      events.send(error, (capture) =>
+        inScope((scope) => {
+          if (outlook?.step) scope.setTags({ "reparto.step": outlook.step });
+          capture();
+        }),
+      );
     },
   };
 }

@@ -5,7 +5,8 @@ import { writeSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
 import type { AssignTask, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Host, Outcome } from "../job.js";
-import type { SaveRequest } from "../steps/host.js";
+import type { Origin } from "../output.js";
+import type { CurrentStep, SaveRequest } from "../steps/host.js";
 
 export const EVENTS_FD = 4;
 /** Closes when the parent dies. The child writes to it before it kills itself for its memory. */
@@ -48,7 +49,8 @@ export type Event =
   | { kind: "ready" | "started" }
   /** The job was cancelled, and the listeners of its signal run: the handler does not block. */
   | { kind: "aborted" }
-  | { kind: "emit"; data: Uint8Array }
+  | { kind: "emit"; data: Uint8Array; origin?: Origin }
+  | { kind: "step"; step?: CurrentStep }
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }
   | { kind: "save"; id: number; request: SaveRequest }

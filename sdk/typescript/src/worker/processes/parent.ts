@@ -8,8 +8,8 @@ import { Cancelled } from "../handler.js";
 import type { Hooks } from "../hooks.js";
 import { Job, type Host, type Outcome } from "../job.js";
 import type { Settings } from "../options.js";
-import type { Sink } from "../output.js";
-import type { SaveRequest } from "../steps/host.js";
+import type { Origin, Sink } from "../output.js";
+import type { CurrentStep, SaveRequest } from "../steps/host.js";
 import { Stragglers } from "../stragglers.js";
 import { catchStrays } from "../strays.js";
 import { areReportsUnderWay, awaitReports } from "../under-way.js";
@@ -104,13 +104,18 @@ class Parent implements Host, Sink {
     return new Promise((resolve) => this.#asks.push(resolve));
   }
 
+  // As with progress, the parent times the step.
+  onStep(job: Job, step: CurrentStep | undefined): void {
+    if (!job.answer) writeEvent({ kind: "step", step });
+  }
+
   sinkOf(): Sink {
     return this;
   }
 
-  emit(data: Uint8Array): Promise<void> {
+  emit(data: Uint8Array, origin?: Origin): Promise<void> {
     if (!this.#job!.assigned.takesOutput) return Promise.resolve();
-    writeEvent({ kind: "emit", data });
+    writeEvent({ kind: "emit", data, origin });
     return new Promise((resolve, reject) => this.#emits.push({ resolve, reject }));
   }
 

@@ -171,10 +171,12 @@ export class Processes {
         if (!job.cancelled)
           host
             .sinkOf(job)
-            .emit(event.data)
+            .emit(event.data, event.origin)
             .then(confirm, () => {});
         return;
       }
+      case "step":
+        return host.onStep?.(job, event.step);
       case "log":
         return host.sinkOf(job).log(event.line);
       case "progress":

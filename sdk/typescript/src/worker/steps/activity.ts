@@ -10,6 +10,8 @@ export const LINGER_MS = 1000;
 export interface Wait {
   call: Call;
   request: Suspend;
+  /** The sleep that ends it too. */
+  timer?: Suspend;
   /** It may last for long, or until another branch has done something. */
   openEnded: boolean;
   /** How long the handler is kept for the sake of other branches, if no other wait has less. */
@@ -21,7 +23,7 @@ export interface Wait {
  * have to send the mail that asks for the answer which another awaits.
  */
 export class Activity {
-  /** The waits that are not over. After a suspension, those that it has ended. */
+  /** The waits that are not over. */
   readonly waits = new Set<Wait>();
   /** The number of open calls that don't wait, and of other work that keeps the handler. */
   #busy = 0;
@@ -53,8 +55,8 @@ export class Activity {
     this.work(-1);
   }
 
-  /** Call it with 1 when other work begins, and with -1 when it ends. */
-  work(change: 1 | -1): void {
+  /** Call it with 1 when other work begins, with -1 when it ends, and with 0 when a wait counts again. */
+  work(change: 1 | 0 | -1): void {
     if (this.waits.size > 0) this.#activeAt = performance.now();
     this.#count(change);
   }
@@ -94,12 +96,17 @@ export class Activity {
 
   /** Returns what the task waits for. Waits that one child ends are joined: it continues after the first anyway. */
   requests(): Suspend[] {
-    const waits = Array.from(this.waits, ({ request }) => request);
+    const waits = this.#waking().flatMap(({ request, timer }) => (timer ? [request, timer] : request));
     const needsOne = ({ any, children }: Suspend) => any || children.length === 1;
     const short = waits.filter(needsOne);
     if (short.length < 2) return waits;
     const children = [...new Set(short.flatMap((wait) => wait.children))];
     return [create(SuspendSchema, { children, any: true }), ...waits.filter((wait) => !needsOne(wait))];
+  }
+
+  /** Leaves out the receives that have lost a race: they take no signal, so one would wake the task for ever. */
+  #waking(): Wait[] {
+    return [...this.waits].filter(({ call, request }) => !(request.signal && call.lost));
   }
 
   #count(change: number): void {
@@ -115,7 +122,7 @@ export class Activity {
   }
 
   #linger(): void {
-    if (this.#closed) return;
+    if (this.#closed || this.#waking().length === 0) return;
     const waits = [...this.waits];
     const needed = waits.filter(({ call }) => !call.lost);
     const resting = new Set(needed.flatMap(({ call }) => call.around()));

@@ -5,6 +5,7 @@ import type { Content, Data, TypedFunction } from "../../content.js";
 import type { Check, StandardSchema } from "../../schema.js";
 import type { Duration } from "../../time.js";
 import type { Task, WorkerContext } from "../handler.js";
+import type { ErrorMatcher, HandlerOptions } from "../offer.js";
 
 /** The type of a value that a step has saved: a Date, for example, is a string. */
 export type Stored<T> = T extends { toJSON(): infer Json }
@@ -26,6 +27,51 @@ export type ValueSchema<T> = StandardSchema<T> | ((value: unknown) => T);
 export interface ChildOptions extends Omit<EnqueueOptions, "id" | "signal"> {
   /** The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED. */
   detach?: boolean;
+  /** The parent gets the child's state and failure, but an empty result, which then takes none of its room. */
+  omitResult?: boolean;
+}
+
+/** The options of a clean-up, whose time to live begins when its parent ends. */
+export type CleanUpOptions = Omit<ChildOptions, "detach" | "omitResult" | "after" | "manual">;
+
+export interface TimeoutOptions {
+  /**
+   * Rejects the wait with `WaitTimeout` after this time, which counts from when the handler first had to wait.
+   * Children continue. If the result is there when the handler looks, it wins. Default: none.
+   */
+  timeout?: Duration;
+}
+
+/** The tries of one step. They use none of the task's `maxAttempts`. */
+export interface TryOptions {
+  /** How often the function is called until its error is passed on: 1 to 1,000. Default: 1. */
+  attempts?: number;
+  /**
+   * The pauses between tries: the first one, or all as in the options of `Worker.task`. Each is twice the one before,
+   * up to an hour. One above a second frees the slot. A `Retry` with `after` sets its own. Default: 1 s.
+   */
+  backoff?: Duration | HandlerOptions["backoff"];
+  /**
+   * Fails a try with `StepTimeout` after this time, and aborts its signal. A function that ignores the signal goes on
+   * beside the next try, but can't emit or make calls. The time starts anew after a wait in the step. Default: none.
+   */
+  timeout?: Duration;
+  /** The errors that get another try, beside `Retry` and `StepTimeout`. Default: all but a `Fail` and a `Snooze`. */
+  retryOn?: ErrorMatcher | readonly ErrorMatcher[];
+}
+
+/** What the function of a step with options gets. */
+export interface Try {
+  /** Aborts when the try has timed out, or the task is cancelled. */
+  readonly signal: AbortSignal;
+  /** From 1. */
+  readonly attempt: number;
+}
+
+/** What `Client.send` has sent. `text` and `json` throw a `Fail` with STEP_VALUE_INVALID for an unfit value. */
+export interface Signal<T = unknown> extends Content<T> {
+  readonly name: string;
+  readonly id: string;
 }
 
 /** A task that a handler has started. */
@@ -33,7 +79,7 @@ export interface Child<Out = unknown> {
   readonly id: string;
   readonly name: string;
   /** Waits for the child. Rejects with `ChildFailed` unless it succeeds. */
-  result(): Promise<Content<Out>>;
+  result(options?: TimeoutOptions): Promise<Content<Out>>;
 }
 
 /**
@@ -42,8 +88,8 @@ export interface Child<Out = unknown> {
  *
  * A wait frees the slot: once no step runs beside it, it rejects with `Suspended`. The task then waits even if the
  * handler catches that. The calls may run side by side. A replay gets their outcomes in the same order and with the
- * same errors, so a `catch` takes the same branch, and `Promise.race` has the same winner. To limit a wait, race it
- * with `sleep`: an ordinary timer ends with the attempt.
+ * same errors, so a `catch` takes the same branch, and `Promise.race` has the same winner. To limit a wait, pass
+ * it a `timeout`: an ordinary timer ends with the attempt.
  *
  * A name has 1 to 128 bytes, and a task up to 10,000 names. A misuse rejects with a `Fail`, such as
  * STEP_NAME_REUSED, STEP_VALUE_INVALID or NOT_DURABLE, and a passing refusal such as QUEUE_FULL with a `Retry`.
@@ -59,6 +105,12 @@ export interface Steps {
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
     <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
+    <T, Valid extends T = T>(
+      name: string,
+      action: (current: Try) => unknown,
+      options: TryOptions & { schema: Check<T, Valid> },
+    ): Promise<Valid>;
+    <T>(name: string, action: (current: Try) => T, options: TryOptions): Promise<Stored<Awaited<T>>>;
   };
   /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. */
   readonly checkpoint: (name: string, value: unknown) => Promise<void>;
@@ -95,17 +147,42 @@ export interface Steps {
     name: string,
     fn: string | TypedFunction<Read, Out, In, unknown>,
     input: NoInfer<In>,
-    options?: ChildOptions,
+    options?: ChildOptions & TimeoutOptions,
   ) => Promise<Content<Out>>;
   /** Waits until all have ended. Returns their results in this order, or rejects with the first `ChildFailed`. */
   readonly waitAll: <const Children extends readonly Child[]>(
     children: Children,
+    options?: TimeoutOptions,
   ) => Promise<{ -readonly [I in keyof Children]: Awaited<ReturnType<Children[I]["result"]>> }>;
   /** Returns a child that has ended in any way, and saves that choice as a step. The others continue. */
   readonly waitAny: <Children extends readonly Child[]>(
     name: string,
     children: Children,
+    options?: TimeoutOptions,
   ) => Promise<Children[number]>;
+  /**
+   * Registers a clean-up: a child that runs only if this task fails, is cancelled or expires. Call it before the step
+   * that it undoes. Its handler has that outcome in `task.inputs`, and must accept that nothing was done.
+   */
+  readonly onAbort: <Read = Data, In = Read>(
+    name: string,
+    fn: string | TypedFunction<Read, unknown, In, unknown>,
+    input: NoInfer<In>,
+    options?: CleanUpOptions,
+  ) => Promise<void>;
+  /**
+   * Takes the oldest unread signal with the name `signal`, or waits for one. Each call needs a `name` of its own.
+   *
+   * With a `schema`, the value must be JSON that fits. Otherwise the signal is taken all the same, and the call rejects
+   * with STEP_VALUE_INVALID. A call that has lost a `Promise.race` to another call takes nothing until it is awaited.
+   */
+  readonly receive: <T = unknown, Valid extends T = T>(
+    name: string,
+    signal: string,
+    options?: TimeoutOptions & { schema?: Check<T, Valid> },
+  ) => Promise<Signal<Valid>>;
+  /** Returns all unread signals, oldest first. Later senders get INBOX_CLOSED, so that no signal stays unread. */
+  readonly closeInbox: (name: string) => Promise<Signal[]>;
 }
 
 /** All that a worker passes to its handlers. It may be destructured. */

@@ -20,10 +20,12 @@ export function watchCombining(call: Call, promise: Promise<unknown>): void {
     return derived as never;
   };
   void Object.defineProperty(promise, "then", { value: then, configurable: true, writable: true });
-  if (!call.outer) return;
-  // `await` reads this. A step that awaits the loser of its race must be able to unwind.
+  if (!call.outer && call.kind !== "receive") return;
+  // `await` reads this. A step that awaits the loser of its race must be able to unwind, and a receive to go on.
   const get = () => {
-    if (call.lost) call.race = undefined;
+    if (!call.lost) return Promise;
+    call.race = undefined;
+    call.onRevival?.();
     return Promise;
   };
   void Object.defineProperty(promise, "constructor", { get, configurable: true });

@@ -1,7 +1,11 @@
 import { createHash } from "node:crypto";
+import type { Deadline } from "./deadline.js";
+
+/** The calls that may have an effect outside of their task, or take something from there. */
+const ACTING = ["step", "start", "startAll", "call", "onAbort", "receive", "closeInbox"] as const;
 
 /** The calls whose failures the journal keeps. */
-type Journaled = "step" | "sleep" | "start" | "startAll" | "call" | "result" | "waitAll" | "waitAny";
+type Journaled = (typeof ACTING)[number] | "sleep" | "result" | "waitAll" | "waitAny";
 
 export type CallKind = Journaled | "checkpoint" | "saved";
 
@@ -28,6 +32,17 @@ export class Call {
   race?: Race;
   /** Of a step: its function has received an outcome since its last call, and so may be working. */
   resumed = false;
+  /** Of a step: its function has sent an item of data. */
+  emitted = false;
+  /** The balancer has stored what decides its outcome, so each pass gets the same error without the journal. */
+  settled = false;
+  /** Of a wait with a timeout: the name of the sleep that it races. */
+  timer?: string;
+  /** The nearest deadline of the steps around it, and of a step: the one for the calls inside it. */
+  deadline?: Deadline;
+  innerDeadline?: Deadline;
+  /** Is called when the handler awaits it after it has lost a race. */
+  onRevival?: () => void;
   #stem?: string;
 
   /**
@@ -63,9 +78,13 @@ export class Call {
     return this.journaled || (this.kind === "checkpoint" && this.nth === 0);
   }
 
-  /** It may have an effect outside of its task. */
   get acts(): boolean {
-    return this.kind === "step" || this.kind === "start" || this.kind === "startAll" || this.kind === "call";
+    return (ACTING as readonly string[]).includes(this.kind);
+  }
+
+  /** A step around it has timed out, so nothing wants its outcome. */
+  get expired(): boolean {
+    return !!this.deadline?.signal.aborted;
   }
 
   /** Another call has won a race against it. */

@@ -5,25 +5,35 @@ import { STEP } from "../../client/names.js";
 import { Content, type Source } from "../../content.js";
 import { flag } from "../../flag.js";
 import { TaskState, type Input } from "../../gen/reparto/v1/task_pb.js";
-import { SuspendSchema } from "../../gen/reparto/v1/worker_pb.js";
+import { SuspendSchema, type Suspend } from "../../gen/reparto/v1/worker_pb.js";
 import { onlyNames } from "../../names.js";
 import { Fail } from "../fail.js";
-import type { Child, ChildOptions } from "./api.js";
+import type { Child, ChildOptions, CleanUpOptions, TimeoutOptions } from "./api.js";
 import type { Call } from "./call.js";
-import { ChildFailed, converting } from "./errors.js";
+import { ChildFailed, converting, WaitTimeout } from "./errors.js";
 import { checkName, MAX_NAMES } from "./names.js";
 import type { Run } from "./run.js";
 import { Starts, type Fn } from "./starts.js";
+import { checkTimeout, timerOf, type WaitOptions } from "./waits.js";
 
-const checkOptions = onlyNames<object>(
-  "a child",
-  { ...Object.fromEntries(Object.entries(STEP).filter(([name]) => name !== "id")), detach: true },
-  {
-    id: "its ID derives from its name",
-    timeout: "pass timeToLive or attemptTimeout",
-    ttl: "did you mean timeToLive?",
-  },
-);
+const without = (...names: string[]) =>
+  Object.fromEntries(Object.entries(STEP).filter(([name]) => !names.includes(name)));
+
+const NAMES = { ...without("id"), detach: true, omitResult: true };
+const ADVICE = {
+  id: "its ID derives from its name",
+  timeout: "pass timeToLive or attemptTimeout, or a timeout to the wait for it",
+  ttl: "did you mean timeToLive?",
+};
+
+const checkOptions = onlyNames<object>("a child", NAMES, ADVICE);
+const checkCall = onlyNames<object>("a child", { ...NAMES, timeout: true }, ADVICE);
+const checkCleanUp = onlyNames<object>("a clean-up", without("id", "after", "manual"), {
+  ...ADVICE,
+  timeout: "pass timeToLive or attemptTimeout",
+  after: "it waits for its parent",
+  detach: "it always outlives its parent",
+});
 
 /** The children of a run. */
 export class Children {
@@ -69,34 +79,45 @@ export class Children {
     return names.map((each) => this.#handle(each, fn, options));
   }
 
+  async onAbort(call: Call, fn: Fn, input: unknown, options: CleanUpOptions = {}): Promise<void> {
+    checkCleanUp(options);
+    await this.#starts.one({ call, fn, options }, input);
+  }
+
   async call<Out>(
     call: Call,
     fn: Fn<Out>,
     input: unknown,
-    options: ChildOptions = {},
+    options: ChildOptions & TimeoutOptions = {},
   ): Promise<Content<Out>> {
-    checkOptions(options);
-    const wait = create(SuspendSchema, { children: [call.name] });
+    const { name } = call;
+    checkCall(options);
+    const timer = timerOf(call, options);
+    const wait = create(SuspendSchema, { children: [name] });
     const answer = await this.#starts.one({ call, fn, options }, input, wait);
-    const manual = flag("manual", options.manual);
-    if (manual) this.#manual.add(call.name);
-    if (answer) this.#learn((await this.run.wait(call, wait, manual, answer)).inputs);
-    return await this.#result(call, call.name, fn);
+    if (flag("manual", options.manual)) this.#manual.add(name);
+    try {
+      await this.#wait(call, [name], { answer, timer });
+    } catch (error) {
+      if (error instanceof WaitTimeout) this.run.names.free(name); // the same call may wait again
+      throw error;
+    }
+    return await this.#resultOf(name, fn);
   }
 
-  async waitAll(call: Call, children: readonly Child[]): Promise<Content[]> {
-    await this.#wait(call, this.namesOf(children), false);
+  async waitAll(call: Call, children: readonly Child[], options?: TimeoutOptions): Promise<Content[]> {
+    checkTimeout(options);
+    await this.#wait(call, this.namesOf(children), { timer: timerOf(call, options) });
     const results: Content[] = [];
-    for (const child of children)
-      results.push(await this.#result(call, child.name, this.#handles.get(child)!));
+    for (const child of children) results.push(await this.#resultOf(child.name, this.#handles.get(child)!));
     return results;
   }
 
   /** Returns the name of one that has ended. */
-  async first(call: Call, names: string[]): Promise<string> {
+  async first(call: Call, names: string[], timer?: Suspend): Promise<string> {
     if (names.length === 0) throw new Fail("INVALID_STEP", "waitAny has no children: pass at least one");
     const ended = (name: string) => this.#outcomes.has(name);
-    if (!names.some(ended)) await this.#wait(call, names, true);
+    if (!names.some(ended)) await this.#wait(call, names, { any: true, timer });
     return names.find(ended)!;
   }
 
@@ -114,22 +135,35 @@ export class Children {
     const child = {
       id: this.#starts.idOf(name),
       name,
-      result: () => this.run.enter("result", name, (call) => this.#result(call, name, fn)),
+      result: (options?: TimeoutOptions) =>
+        this.run.enter("result", name, (call) => this.#result(call, fn, options), options),
     };
     this.#handles.set(child, fn);
     return child;
   }
 
-  async #wait(call: Call, names: string[], any: boolean): Promise<void> {
+  async #wait(
+    call: Call,
+    names: string[],
+    { any, ...options }: WaitOptions & { any?: boolean },
+  ): Promise<void> {
     const children = [...new Set(names)].filter((name) => !this.#outcomes.has(name));
     if (children.length === 0) return;
     const isManual = (name: string) => this.#manual.has(name);
     const manual = any ? children.every(isManual) : children.some(isManual);
-    this.#learn((await this.run.wait(call, create(SuspendSchema, { children, any }), manual)).inputs);
+    const request = create(SuspendSchema, { children, any });
+    const { ready, inputs } = await this.run.waits.wait(call, request, { ...options, manual });
+    if (!ready) throw new WaitTimeout(any ? call.name : children[0]!);
+    this.#learn(inputs);
   }
 
-  async #result<Out>(call: Call, name: string, fn: Fn<Out>): Promise<Content<Out>> {
-    if (!this.#outcomes.has(name)) await this.#wait(call, [name], false);
+  async #result<Out>(call: Call, fn: Fn<Out>, options?: TimeoutOptions): Promise<Content<Out>> {
+    checkTimeout(options);
+    await this.#wait(call, [call.name], { timer: timerOf(call, options) });
+    return await this.#resultOf(call.name, fn);
+  }
+
+  async #resultOf<Out>(name: string, fn: Fn<Out>): Promise<Content<Out>> {
     const outcome = this.#outcomes.get(name)!;
     if (outcome.state !== TaskState.SUCCEEDED) throw new ChildFailed(outcome);
     const source = outcome.resultDownload

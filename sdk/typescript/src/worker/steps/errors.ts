@@ -30,6 +30,40 @@ export class ChildFailed extends Fail {
   }
 }
 
+/** The timeout of a wait has passed. If the handler passes this on, its task fails with WAIT_TIMEOUT. */
+export class WaitTimeout extends Fail {
+  override name = "WaitTimeout";
+
+  /** @internal */
+  constructor(wait: string) {
+    super("WAIT_TIMEOUT", `the wait for ${quote(wait)} has timed out`);
+  }
+}
+
+/** A try of a step has timed out. If the handler passes this on, its attempt fails with STEP_TIMEOUT. */
+export class StepTimeout extends Error {
+  override name = "StepTimeout";
+
+  /** @internal */
+  constructor(step: string, ms: number) {
+    super(`the step ${quote(step)} has timed out after ${ms} ms`);
+  }
+}
+
+/** What the journal keeps of a try that another follows. No handler gets it. */
+export class TryFailed extends Error {
+  override name = "TryFailed";
+
+  /** `sleep` is the name of the pause, if that is durable. */
+  constructor(
+    message: string,
+    readonly pauseMs: number,
+    readonly sleep: string,
+  ) {
+    super(message);
+  }
+}
+
 export function refused(name: string, { reason, message, retryAfterMs }: Refusal): Fail {
   const text = `${quote(name)} was refused: ${message || reason}`;
   return retryAfterMs > 0n
@@ -44,6 +78,10 @@ export function invalidValue(name: string, cause: unknown): Fail {
 
 export function tooOld(): Fail {
   return new Fail("FEATURE_MISSING", "the balancer is too old for steps and children: update it");
+}
+
+export function lacks(feature: string, what: string): Fail {
+  return new Fail("FEATURE_MISSING", `the balancer is too old for ${what} (feature "${feature}"): update it`);
 }
 
 export function notDurable(): Fail {

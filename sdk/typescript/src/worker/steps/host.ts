@@ -5,13 +5,25 @@ import type { Source } from "../../content.js";
 import type { Download } from "../../gen/reparto/v1/payload_pb.js";
 import type { AssignTask, Save, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Logger } from "../../log.js";
+import type { TaskSpan } from "../../tracing.js";
 import type { Call } from "./call.js";
 import type { ErrorClasses } from "./saved-error.js";
 
-export type SaveRequest = Partial<Pick<Save, "steps" | "children" | "wait" | "journal">>;
+export type SaveRequest = Partial<
+  Pick<Save, "steps" | "children" | "wait" | "journal" | "receive" | "page" | "traceparent">
+>;
+
+/** The step that has run for the longest of those that have not ended. */
+export interface CurrentStep {
+  name: string;
+  tryNumber: number;
+  lastError: string;
+  /** For how long it has run. */
+  ms: number;
+}
 
 export interface RunHost {
-  assigned: Pick<AssignTask, "function" | "steps" | "inputs" | "journal" | "attemptRemainingMs">;
+  assigned: Pick<AssignTask, "function" | "steps" | "inputs" | "signals" | "journal" | "attemptRemainingMs">;
   signal: AbortSignal;
   logger: Logger;
   errors: ErrorClasses;
@@ -27,6 +39,10 @@ export interface RunHost {
   retries?(thrown: unknown): boolean;
   download?(from: Download): Promise<Source>;
   beforeSend?: BeforeSend;
+  /** That of the attempt. */
+  span?: TaskSpan;
+  /** Is called with each change, and with nothing once no step runs. */
+  onStep?(step: CurrentStep | undefined): void;
   /** Replaces the second for which a wait for an answer lingers, if there is no sign of another branch. */
   lingerAloneMs?: number;
   observer?: RunObserver;

@@ -35,6 +35,11 @@ export class Journal {
     this.#bytes = host.records.reduce((sum, { length }) => sum + length + RECORD_OVERHEAD, 0);
   }
 
+  /** It stores no more records in this attempt. */
+  get full(): boolean {
+    return this.#full;
+  }
+
   /** Stores all that has happened so far, and resolves with the refusal, if any. Returns nothing if all is stored. */
   flush(): Promise<Saved["error"]> | undefined {
     if (!this.#due) return undefined;

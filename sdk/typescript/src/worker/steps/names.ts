@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { quote } from "../../check.js";
 import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
 import { Fail } from "../fail.js";
@@ -5,9 +6,9 @@ import type { Call } from "./call.js";
 
 export const MAX_NAMES = 10_000;
 
-type Kind = "step" | "checkpoint" | "sleep" | "child";
+type Kind = "step" | "checkpoint" | "sleep" | "child" | "receive";
 
-/** The names of a task, which its steps, checkpoints, sleeps and children share. */
+/** The names of a task, which its steps, checkpoints, sleeps, receives and children share. */
 export class Names {
   /** Those of earlier attempts, and of the failed tries of a step. */
   readonly #saved = new Map<string, Kind>();
@@ -15,11 +16,14 @@ export class Names {
   readonly #used = new Map<string, Kind>();
   /** Those that the calls inside a step have used. */
   readonly #inside = new WeakMap<Call, string[]>();
+  /** Those that the balancer surely has. A sleep is among them only if it was over before this attempt. */
+  readonly stored: Set<string>;
 
   constructor({ steps, inputs }: Pick<AssignTask, "steps" | "inputs">) {
-    for (const { name, replace, slept } of steps)
-      this.#saved.set(name, slept ? "sleep" : replace ? "checkpoint" : "step");
+    for (const { name, replace, slept, received } of steps)
+      this.#saved.set(name, slept ? "sleep" : received ? "receive" : replace ? "checkpoint" : "step");
     for (const { name } of inputs) if (name) this.#saved.set(name, "child");
+    this.stored = new Set(this.#saved.keys());
   }
 
   kindOf(name: string): Kind | undefined {
@@ -49,7 +53,7 @@ export class Names {
       return value;
     } catch (error) {
       for (const name of fresh) this.#used.delete(name);
-      for (const name of this.#inside.get(call) ?? []) this.#free(name);
+      for (const name of this.#inside.get(call) ?? []) this.free(name);
       throw error;
     }
   }
@@ -60,11 +64,18 @@ export class Names {
     this.#inside.set(step, all);
   }
 
-  #free(name: string): void {
+  /** Lets another call of the same kind take the name. */
+  free(name: string): void {
     const kind = this.#used.get(name);
     if (kind) this.#saved.set(name, kind);
     this.#used.delete(name);
   }
+}
+
+/** Returns the name of a sleep that the SDK makes for a call; see TIMEOUTS in worker.proto. */
+export function derivedName(name: string, suffix: string): string {
+  if (Buffer.byteLength(name + suffix) <= 128) return name + suffix;
+  return createHash("sha256").update(name).digest("hex").slice(0, 32) + suffix;
 }
 
 export function checkName(name: string): string {

@@ -78,6 +78,11 @@ export class Order {
     return this.#stored < this.#needed || this.#past.struck.length > 0;
   }
 
+  /** Reports whether an earlier pass has begun this step, as far as the calls inside it show that. */
+  hasBegun(step: Call): boolean {
+    return this.#past.length > 0 && this.#past.hasInside(step.id);
+  }
+
   /** Call it when an ordered call is made. */
   enter(call: Call): void {
     const beside = this.#open.size > call.around().length;

@@ -43,6 +43,11 @@ export class Past {
     return this.#lowest;
   }
 
+  /** Reports whether the function of that step has made calls in an earlier pass. */
+  hasInside(id: string): boolean {
+    return this.#inside.has(id);
+  }
+
   /** Returns how many seconds later than others the call at this position has come. */
   delayAt(position: number): number {
     return Number(this.#events[position]!.split("+")[2]) || 0;

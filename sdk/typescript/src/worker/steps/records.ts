@@ -41,6 +41,8 @@ export interface FailureNote {
   stalled?: number;
   /** The handler has not recognized the copy of the error, so the step must run and fail again. */
   doubted?: true;
+  /** The names of the calls that began after it and before the next failure, until one of them was saved. */
+  led?: string[];
 }
 
 export interface StoredFailure extends FailureNote {

@@ -5,6 +5,7 @@ import { warnOnce } from "../../doubts.js";
 import { Fail } from "../fail.js";
 import { giveBack, isUnexpected } from "../failure.js";
 import { shortHash, type Call } from "./call.js";
+import { ChildFailed, TryFailed, WaitTimeout } from "./errors.js";
 import { Failures } from "./failures.js";
 import type { RunHost } from "./host.js";
 import { PATIENCE_MS, type Order } from "./order.js";
@@ -14,6 +15,9 @@ import { Trail, type Received } from "./trail.js";
 
 /** A pass repeats the pauses of a loop that polls with one name only if they take less than this. */
 const LONGEST_POLLING_MS = 10_000;
+
+/** A failure notes at most so many of the calls that begin side by side after it. */
+const LED_CALLS = 8;
 
 /** The reasons of a `Fail` that the SDK throws for a bug, and that so is no decision of the handler. */
 const BUGS = ["STEP_VALUE_INVALID", "INVALID_PAYLOAD"];
@@ -25,6 +29,8 @@ export class Replay {
   readonly failures: Failures;
   /** By the step whose function has received a failure. That of the handler has no key. */
   readonly #trails = new Map<Call | undefined, Trail>();
+  /** The latest failure that the journal keeps, in any step or outside. */
+  #latest?: Received;
 
   /** `stop` unwinds the handler, and ends its attempt with that error. */
   constructor(
@@ -91,6 +97,8 @@ export class Replay {
   /** Notes that the handler receives an error. `source` is its copy if it is replayed, or whether to record it. */
   failed(call: Call, thrown: unknown, at: number, source: Copy | boolean): void {
     const received: Received = { call, thrown, at, time: performance.now() };
+    received.timedOut = thrown instanceof WaitTimeout;
+    received.retried = thrown instanceof TryFailed;
     if (source === true) {
       received.failure = { error: this.host.errors.save(thrown) };
       received.copy = this.host.errors.rebuild(received.failure.error);
@@ -104,6 +112,24 @@ export class Replay {
     const trail = this.trailOf(call.outer) ?? new Trail(this.failures);
     this.#trails.set(call.outer, trail);
     trail.add(received);
+    if (received.failure && !received.retried) this.#latest = received;
+  }
+
+  /** Notes that a call begins, which may save `name`. A retry that keeps this name must keep the failures before it. */
+  led(call: Call, name: string, stored: ReadonlySet<string>): void {
+    const { call: failed, failure, at } = this.#latest ?? {};
+    if (!failure || at! > call.madeAt || this.failures.of(failed!) !== failure || stored.has(name)) return;
+    const { led = [] } = failure;
+    if (led.length === LED_CALLS || led.some((each) => each === name || stored.has(each))) return;
+    this.failures.put(failed!, Object.assign(failure, { led: [...led, name] }));
+  }
+
+  /** Returns the name of the innermost call whose error the handler, or the function of that step, has thrown. */
+  culprit(scope: Call | undefined, thrown: unknown): string {
+    const [first] = this.trailOf(scope)?.nearestIn(thrown) ?? [];
+    if (!first) return "";
+    if (first.call.kind === "waitAll" && first.thrown instanceof ChildFailed) return first.thrown.child.name;
+    return this.culprit(first.call, first.thrown) || String(first.call.name);
   }
 
   /**
@@ -114,8 +140,10 @@ export class Replay {
     const trail = this.trailOf(call.outer);
     if (!trail) return undefined;
     const id = idOf(call, value);
+    // A step that continues is no other way. To hold it back would also hold the outcomes behind those inside it.
+    const isNew = !this.order.hasBegun(call);
     const objects = ({ at, failure, replayed }: Received) =>
-      at < call.madeAt && !failure!.next?.includes(id) && (call.journaled || replayed === "idle");
+      isNew && at < call.madeAt && !failure!.next?.includes(id) && (call.journaled || replayed === "idle");
     const decide = () => {
       this.#runAgain(trail.doubts.filter(objects));
       trail.settle(id);

@@ -15,7 +15,7 @@ import { Queue } from "../../queue.js";
 import { Fail } from "../fail.js";
 import { Cancelled } from "../handler.js";
 import type { Job } from "../job.js";
-import { tooOld } from "./errors.js";
+import { lacks, tooOld } from "./errors.js";
 import { MAX_NAMES } from "./names.js";
 import type { SaveRequest } from "./host.js";
 
@@ -40,7 +40,16 @@ export class Saves {
     return !!this.#unsent.peek();
   }
 
-  add(job: Job, { steps = [], children = [], wait, journal = EMPTY }: SaveRequest): Promise<Saved> {
+  add(job: Job, request: SaveRequest): Promise<Saved> {
+    const {
+      steps = [],
+      children = [],
+      wait,
+      journal = EMPTY,
+      receive,
+      page = EMPTY,
+      traceparent = "",
+    } = request;
     const { token } = job.assigned;
     const own = this.#jobs.get(token) ?? { last: 0, open: new Map<number, Open>() };
     this.#jobs.set(token, own);
@@ -53,6 +62,9 @@ export class Saves {
         children,
         wait,
         journal,
+        receive,
+        page,
+        traceparent,
       };
       const open = { job, save, resolve };
       own.open.set(save.number, open);
@@ -80,14 +92,20 @@ export class Saves {
   }
 
   /** Moves saves into a frame that has none, and returns the room that is left. */
-  fill(frame: WorkRequest, room: number, limits: { message: number; saves: boolean }): number {
+  fill(
+    frame: WorkRequest,
+    room: number,
+    limits: { message: number; saves: boolean; features: readonly string[] },
+  ): number {
     let [children, names] = [0, 0];
     for (let next; (next = this.#unsent.peek()); this.#unsent.shift()) {
       const { job, save } = next;
       if (job.answer) continue;
       const size = sizeOf(save);
       // Checked on sending, because the balancer may have changed.
-      const problem = limits.saves ? size > limits.message && excess(save, limits.message) : tooOld();
+      const problem = limits.saves
+        ? (missingFeature(save, limits.features) ?? excess(save, size, limits.message))
+        : tooOld();
       if (problem) {
         const retryAfterMs = limits.saves ? 0n : 1000n; // the next attempt may reach a newer balancer again
         const error = { reason: problem.reason, message: problem.message, retryAfterMs };
@@ -106,24 +124,41 @@ export class Saves {
   }
 }
 
-export function hasContent({ taskResults, output, progress, saves }: WorkRequest): boolean {
-  return taskResults.length + output.length + progress.length + saves.length > 0;
+export function hasContent({ taskResults, output, progress, saves, runningSteps }: WorkRequest): boolean {
+  return taskResults.length + output.length + progress.length + saves.length + runningSteps.length > 0;
 }
 
 /** Returns an upper bound of a wait's bytes in a frame. */
-export function sizeOfWait({ children, sleepName }: Suspend): number {
-  return children.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), OVERHEAD + 3 * sleepName.length);
+export function sizeOfWait({ children, sleepName, signal }: Suspend): number {
+  return children.reduce(
+    (sum, name) => sum + 3 + Buffer.byteLength(name),
+    OVERHEAD + 3 * (sleepName.length + signal.length),
+  );
 }
 
-function sizeOf({ steps, children, wait, journal }: Save): number {
-  let size = OVERHEAD + journal.length + (wait ? sizeOfWait(wait) : 0);
+function sizeOf({ steps, children, wait, journal, receive, page, traceparent }: Save): number {
+  let size = OVERHEAD + journal.length + page.length + traceparent.length + (wait ? sizeOfWait(wait) : 0);
+  if (receive) size += OVERHEAD + 3 * (receive.name.length + receive.signal.length);
   for (const { name, value } of steps) size += OVERHEAD + 3 * name.length + value.length;
   for (const { name, task } of children) size += OVERHEAD + 3 * name.length + roomFor(task!);
   return size;
 }
 
+/** Returns the error for a save of which the balancer would ignore a part. */
+function missingFeature({ children, wait, receive }: Save, features: readonly string[]): Fail | undefined {
+  const need = (isUsed: boolean, feature: string, what: string) =>
+    isUsed && !features.includes(feature) ? lacks(feature, what) : undefined;
+  const [child] = children; // all are of one call
+  return (
+    need(!!receive || !!wait?.signal, "signals", "signals") ??
+    need(!!child?.onAbort, "clean-up", "onAbort") ??
+    need(!!child?.omitResult, "omit-result", "the option omitResult")
+  );
+}
+
 /** Returns the error for a save that fits into no message, and so would end the stream. */
-function excess(save: Save, limit: number): Fail | undefined {
+function excess(save: Save, bound: number, limit: number): Fail | undefined {
+  if (bound <= limit) return undefined;
   const size = OVERHEAD + toBinary(SaveSchema, save).length;
   if (size <= limit) return undefined;
   const reason = save.children.length > 0 ? "PAYLOAD_TOO_LARGE" : "NOTES_TOO_LARGE";

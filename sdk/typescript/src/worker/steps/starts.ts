@@ -89,24 +89,34 @@ export class Starts {
   /** Sends new children. It stops after a part in which a name turns out to have other content. */
   async #send(request: Request, fresh: Map<string, Item>, wait?: Suspend): Promise<Saved | undefined> {
     const { call, fn, options } = request;
+    const { span } = this.run.host;
     const names = new Map<EnqueueTask, string>();
     for (const [name, { payload, error }] of fresh) {
       if (!payload) throw error;
       const task = { ...enqueueTask(fn, options), taskId: "", freshId: false, payload };
+      if (task.manual && typeof fn !== "string")
+        task.metadata = { "answer-format": "json", ...task.metadata };
       this.run.host.beforeSend?.(task);
+      if (span) task.metadata = span.injectActive(task.metadata);
       names.set(task, name);
     }
-    await this.run.prepare(call);
+    const onAbort = call.kind === "onAbort";
+    const flags = {
+      onAbort,
+      detach: flag("detach", options.detach),
+      omitResult: flag("omitResult", options.omitResult),
+    };
+    // A retry from any name removes the clean-ups, so theirs show nothing.
+    await this.run.prepare(call, onAbort ? {} : { name: fresh.keys().next().value });
     let answer: Saved | undefined;
     for (const part of split([...names.keys()])) {
-      const children = part.map((task) =>
-        create(ChildSchema, { name: names.get(task), task, detach: flag("detach", options.detach) }),
-      );
+      const children = part.map((task) => create(ChildSchema, { name: names.get(task), task, ...flags }));
       answer = await this.run.save(children[0]!.name, { children, wait });
       for (const [i, { name }] of children.entries()) {
         const { taskId, error } = answer.children[i]!;
         if (error) throw refused(name, error);
         this.#children.set(name, { id: taskId, digest: answer.digests[i] ?? 0n });
+        this.run.names.stored.add(name);
       }
       if (children.some(({ name }) => this.#isOther(name, fresh.get(name)!.digest))) break;
     }

@@ -30,6 +30,9 @@ export interface Received {
   copy?: Copy;
   /** It is of an earlier pass, which has or has not acted on it. */
   replayed?: "acted" | "idle";
+  /** It is the timeout of a wait, or a try of a step that the SDK repeats. */
+  timedOut?: boolean;
+  retried?: boolean;
 }
 
 /**
@@ -149,20 +152,22 @@ export class Trail {
    * has made after the failure may be its way to undo something, and comes first.
    */
   beatsSuspension(thrown: unknown): boolean {
-    return !lacksWinner(thrown) && this.#nearestIn(thrown).some(({ at }) => at > this.#waitAt);
+    return !lacksWinner(thrown) && this.nearestIn(thrown).some(({ at }) => at > this.#waitAt);
   }
 
   /** Forgets the failures whose calls must run again after the code has thrown. */
   forget(thrown: unknown, meaning: Meaning): void {
     const isVerdict = meaning === "verdict";
-    const nearest = this.#nearestIn(thrown);
+    const nearest = this.nearestIn(thrown);
     const escaped = nearest.length > 0 || isVerdict ? nearest : this.#quotedIn(thrown);
     // One retry keeps all decisions, for a bug that is mended. If it gets no further, the error may sum up a loop.
     const stalls = escaped.length === 0 && meaning === "unclear";
     const isStuck = stalls && this.#received.some(({ failure }) => failure?.stalled === this.#calls);
     const goes = escaped.length === 0 && isVerdict ? () => true : this.#ruleFor(escaped);
+    const isDecision = ({ timedOut, failure, at }: Received) =>
+      timedOut && (failure?.acted || at < this.#begunAt);
     const gone = this.#received.filter(
-      (each) => goes(each) || (isStuck && this.#loops.has(shapeOf(each.call))),
+      (each) => !isDecision(each) && (goes(each) || (isStuck && this.#loops.has(shapeOf(each.call)))),
     );
     const kept = escaped.some(({ failure }) => failure?.kept) ? 2 : 1;
     const goneIds = new Set(gone.map(({ call }) => call.id));
@@ -202,7 +207,7 @@ export class Trail {
   }
 
   /** Returns the failures that an error is, wraps or groups, without their own causes, oldest first. */
-  #nearestIn(thrown: unknown): Received[] {
+  nearestIn(thrown: unknown): Received[] {
     try {
       // Several steps may throw the same string or object. It then stands for the latest of them.
       const known = new Map(this.#received.map((received) => [received.thrown, received]));
@@ -226,7 +231,8 @@ export class Trail {
     const received = this.#latest.get(call.key);
     this.#latest.delete(call.key);
     if (!received || received.failure!.again !== undefined) return;
-    const paused = !inTurn && !received.failure!.next;
+    // A replay must not skip the calls that the SDK counts.
+    const paused = !inTurn && !received.failure!.next && !received.timedOut && !received.retried;
     this.#change(received, { again: paused ? Math.ceil(performance.now() - received.time) : 0 });
   }
 

@@ -1,15 +1,16 @@
 import { create } from "@bufbuild/protobuf";
 import { quote } from "../../check.js";
 import { EMPTY } from "../../content.js";
-import { StepSchema, SuspendSchema } from "../../gen/reparto/v1/worker_pb.js";
+import { StepSchema } from "../../gen/reparto/v1/worker_pb.js";
 import { valueOf } from "../../schema.js";
-import { milliseconds, type Duration } from "../../time.js";
+import type { Duration } from "../../time.js";
 import type { ValueSchema } from "./api.js";
 import { shortHash, type Call } from "./call.js";
 import { converting, invalidValue } from "./errors.js";
 import { reused } from "./names.js";
 import type { Run } from "./run.js";
 import { decodeValue, encodeValue, type Encoded } from "./stored.js";
+import { sleepOf } from "./waits.js";
 
 /** The steps, checkpoints and sleeps of a run. */
 export class Values {
@@ -51,7 +52,7 @@ export class Values {
       const earlier = this.#values.get(name);
       this.#values.set(name, value); // now, because answers come in any order
       try {
-        const prepared = this.run.prepare(call, value);
+        const prepared = this.run.prepare(call, { name, value });
         if (prepared) await prepared;
         if (call.nth === 0 && earlier && Buffer.compare(earlier, value) === 0) return; // a replay, as fast as a step's
         const latest = this.#values.get(name) ?? value; // a later call may have overtaken this one
@@ -68,7 +69,7 @@ export class Values {
   async saved<T>(name: string, schema?: ValueSchema<T>): Promise<T | undefined> {
     checkSchema(name, schema);
     const kind = this.run.names.kindOf(name);
-    if (kind === "sleep" || kind === "child") throw reused(name, kind);
+    if (kind === "sleep" || kind === "child" || kind === "receive") throw reused(name, kind);
     const value = this.#values.get(name);
     if (schema) this.#restored.add(name);
     if (value && kind === "checkpoint") this.run.host.observer?.resumed(name);
@@ -81,10 +82,9 @@ export class Values {
       if (this.#values.has(name)) return;
       if (duration === undefined)
         throw new TypeError(`the sleep ${quote(name)} has no duration: call sleep(name, duration)`);
-      // The time until a date is negative once that has passed.
-      const ms = milliseconds("duration", typeof duration === "number" ? Math.max(duration, 0) : duration);
-      await this.run.prepare(call);
-      await this.run.wait(call, create(SuspendSchema, { sleepName: name, sleepMs: BigInt(ms) }), false);
+      const request = sleepOf(name, "duration", duration);
+      await this.run.prepare(call, { name });
+      await this.run.waits.wait(call, request);
       this.#values.set(name, EMPTY);
     });
   }
@@ -107,7 +107,7 @@ async function readValue<T>(name: string, bytes: Uint8Array, schema?: ValueSchem
   }
 }
 
-function checkSchema(name: string, schema: unknown): void {
+export function checkSchema(name: string, schema: unknown): void {
   if (schema !== undefined && typeof schema !== "function" && !("~standard" in Object(schema)))
     throw new TypeError(`invalid schema for ${quote(name)}: pass a Standard Schema or a function`);
 }

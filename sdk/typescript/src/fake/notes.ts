@@ -1,0 +1,109 @@
+// What a task of the fake has saved, within the limits of a balancer.
+
+import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
+import { quote } from "../check.js";
+import { TaskStepSchema, type TaskStep } from "../gen/reparto/v1/task_pb.js";
+import { MAX_NAMES } from "../worker/steps/names.js";
+import type { Entry } from "./entry.js";
+import type { Ledger } from "./ledger.js";
+import { refusal } from "./refusals.js";
+
+/** What a balancer counts for each name, beside its own bytes. */
+const NAME_OVERHEAD = 24;
+const RUN_BYTES = 64 << 20;
+
+export function bytesOf(name: string): number {
+  return NAME_OVERHEAD + Buffer.byteLength(name);
+}
+
+export class Notes {
+  /** The most bytes of a task's steps, signals and results of children. */
+  readonly limit = RUN_BYTES;
+
+  constructor(
+    private readonly ledger: Ledger,
+    readonly maxPayload: number,
+  ) {}
+
+  /** Saves a step of any kind, which has lasted for that span of time. Throws if it does not fit. */
+  store(
+    entry: Entry,
+    step: Pick<TaskStep, "name" | "kind"> & { value?: Uint8Array },
+    span: [number, number],
+  ): void {
+    const size = step.value?.length ?? 0;
+    if (size > this.maxPayload)
+      throw tooLarge(`its ${size} bytes exceed maxPayload, ${this.maxPayload} bytes`);
+    this.count(entry, step.name, bytesOf(step.name) + size);
+    const [startTime, endTime] = span.map(timestampFromMs);
+    const attempt = entry.task.attempts.length;
+    entry.steps.set(
+      step.name,
+      create(TaskStepSchema, { ...step, attempt, startTime, endTime, valueBytes: BigInt(size) }),
+    );
+    entry.savedAt = this.ledger.seq;
+  }
+
+  /** Sets the bytes of a name, which may be new. Throws if they don't fit. */
+  count(entry: Entry, name: string, bytes: number): void {
+    const growth = bytes - (entry.names.get(name) ?? 0);
+    if (growth > 0 && entry.savedBytes + growth > this.limit)
+      throw tooLarge(`its steps, signals and results exceed ${this.limit} bytes`);
+    if (!entry.names.has(name)) admitName(entry);
+    entry.names.set(name, bytes);
+    entry.savedBytes += growth;
+  }
+
+  /** Counts the result of a child that has ended, or notes that its parent has no room for it. */
+  deliver(child: Entry, parent: Entry): void {
+    const { childName, result } = child.task;
+    if (child.delivery === "omitted" || parent.children.get(childName) !== child) return;
+    child.delivery = parent.savedBytes + result.length > this.limit ? "too large" : "whole";
+    if (child.delivery === "whole")
+      this.count(parent, childName, parent.names.get(childName)! + result.length);
+  }
+}
+
+/** Prepares the retry of a task: forgets the name, all later ones and the clean-ups. Throws if it may not be retried. */
+export function forgetFrom(entry: Entry, fromName: string): void {
+  const { task, names, cleanUps } = entry;
+  const refuse = (reason: string, why: string) =>
+    refusal(Code.FailedPrecondition, reason, `can't retry the task ${quote(task.taskId)}: ${why}`);
+  if (cleanUps.length > 0 && (!fromName || cleanUps.some(({ finished }) => !finished)))
+    throw refuse(
+      "CLEAN_UP_BEGUN",
+      "its clean-ups undo its steps: once they have ended, retry it with fromName",
+    );
+  if (!fromName) return;
+  if (!names.has(fromName) && fromName !== task.failure?.step)
+    throw refuse("STEP_NOT_FOUND", `it has saved nothing under ${quote(fromName)}`);
+  const all = [...names.keys()];
+  const later = names.has(fromName) ? all.slice(all.indexOf(fromName)) : [];
+  const removed = new Set([...later, ...cleanUps.map((cleanUp) => cleanUp.task.childName)]);
+  for (const name of removed) {
+    entry.savedBytes -= names.get(name)!;
+    names.delete(name);
+    entry.steps.delete(name);
+    entry.children.delete(name);
+  }
+  for (const signal of entry.signals) if (removed.has(signal.takenBy)) signal.takenBy = "";
+  entry.journalOutdated = entry.journal.length > 0;
+}
+
+function admitName(entry: Entry): void {
+  const { names, task } = entry;
+  if (names.size === MAX_NAMES)
+    throw refusal(
+      Code.FailedPrecondition,
+      "TOO_MANY_STEPS",
+      `the task has ${MAX_NAMES} names: continue in a detached child`,
+    );
+  if (!task.hasSaves) entry.firstSavedIn = task.attempt;
+  Object.assign(task, { hasSaves: true, failedAttempts: 0 });
+}
+
+function tooLarge(message: string): Error {
+  return refusal(Code.FailedPrecondition, "NOTES_TOO_LARGE", message);
+}

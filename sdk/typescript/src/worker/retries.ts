@@ -1,0 +1,57 @@
+// The options `retryOn` and `backoff`, of a function and of a step.
+
+import { unwrap } from "../causes.js";
+import { quote } from "../check.js";
+import { onlyNames } from "../names.js";
+import { milliseconds } from "../time.js";
+import type { ErrorMatcher, HandlerOptions } from "./offer.js";
+
+type Backoff = NonNullable<HandlerOptions["backoff"]>;
+
+const checkBackoff = onlyNames<Backoff>(
+  "backoff",
+  { initial: true, multiplier: true, maximum: true, jitter: true },
+  { max: "did you mean maximum?" },
+);
+
+/** It never throws. */
+export function matchesAny(matchers: readonly ((error: unknown) => boolean)[], thrown: unknown): boolean {
+  return matchers.some((matches) => {
+    try {
+      return matches(thrown);
+    } catch {
+      return false; // such as `error.response.status` for an error without a response
+    }
+  });
+}
+
+export function isClass(matcher: ErrorMatcher): matcher is abstract new (...args: never[]) => Error {
+  return matcher === Error || matcher.prototype instanceof Error;
+}
+
+export function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
+  if (typeof matcher !== "function")
+    throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
+  if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
+  if (matcher.constructor.name === "AsyncFunction")
+    throw new TypeError("invalid retryOn: it is async: pass a function that returns a boolean");
+  return (thrown) => !!(matcher as (error: unknown) => unknown)(thrown);
+}
+
+/** Returns a function that gives the milliseconds to wait after that attempt. Throws if an option is invalid. */
+export function waitsOf(backoff: Backoff): (attempt: number) => number {
+  checkBackoff(backoff);
+  const initial = milliseconds("backoff.initial", backoff.initial) || 100;
+  const maximum = milliseconds("backoff.maximum", backoff.maximum) || Math.max(initial, 10_000);
+  const multiplier = between("backoff.multiplier", backoff.multiplier ?? 2, 1, 100);
+  const jitter = between("backoff.jitter", backoff.jitter ?? 0, 0, 1);
+  return (attempt) => {
+    const wait = Math.min(initial * multiplier ** Math.max(attempt - 1, 0), maximum);
+    return Math.max(Math.round(wait * (1 + jitter * (2 * Math.random() - 1))), 1);
+  };
+}
+
+function between(name: string, value: number, least: number, most: number): number {
+  if (typeof value === "number" && value >= least && value <= most) return value;
+  throw new RangeError(`invalid ${name} ${quote(value)}: pass a number from ${least} to ${most}`);
+}

@@ -1,0 +1,60 @@
+// The worker's side of RunningStep in worker.proto.
+
+import type { WorkRequest } from "../../gen/reparto/v1/worker_pb.js";
+import type { Job } from "../job.js";
+import type { CurrentStep } from "./host.js";
+
+/** A step that ends sooner is never reported. */
+const QUICK_MS = 200;
+/** An upper bound of a report's bytes in a frame. */
+const REPORT_BYTES = 1200;
+
+/** Tells the balancer which steps the jobs of a pool are in. */
+export class RunningSteps {
+  /** What the balancer has been told, or is about to be. A job without such a step is absent. */
+  readonly #shown = new Map<Job, CurrentStep>();
+  /** The timers of the steps that may yet turn out to be quick. */
+  readonly #timers = new Map<Job, NodeJS.Timeout>();
+  readonly #due = new Set<Job>();
+
+  /** `onChange` is called when there is something to send. */
+  constructor(private readonly onChange: () => void) {}
+
+  set(job: Job, step: CurrentStep | undefined): void {
+    clearTimeout(this.#timers.get(job));
+    this.#timers.delete(job);
+    if (step && (step.tryNumber > 1 || step.ms >= QUICK_MS)) return this.#show(job, step);
+    if (this.#shown.has(job)) this.#show(job, undefined);
+    if (step) this.#timers.set(job, setTimeout(() => this.#show(job, step), QUICK_MS - step.ms).unref());
+  }
+
+  /** Drops a job that has its outcome. */
+  forget(job: Job): void {
+    if (this.#timers.size + this.#shown.size + this.#due.size === 0) return;
+    this.set(job, undefined);
+    this.#due.delete(job);
+  }
+
+  /** Makes all reports due again, for a new session. */
+  rewind(): void {
+    for (const job of this.#shown.keys()) this.#due.add(job);
+  }
+
+  /** Moves at most `most` reports into the frame, as far as they fit. */
+  fill({ runningSteps }: WorkRequest, room: number, most: number): void {
+    for (const job of this.#due) {
+      if (runningSteps.length === most || (runningSteps.length + 1) * REPORT_BYTES > room) return;
+      this.#due.delete(job);
+      const { name = "", tryNumber = 0, lastError = "" } = this.#shown.get(job) ?? {};
+      const { token } = job.assigned;
+      runningSteps.push({ $typeName: "reparto.v1.RunningStep", token, name, tryNumber, lastError });
+    }
+  }
+
+  #show(job: Job, step: CurrentStep | undefined): void {
+    if (step) this.#shown.set(job, step);
+    else this.#shown.delete(job);
+    this.#due.add(job);
+    this.onChange();
+  }
+}

@@ -165,7 +165,13 @@ export class Batcher {
       beforeCopy: () => this.#prepareCopy(batch),
     };
     try {
-      return await hedge(caller.check, request, abandoned.signal, caller.closed);
+      // A signal costs time, and this one aborts only if each caller can leave.
+      return await hedge(
+        caller.check,
+        request,
+        leaving.length > 0 ? abandoned.signal : undefined,
+        caller.closed,
+      );
     } catch (error) {
       if (!abandoned.signal.aborted) throw error;
       return undefined;

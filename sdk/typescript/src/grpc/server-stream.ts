@@ -2,15 +2,14 @@
 // generators, which takes several times as long as reading and parsing it.
 
 import { constants, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
-import { create, fromBinary, toBinary, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
+import { fromBinary, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
 import type { Interceptor, StreamRequest, StreamResponse, Transport } from "@connectrpc/connect";
 import { Code, ConnectError, createContextValues } from "@connectrpc/connect";
 import type { Http2SessionManager } from "@connectrpc/connect-node";
 import { requestHeader, validateResponse, validateTrailer } from "@connectrpc/connect/protocol-grpc";
 import { abortable, onAbort } from "../abort.js";
+import { copyFields, frameOf, PREFIX_BYTES } from "./frames.js";
 
-/** Before each message: a flag for compression, and its length. */
-const PREFIX_BYTES = 5;
 /** Far above any response of a balancer. */
 const MAX_MESSAGE_BYTES = 64 << 20;
 
@@ -37,9 +36,7 @@ export function serverStream(sessions: Http2SessionManager, url: string, authori
 async function open(sessions: Http2SessionManager, request: StreamRequest): Promise<StreamResponse> {
   const { service, method, signal } = request;
   const first = await request.message[Symbol.asyncIterator]().next();
-  const body = toBinary(method.input, create(method.input, first.value as MessageShape<DescMessage>));
-  const frame = Buffer.concat([Buffer.alloc(PREFIX_BYTES), body]);
-  frame.writeUInt32BE(body.length, 1);
+  const frame = frameOf(method.input, first.value as MessageShape<DescMessage>);
   const headers: Record<string, string> = {};
   request.header.forEach((value, name) => (headers[name] = value));
   const opening = sessions.request("POST", new URL(request.url).pathname, headers, {}).then((stream) => {
@@ -76,9 +73,9 @@ class Responses<Desc extends DescMessage> implements AsyncIterableIterator<Messa
     const wake = () => this.#wake();
     stream.on("readable", wake).on("end", wake).on("close", wake);
     stream.on("error", (error) => this.fail(error));
-    stream.on("trailers", (fields: IncomingHttpHeaders) => copy(fields, this.trailer));
+    stream.on("trailers", (fields: IncomingHttpHeaders) => copyFields(fields, this.trailer));
     stream.on("response", (fields) => {
-      copy(fields, this.header);
+      copyFields(fields, this.header);
       this.#status = fields[":status"];
       wake();
     });
@@ -158,9 +155,4 @@ class Responses<Desc extends DescMessage> implements AsyncIterableIterator<Messa
     [this.#offset, this.#chunks] = [0, []];
     return true;
   }
-}
-
-function copy(fields: IncomingHttpHeaders, to: Headers): void {
-  for (const [name, value] of Object.entries(fields))
-    if (!name.startsWith(":")) for (const one of [value ?? []].flat()) to.append(name, one);
 }

@@ -1,0 +1,21 @@
+// What the gRPC calls share that bypass Connect's transport.
+
+import type { IncomingHttpHeaders } from "node:http2";
+import { create, toBinary, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
+
+/** Before each message: a flag for compression, and its length. */
+export const PREFIX_BYTES = 5;
+
+/** Returns a message with its prefix. */
+export function frameOf<Desc extends DescMessage>(schema: Desc, message: MessageInitShape<Desc>): Buffer {
+  const body = toBinary(schema, create(schema, message));
+  const frame = Buffer.concat([Buffer.alloc(PREFIX_BYTES), body]);
+  frame.writeUInt32BE(body.length, 1);
+  return frame;
+}
+
+export function copyFields(fields: IncomingHttpHeaders, to: Headers): Headers {
+  for (const [name, value] of Object.entries(fields))
+    if (!name.startsWith(":")) for (const one of [value ?? []].flat()) to.append(name, one);
+  return to;
+}

@@ -42,7 +42,7 @@ type generator struct {
 
 func generate(seed uint64) *node {
 	g := generator{Rand: rand.New(rand.NewPCG(seed, 1))}
-	parts := []*node{g.node(3, false), g.node(2, false), {kind: "step", name: "last"}}
+	parts := []*node{g.node(3, false), g.node(2, false), {kind: "close", name: "end"}, {kind: "step", name: "last"}}
 	return &node{kind: "sequence", name: "top", parts: parts}
 }
 
@@ -56,7 +56,8 @@ func (g *generator) node(depth int, caught bool) *node {
 	g.names++
 	n := &node{name: fmt.Sprint("n", g.names), errorForm: g.IntN(4)}
 	if depth == 0 || g.IntN(4) == 0 {
-		n.kind = g.pick("step step step step call call sleep approval loop timeout panic any list checkpoint")
+		n.kind = g.pick("step step step step call call sleep approval loop timeout panic any list checkpoint " +
+			"tries tries patient hurried receive receive abort")
 		n.fails = []int{0, 0, 0, 1, 1, 2}[g.IntN(6)]
 		if caught && g.IntN(6) == 0 {
 			n.fails = always
@@ -235,6 +236,12 @@ func (p *pass) leaf(ctx context.Context, n *node, seen choices) (string, error) 
 		return "", worker.Checkpoint(ctx, n.name, 1)
 	case "any", "list":
 		return p.children(ctx, n)
+	case "tries", "patient", "hurried", "receive":
+		return p.timed(ctx, n, seen, child)
+	case "close":
+		return p.closeInbox(ctx, n)
+	case "abort":
+		return "", worker.OnAbort(ctx, n.name, worker.ChildTask{Function: "clean-up"})
 	case "loop":
 		return p.loop(ctx, n, seen)
 	case "timeout":
@@ -302,7 +309,11 @@ func (p *pass) recovering(ctx context.Context, n *node, seen choices) (choice st
 }
 
 func (p *pass) step(ctx context.Context, n *node, seen choices) (string, error) {
-	return worker.Step(ctx, n.name, func(ctx context.Context) (string, error) {
+	return p.stepWith(ctx, n, seen, worker.StepOptions{})
+}
+
+func (p *pass) stepWith(ctx context.Context, n *node, seen choices, o worker.StepOptions) (string, error) {
+	return worker.StepWith(ctx, n.name, o, func(ctx context.Context) (string, error) {
 		try, lives := p.begin(n, seen)
 		if !lives {
 			return "", errors.New("the worker is dead")

@@ -41,6 +41,7 @@ type trial struct {
 	// finished has the pass in which a step's function has succeeded, unless that was cut off before the save.
 	finished map[string]*pass
 	stored   map[string]bool
+	taken    map[string]string // by the ID of each signal, the name under which the handler has got it
 	faults   []string
 	history  []string
 	// judged counts the comparisons of an act with an earlier one; excused, the steps that were cut off.
@@ -215,11 +216,13 @@ func (t *trial) run(s *site) {
 	mortal := intercept(func(inner grpc.ClientStream) grpc.ClientStream { return mortalStream{inner, t} })
 	parent := s.work(worker.Handlers{"run": worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)},
 		worker.Options{}, mortal)
-	s.work(worker.Handlers{"child": t.child, "echo": t.child}, worker.Options{Slots: 4})
+	s.work(worker.Handlers{"child": t.child, "echo": t.child, "clean-up": t.cleanUp}, worker.Options{Slots: 4})
 	s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{
 		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: 30,
 		Backoff: client.Backoff{Initial: 100 * time.Millisecond, Multiplier: 1},
 	})))
+	sent := make(chan []string, 1)
+	go func() { sent <- t.send(s.Context(), s) }()
 	var seen choices
 	if outcome, err := s.Wait(s.Context(), "run"); err != nil {
 		t.report("the run has no result: %v", err)
@@ -227,8 +230,10 @@ func (t *trial) run(s *site) {
 		s.ok(json.Unmarshal(outcome.Result, &seen))
 		t.locked(func() { t.act(seen) })
 	}
+	acknowledged := <-sent
 	parent.stop()
 	t.goroutines.Wait()
+	t.judgeSignals(s, acknowledged)
 }
 
 func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
@@ -241,6 +246,7 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 		trial := &trial{
 			program: generate(seed), dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
 			decided: choices{}, tries: map[string]int{}, finished: map[string]*pass{}, stored: map[string]bool{},
+			taken: map[string]string{},
 		}
 		atSite(t, trial.run)
 		judged += trial.judged

@@ -136,6 +136,11 @@ func needs(children ...*pb.Child) (needed feature.Set) {
 	return needed
 }
 
+var finalStates = []pb.TaskState{
+	pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED, pb.TaskState_TASK_STATE_CANCELLED,
+	pb.TaskState_TASK_STATE_EXPIRED,
+}
+
 // keepStarted keeps the children of a save, and returns the first refusal.
 func (r *Run) keepStarted(children []*pb.Child, answer *pb.Saved) (err error) {
 	for i, started := range answer.GetChildren() {
@@ -145,6 +150,9 @@ func (r *Run) keepStarted(children []*pb.Child, answer *pb.Saved) (err error) {
 		}
 		if started.GetError() == nil {
 			r.keepChild(kept)
+			if slices.Contains(finalStates, started.GetState()) {
+				r.contents.ended[kept.GetName()] = true
+			}
 			r.advanced = true
 		} else if err == nil {
 			err = Refusal(kept.GetName(), started.GetError())
@@ -196,9 +204,20 @@ func (r *Run) Wait(ctx context.Context, children []string, first bool, timeout T
 	})
 }
 
+// onlyLacksOutcomes reports whether the children of a wait have ended, so that its timeout must not win.
+func (r *Run) onlyLacksOutcomes(s *pb.Suspend) bool {
+	if s.GetAny() {
+		return slices.ContainsFunc(s.GetChildren(), func(name string) bool { return r.contents.ended[name] })
+	}
+	return !slices.ContainsFunc(s.GetChildren(), func(name string) bool { return !r.contents.ended[name] })
+}
+
 func (r *Run) awaitChildren(ctx context.Context, c *call, w *wait) error {
 	r.mu.Lock()
 	err := r.refused(ctx, c)
+	if r.onlyLacksOutcomes(w.suspend) {
+		w.timeout = Timeout{}
+	}
 	r.mu.Unlock()
 	if err != nil {
 		return err

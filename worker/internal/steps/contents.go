@@ -31,12 +31,14 @@ type contents struct {
 	manual map[string]bool
 	// omitted has those whose results the task does not get.
 	omitted map[string]bool
+	// ended has those that had finished when this pass joined them, as after a retry. Their outcomes come soon.
+	ended map[string]bool
 }
 
 func newContents() contents {
 	return contents{
 		digests: map[string]uint64{}, displaced: map[uint64]string{}, moved: map[uint64]string{}, manual: map[string]bool{},
-		omitted: map[string]bool{},
+		omitted: map[string]bool{}, ended: map[string]bool{},
 	}
 }
 

@@ -127,11 +127,11 @@ func (o *Order) Replay(call ID) {
 	if at, known := o.gotten[call]; known {
 		o.past[at].coming = true
 	}
-	o.passInside(call)
+	o.PassInside(call)
 }
 
-// passInside notes that the function of a step makes no further call.
-func (o *Order) passInside(call ID) {
+// PassInside notes that the function of a step makes no further call.
+func (o *Order) PassInside(call ID) {
 	for _, at := range o.within[call] {
 		o.past[at].passed = true
 	}
@@ -169,7 +169,7 @@ func (o *Order) Receive(call ID, inside []ID, own bool) {
 	if at, known := o.gotten[call]; known {
 		o.past[at].redone = false
 	}
-	o.passInside(call)
+	o.PassInside(call)
 	o.await(o.indexIn(o.gotten, call), true)
 	if o.closed {
 		return

@@ -15,14 +15,14 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c.id != 0 {
-		r.order.Begin(c.id)
+		r.order.Begin(c.whole().id)
 	}
 	if err := r.refused(ctx, c); err != nil {
 		return err
 	}
-	if c.kind != checkpoint && (!c.known && r.diverges(ctx, c) || r.host.Dry) {
-		r.order.Void(c.id)
-		r.order.Replay(c.id) // nothing must wait for the calls inside it
+	if c.kind != checkpoint && (!c.whole().known && r.diverges(ctx, c) || r.host.Dry) {
+		r.order.Void(c.whole().id)
+		r.expectOutcome(c) // nothing must wait for the calls inside it
 		return r.block(ctx, c, &wait{})
 	}
 	var except journal.ID
@@ -45,7 +45,8 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 // mark notes in the journal that a call begins what it will save. A retry from a step's name removes that name, but
 // not its pauses, so these must not keep its tries.
 func (r *Run) mark(c *call) {
-	if c.kind != checkpoint && !c.pauses && len(c.names) > 0 {
+	isPause := c.kind == sleep && c.first != nil
+	if c.kind != checkpoint && !isPause && len(c.names) > 0 {
 		r.journal.Begin(c.names[0])
 	}
 }
@@ -65,7 +66,7 @@ const shortestPause = 5 * time.Millisecond
 // triesAgainLater reports whether a loop repeats a failed step after a pause. Those failures are stored only when
 // the loop ends: to replay its pauses could use up each later attempt.
 func (r *Run) triesAgainLater(c *call) bool {
-	if c.kind != step || c.try.before != nil || len(r.failures.all) == 0 {
+	if c.kind != step || c.first != nil || len(r.failures.all) == 0 {
 		return false
 	}
 	last := r.failures.all[len(r.failures.all)-1]

@@ -32,8 +32,9 @@ type call struct {
 	// try is set for a step, and source is for the data that its function emits.
 	try    *try
 	source output.Source
-	// pauses means that it is the sleep between two tries of a step.
-	pauses bool
+	// first is the first try of a step, if this call is a later one or the sleep before one. To the handler, and so in
+	// the journal's order, these are one call.
+	first *call
 	// warned means that the balancer's warning about its wait is logged. Only the call's goroutine uses it.
 	warned bool
 
@@ -77,6 +78,17 @@ func newCall(ctx context.Context, k kind, name string) *call {
 		c.inside = append(slices.Clip(c.outer.inside), c.outer.id)
 	}
 	return c
+}
+
+// whole returns the call that the handler has made.
+func (c *call) whole() *call { return cmp.Or(c.first, c) }
+
+// continues reports whether the handler does not get this outcome of the call, because a try of its step follows.
+func (c *call) continues(failed bool) bool {
+	if c.kind == sleep {
+		return c.first != nil && !failed
+	}
+	return c.try != nil && c.try.next != nil
 }
 
 // path identifies one call of a step's function in all passes.
@@ -167,22 +179,37 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	r.open++
 	r.waits.running++
 	r.identify(c)
-	r.follow(c, ctx.Err() == nil)
-	if r.trail.add(c) {
-		r.signalChange()
+	if c.first == nil {
+		r.announce(ctx, c)
 	}
 	if c.id == 0 {
 		return nil, false, nil
 	}
-	c.known = r.order.Call(c.id, c.inside, c.origin.own())
 	failure := r.journal.Failure(c.id)
 	if failure != nil && failure.Mode == journal.RunAgain {
 		failure = nil
 	}
-	if saved && failure == nil {
-		r.order.Replay(c.id)
+	if saved && failure == nil && !c.continues(false) {
+		r.expectOutcome(c)
 	}
 	return failure, saved, nil
+}
+
+// announce notes that the handler has made a call.
+func (r *Run) announce(ctx context.Context, c *call) {
+	r.follow(c, ctx.Err() == nil)
+	if r.trail.add(c) {
+		r.signalChange()
+	}
+	if c.id != 0 {
+		c.known = r.order.Call(c.id, c.inside, c.origin.own())
+	}
+}
+
+// expectOutcome notes that the handler will get the outcome of a call soon, without further calls inside it.
+func (r *Run) expectOutcome(c *call) {
+	r.passTries(c)
+	r.order.Replay(c.whole().id)
 }
 
 // orderedCheckpoints is how many checkpoints of one name have a place in the journal. A handler may make millions,
@@ -284,8 +311,11 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 		}
 	}
 	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil }
-	if c.id != 0 && counts() {
-		r.order.Receive(c.id, c.inside, c.origin.own())
+	if c.continues(o.err != nil) {
+		r.order.PassInside(c.id)
+	} else if c.id != 0 && counts() {
+		r.passTries(c)
+		r.order.Receive(c.whole().id, c.inside, c.origin.own())
 	}
 	if o.err != nil && counts() {
 		r.fail(ctx, c, o, savedError)

@@ -210,8 +210,8 @@ func newCause(escaped []*received) cause {
 		}
 		c.places[place][f.root] = true
 		c.eclipsed = c.eclipsed || f.replay != nil && f.entry.Eclipsed != journal.NotEclipsed
-		if c.firstMade == 0 || f.call.made < c.firstMade {
-			c.firstMade = f.call.made
+		if made := f.call.whole().made; c.firstMade == 0 || made < c.firstMade {
+			c.firstMade = made
 		}
 	}
 	return c

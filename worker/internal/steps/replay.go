@@ -44,7 +44,9 @@ func (p *replay) panicValue() any {
 func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 	r.mu.Lock()
 	entry := *f
-	r.order.Replay(c.id)
+	if entry.Next == nil {
+		r.expectOutcome(c)
+	}
 	r.mu.Unlock()
 	p := &replay{copy: standin.Rebuild(entry.Error), cancel: entry.Cancel}
 	if entry.Cancel == journal.NotCancelled {
@@ -65,7 +67,7 @@ func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 	defer r.mu.Unlock()
 	if entry.Cancel == journal.Cancelled && ctx.Err() == nil {
 		r.journal.Forget(c.id)
-		r.order.Void(c.id)
+		r.order.Void(c.whole().id)
 		return nil
 	}
 	if cause := context.Cause(ctx); cause != nil && standin.Text(cause) == p.copy.Err.Error() {

@@ -35,6 +35,10 @@ type Function func(context.Context) ([]byte, error)
 func (r *Run) tryStep(ctx context.Context, name string, t *try, f Function) ([]byte, error) {
 	c := newCall(ctx, step, name)
 	c.names, c.try, c.source.Step = []string{name}, t, name
+	t.call = c
+	if t.before != nil {
+		c.first = t.before.call.whole()
+	}
 	var value []byte
 	done := func() bool {
 		e, saved := r.saved[name]

@@ -82,8 +82,7 @@ type try struct {
 	// before is the try that has failed before this one, or nil.
 	before *try
 	number int // from 1
-	// id is that of its call, once next is set.
-	id journal.ID
+	call   *call
 	// lastError is the text of the error of before.
 	lastError string
 	// next is what follows its failure. If it is nil, the handler gets the error.
@@ -135,7 +134,7 @@ func (r *Run) sleepAfter(ctx context.Context, step string, t *try) error {
 		return err
 	}
 	c := newCall(ctx, sleep, pauseName(step, t.next.Sleep))
-	c.pauses = true
+	c.first = t.call.whole()
 	return r.sleep(ctx, c, t.next.Pause)
 }
 
@@ -188,10 +187,20 @@ func (t *try) limit(ctx context.Context, name string) (_ context.Context, cancel
 // keepTry notes the failure of a try that another one follows. The handler does not get it, so it is forgotten only
 // together with that of the last try.
 func (r *Run) keepTry(c *call, savedError []byte) {
-	c.try.id = c.id
 	if savedError != nil {
 		r.journal.Forget(c.id) // a deploy may have added tries to a step that runs again
 		r.journal.Fail(c.id, c.group, &journal.Failure{Error: savedError, Next: c.try.next})
+	}
+}
+
+// passTries notes that no try of a step makes a further call. An earlier pass may have needed more tries.
+func (r *Run) passTries(c *call) {
+	first := c.whole()
+	if first.try == nil {
+		return
+	}
+	for n := 1; n < first.try.options.Attempts; n++ {
+		r.order.PassInside(first.group.Try(first.repeats + n))
 	}
 }
 
@@ -199,6 +208,6 @@ func (r *Run) keepTry(c *call, savedError []byte) {
 func (r *Run) forgetCall(c *call) {
 	r.journal.Forget(c.id)
 	for t := c.try; t != nil && t.before != nil; t = t.before {
-		r.journal.Forget(t.before.id)
+		r.journal.Forget(t.before.call.id)
 	}
 }

@@ -104,7 +104,7 @@ func (r *Run) race(ctx context.Context, c *call, w *wait) error {
 		c.cancelled = ctx.Err() != nil && !errors.Is(err, errTimeout)
 		return err
 	}
-	r.order.Void(c.id)
+	r.order.Void(c.whole().id)
 	w.openEnded = r.openEnded(c, w.suspend) && (w.timeout.sleep == "" || w.timeout.length > longSleep)
 	return r.block(ctx, c, w)
 }

@@ -1,6 +1,7 @@
 package grpcport
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -132,6 +133,8 @@ func (b *border) addTasks() {
 		func() *pb.WaitTaskRequest { return &pb.WaitTaskRequest{} })
 	unary(b, "ListTasks", func(r *pb.ListTasksRequest) (*pb.ListTasksResponse, error) { return h.tasks.ListTasks(h.ctx, r) },
 		func() *pb.ListTasksRequest { return &pb.ListTasksRequest{} })
+	unary(b, "SendSignal", func(r *pb.SendSignalRequest) (*pb.SendSignalResponse, error) { return h.tasks.SendSignal(h.ctx, r) },
+		func() *pb.SendSignalRequest { return &pb.SendSignalRequest{TaskId: "t", Name: "message"} })
 	unary(b, "AnswerTask", func(r *pb.AnswerTaskRequest) (*pb.AnswerTaskResponse, error) { return h.tasks.AnswerTask(h.ctx, r) },
 		func() *pb.AnswerTaskRequest {
 			return &pb.AnswerTaskRequest{TaskId: "t", Failure: &pb.Failure{Reason: "NO"}}
@@ -286,10 +289,10 @@ func inFrame(m interface {
 func TestStrings_OverlongInAnyRequest_AreRefused(t *testing.T) {
 	b := newBorder(t)
 	ignored := []string{"ReportTextPeers text_peers.adapter_id"}
-	elsewhere := []string{"Work task_results", "Work progress"} // covered by the next test
-	elsewhere = append(elsewhere, "Work output")                // see TestOutput_OverlongTexts_AreCut
-	elsewhere = append(elsewhere, "Work saves")                 // see TestStrings_OverlongInASave_AreRefused
-	elsewhere = append(elsewhere, "AnswerTask failure")         // cut by the same function as the failure of a worker
+	elsewhere := []string{"Work task_results", "Work progress", "Work running_steps"} // covered by the next test
+	elsewhere = append(elsewhere, "Work output")                                      // see TestOutput_OverlongTexts_AreCut
+	elsewhere = append(elsewhere, "Work saves")                                       // see TestStrings_OverlongInASave_AreRefused
+	elsewhere = append(elsewhere, "AnswerTask failure")                               // cut by the same function as the failure of a worker
 	elsewhere = append(elsewhere, notKeptOfSchedules...)
 	seen := 0
 	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto, pb.File_reparto_v1_schedule_proto} {
@@ -331,6 +334,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 	all[n].set()
 	if w, ok := m.(*pb.WorkRequest); ok { // a first frame contains only the registration
 		w.TaskResults, w.Progress, w.Output, w.Heartbeat, w.Drain, w.Saves = nil, nil, nil, nil, nil, nil
+		w.RunningSteps = nil
 	}
 	if put, ok := m.(*pb.PutScheduleRequest); ok && !strings.Contains(path, ".after.") { // a schedule's task can't wait for others
 		put.Schedule.Task.After = nil
@@ -349,7 +353,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 			field := bad.FieldViolations[0].Field
 			field = field[strings.LastIndex(field, ".")+1:]
 			if strings.HasSuffix(path, "text") {
-				path += " payload result"
+				path += " payload result value"
 			}
 			if !strings.Contains(path, strings.TrimSuffix(field, "_too_large")) {
 				t.Errorf("%s was refused for %s: %v", name, field, err)
@@ -399,8 +403,8 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 13 {
-		t.Errorf("%d strings, want 13: look whether the new one is cut", seen)
+	if seen != 18 {
+		t.Errorf("%d strings, want 18: look whether the new one is cut", seen)
 	}
 }
 
@@ -439,7 +443,14 @@ func TestStrings_OverlongInASave_AreRefused(t *testing.T) {
 	}
 	for n, f := range stringsOf(base(0).ProtoReflect(), "") {
 		save := base(n)
-		if stringsOf(save.ProtoReflect(), "")[n].set(); !refused(save) {
+		stringsOf(save.ProtoReflect(), "")[n].set()
+		if r := save.Receive; strings.HasPrefix(f.path, "receive.") { // it goes alone
+			r.Name, r.Signal, r.OrNone = cmp.Or(r.Name, "take"), cmp.Or(r.Signal, "message"), true
+			save.Children, save.Wait = nil, nil
+		} else {
+			save.Receive = nil
+		}
+		if !refused(save) && f.path != "traceparent" { // that is ignored unless it is valid
 			t.Errorf("%s was not refused in a few words", f.path)
 		}
 	}

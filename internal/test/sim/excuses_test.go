@@ -169,9 +169,14 @@ func (f *findings) unaware() time.Duration {
 // repeatedWithin is how long after a call has returned a copy of it may still arrive.
 const repeatedWithin = time.Minute
 
-// unique reports whether the task was stored only once. A call that is repeated after the task was
-// deleted stores it again.
+// unique is storedOnce for a task that has also forgotten none of its names, like its ancestors.
 func (f *findings) unique(s *story) bool {
+	return len(s.rewinds) == 0 && f.storedOnce(s)
+}
+
+// storedOnce reports whether the task was stored only once. A call that is repeated after the task was
+// deleted stores it again.
+func (f *findings) storedOnce(s *story) bool {
 	h := f.history
 	if s.parent != nil && !f.unique(s.parent) {
 		return false

@@ -42,6 +42,8 @@ const (
 	endsWithParent    promise = "24 a child ends with its parent"
 	firstAnswerWins   promise = "25 the first answer wins"
 	decisionsStay     promise = "26 a run keeps its decisions"
+	signalsArrive     promise = "27 a signal is taken once, in its order"
+	cleanUpsRun       promise = "28 a clean-up runs unless its parent succeeds"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )
@@ -108,6 +110,7 @@ func (f *findings) checkPromises() {
 			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
+			f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
 			f.countOutcome,
 		} {
 			if !s.foreign {

@@ -33,7 +33,7 @@ func (h *history) starting(parent *story, name string, model *story) worker.Chil
 	t := &parent.children[name][0].task
 	return worker.ChildTask{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, Delay: t.Delay, TTL: t.TTL, Backoff: t.Backoff,
-		AttemptTimeout: t.AttemptTimeout, OnFinish: t.OnFinish, Manual: t.Manual, Detach: model.detached,
+		AttemptTimeout: t.AttemptTimeout, OnFinish: t.OnFinish, Manual: t.Manual, Detach: model.detached && !model.cleanUp,
 		MaxAttempts: t.MaxAttempts, Metadata: t.Metadata,
 	}
 }
@@ -42,7 +42,7 @@ func (h *history) starting(parent *story, name string, model *story) worker.Chil
 func (h *history) addChild(parent *story, name string, model *story, sent moment) *story {
 	c := &story{
 		owner: parent.owner, batch: parent.batch, task: model.task, script: model.script,
-		parent: parent, detached: model.detached, request: len(h.stories), sent: span{sent, never},
+		parent: parent, detached: model.detached, cleanUp: model.cleanUp, request: len(h.stories), sent: span{sent, never},
 	}
 	c.task.Payload = []byte(parent.id + " " + name)
 	c.task.Key = cmp.Or(c.task.Key, parent.task.Key)

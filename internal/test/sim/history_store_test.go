@@ -39,6 +39,9 @@ type version struct {
 	// awaitsDependencies and awaitsChildren say why a scheduled task waits beside its time.
 	awaitsDependencies, awaitsChildren bool
 	steps                              []string // the names that this write saves
+	signals                            []string // the IDs of those that it saves
+	awaitsSignal                       bool
+	unreadSignals                      int
 	hasSaves                           bool
 	attempts                           []task.Attempt
 }
@@ -92,7 +95,7 @@ func (h *history) beginWrite(by *life, changes []task.Change) [][]*version {
 	for i, c := range changes {
 		if c.Record != nil {
 			v := &version{span: began, by: by, new: c.New, cold: c.Cold != nil}
-			v.steps = stepsIn(c.Notes)
+			v.steps, v.signals = stepsIn(c.Notes), signalsIn(c.Notes)
 			v.overflow = v.cold && c.Cold.Shelf.Key == overflowKey
 			versions[i] = append(versions[i], h.addVersion(c.Record, v))
 		}
@@ -124,6 +127,7 @@ func (h *history) addVersion(r *task.Record, v *version) *version {
 	}
 	v.state, v.seq, v.due, v.finished = r.State, r.Seq, h.at(r.Due), r.Finished
 	v.awaitsDependencies, v.awaitsChildren = r.Open() > 0, r.AwaitsChildren()
+	v.awaitsSignal, v.unreadSignals = r.Waits().Has(task.WaitSignal), int(r.Run().Inbox.Unread)
 	v.hasSaves, v.attempts = r.HasSaves, slices.Clone(r.Attempts)
 	t.versions = append(t.versions, v)
 	if *showLog {

@@ -84,12 +84,17 @@ type story struct {
 
 	parent   *story
 	detached bool
+	cleanUp  bool
 	children map[string][]*story // by name
 
 	newTime *newTime // nil if the task was not chosen for one
 
 	calls     []namedCall
 	answers   []*answer
+	signals   []*signalling
+	inbox     []client.TaskSignal // as of the end, if inboxRead
+	inboxRead bool
+	rewinds   []rewind
 	repeats   []*repeat
 	attempts  []*attempt
 	sights    []sight
@@ -276,6 +281,9 @@ func (h *history) tell(s *story) string {
 		events = append(events, event{a.from, fmt.Sprintf("%v attempt %d at %s, cancelled %s, result %q", a.span, a.number, a.worker, short(a.cancelled), a.result)})
 	}
 	for _, c := range s.calls {
+		events = append(events, event{c.from, c.String()})
+	}
+	for _, c := range s.signals {
 		events = append(events, event{c.from, c.String()})
 	}
 	for _, a := range s.answers {

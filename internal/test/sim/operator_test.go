@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/gen/reason"
 )
 
 type actionKind string
@@ -173,6 +174,9 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 		info, a.err = c.CancelTask(ctx, s.id)
 	case retryOne, repair:
 		info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
+		if reasonOf(a.err) == string(reason.CleanUpBegun) && kind == retryOne {
+			info, a.err = w.retryFromAName(ctx, s, d)
+		}
 	case deleteOne:
 		a.err = c.DeleteTask(ctx, s.id)
 	default:

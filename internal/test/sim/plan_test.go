@@ -67,6 +67,7 @@ const (
 	floods       feature = "floods"     // one key and one owner have a backlog, beside which the others need their turns
 	lateSaves    feature = "late saves" // of attempts that have ended
 	newTimes     feature = "new times"  // for tasks that wait for theirs
+	signals      feature = "signals"    // also timeouts, pages and clean-ups; it needs runs
 	peeks        feature = "peeks"      // reads of a task during the write of its outcome
 	options      feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
 )
@@ -169,6 +170,12 @@ func planOf(seed uint64) *plan {
 	}
 	if seed >= firstSeedWithNewTimes && diceOf(seed, string(newTimes)).chance(35) {
 		p.Features = append(p.Features, newTimes)
+	}
+	if own := diceOf(seed, string(signals)); seed >= firstSeedWithSignals && own.chance(35) {
+		p.Features = append(p.Features, runs, signals)
+		if own.chance(50) { // so that clean-ups run, and runs are retried
+			p.Features, p.Actions = append(p.Features, failures), append(p.Actions, retryOne, retryOne, cancelOne)
+		}
 	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p

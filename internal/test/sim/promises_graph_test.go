@@ -212,8 +212,8 @@ func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 		if f.assigned(a) > b.to {
 			f.report(bulkIsAtOnce, []*story{s}, "%s starts after the cancel of its batch", s.id)
 		}
-		for i, in := range a.inputs {
-			d := s.after[i]
+		for i, d := range s.after[:min(len(s.after), len(a.inputs))] {
+			in := a.inputs[i]
 			only := !h.may([]actionKind{cancelOne}, d, always) && !h.may(cancels, d, span{0, b.from - 1})
 			if in.Failure != nil && in.Failure.Reason == string(reason.TaskCancelled) && only && a.from > b.from {
 				f.report(bulkIsAtOnce, []*story{s, d}, "%s starts because the same bulk action has cancelled %s", s.id, d.id)

@@ -70,6 +70,9 @@ func (b *batch) addMoves(s *story, levels int) {
 		}
 		s.script.Moves = append(s.script.Moves, m)
 	}
+	if b.w.plan.has(signals) && levels > 0 {
+		b.addSignalMoves(s)
+	}
 }
 
 func (b *batch) newChild(kind moveKind, levels int) *story {
@@ -119,6 +122,8 @@ func (r mover) make(ctx context.Context, m move) error {
 		return r.turnPages(ctx, m)
 	case nap:
 		return r.record(nap, m.Name, func() (string, error) { return "", worker.Sleep(ctx, m.Name, m.Takes) })
+	case receive, closeInbox, onAbort, timedCall, largeSteps:
+		return r.makeSignalMove(ctx, m)
 	case tryStep:
 		return r.try(ctx, m)
 	case stepBesideNap:

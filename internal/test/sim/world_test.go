@@ -134,6 +134,9 @@ func (w *world) load() {
 	if w.plan.has(questions) {
 		w.processes.Go(w.answerQuestions)
 	}
+	if w.plan.has(signals) {
+		actors.Go(func() { w.sendSignals(ctx) })
+	}
 	if w.plan.has(floods) {
 		actors.Go(func() { w.flood(ctx) })
 	}

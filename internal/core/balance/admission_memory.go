@@ -58,9 +58,23 @@ func (ad *admission) usesLittle(t *task.Task, f *function, need int) bool {
 // hasRoomForNames reports whether the ledger of e may grow. Runs must go on to free their memory, so they
 // may use more of the headroom than a backlog, and small ones all of it; see admitMemory.
 func (ad *admission) hasRoomForNames(e *entry, names int) bool {
-	m, most := ad.core.Memory(), ad.core.opt.MaxMemory
-	over := m.total() - m.Attempts + ad.core.outside.Bytes - ad.core.outside.Reserved + names*ledger.NameBytes - most
+	most, over := ad.core.opt.MaxMemory, ad.beyondLimit(names*ledger.NameBytes)
 	return most == 0 || over <= most/12 || over <= most/8 && e.task.Run().Names+names < smallRun
+}
+
+// hasRoomForSignal reports whether the inbox of e may grow. A signal that lets its run go on counts like a step.
+// Those that pile up leave the headroom to the handlers that must take them.
+func (ad *admission) hasRoomForSignal(e *entry) bool {
+	if e.task.Run().Inbox.Unread == 0 {
+		return ad.hasRoomForNames(e, 1)
+	}
+	return ad.core.opt.MaxMemory == 0 || ad.beyondLimit(ledger.SignalBytes) <= 0
+}
+
+// beyondLimit returns by how much so many more bytes would exceed the memory, once all is freed that can be.
+func (ad *admission) beyondLimit(bytes int) int {
+	m := ad.core.Memory()
+	return m.total() - m.Attempts + ad.core.outside.Bytes - ad.core.outside.Reserved + bytes - ad.core.opt.MaxMemory
 }
 
 // overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a

@@ -71,7 +71,7 @@ func (in Inbox) admit(signal *task.Signal) error {
 		return task.StepErrorf(reason.InboxFull, "with this signal, the task's steps, results and signals have %d "+
 			"bytes; signals are accepted up to %d: send a reference, or let its handler continue in a new task",
 			run.SavedBytes()+signal.Bytes(), limit)
-	case !s.admission.hasRoomForNames(e, 1):
+	case !s.admission.hasRoomForSignal(e):
 		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
 	if quota, over := s.Quotas.NotesExceed(e.task.Owner, signal.Bytes()); over {

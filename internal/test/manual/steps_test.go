@@ -16,7 +16,7 @@ func TestStepsGuide_EachHandler_IsThatOfItsExample(t *testing.T) {
 		}
 		return string(text)
 	}
-	quoted := regexp.MustCompile("(?s)```python\n(.*?)```.*?(sdk/python/examples/steps/\\w+\\.py)").FindAllStringSubmatch(read("docs/guides/steps.md"), -1)
+	quoted := regexp.MustCompile("(?s)```python\n(.*?)```.*?(sdk/python/examples/steps/\\w+\\.py)").FindAllStringSubmatch(read("docs/guides/steps.md")+read("docs/guides/signals.md"), -1)
 	if len(quoted) == 0 {
 		t.Error("the guide quotes no example")
 	}

@@ -56,6 +56,7 @@ var things = []thing{
 	{"dependencies", (*balancer).dependencies, "--memory"},
 	{"steps", (*balancer).steps, "--memory"},
 	{"children", (*balancer).children, "--memory"},
+	{"signals", (*balancer).signals, "--memory"},
 	{"metadata", (*balancer).metadata, ""},
 	{"stacks", (*balancer).stacks, ""},
 }

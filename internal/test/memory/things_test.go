@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
@@ -281,3 +282,20 @@ func (b *balancer) runs(steps, children int) error {
 
 func (b *balancer) steps() error    { return b.runs(500, 0) }
 func (b *balancer) children() error { return b.runs(0, 100) }
+
+// signals fills the inboxes of tasks that stay in memory.
+func (b *balancer) signals() error {
+	b.must(b.enqueue(&pb.EnqueueTask{Function: "root", TaskId: "root"}))
+	senders, ctx := errgroup.WithContext(b.ctx)
+	for sender := range 200 {
+		id := fmt.Sprint("run", sender)
+		b.must(b.enqueue(&pb.EnqueueTask{Function: "f", TaskId: id, After: &pb.After{TaskIds: []string{"root"}}}))
+		senders.Go(func() error {
+			return repeat(2000, func(i int) error {
+				_, err := b.tasks.SendSignal(ctx, &pb.SendSignalRequest{TaskId: id, Name: name(i), SignalId: name(i)})
+				return err
+			})
+		})
+	}
+	return senders.Wait()
+}

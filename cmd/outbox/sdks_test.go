@@ -56,11 +56,11 @@ func TestDrivers_StatementsOfTheGuide_InstallAndEnqueue(t *testing.T) {
 		t.Errorf("the programs lack one of the guide's statements: %q", statements)
 	}
 	for _, p := range []struct {
-		sdk, need, probe, program, ids string
-		interpreter                    []string
+		sdk, need, probe, program, ids, signalled string
+		interpreter                               []string
 	}{
-		{"python", "psycopg", "import grpc, psycopg, psycopg2, asyncpg, sqlalchemy", python, "SQLAlchemy psycopg psycopg2 asyncpg codec", []string{"/usr/bin/python3", "-c"}},
-		{"typescript", "node", `import "knex"; import "@reparto/sdk"`, node, "Knex postgres.js node-postgres", []string{"node", "--input-type=module", "-e"}},
+		{"python", "psycopg", "import grpc, psycopg, psycopg2, asyncpg, sqlalchemy", python, "SQLAlchemy psycopg psycopg2 asyncpg codec", "asyncpg", []string{"/usr/bin/python3", "-c"}},
+		{"typescript", "node", `import "knex"; import "@reparto/sdk"`, node, "Knex postgres.js node-postgres", "node-postgres", []string{"node", "--input-type=module", "-e"}},
 	} {
 		t.Run(p.sdk, func(t *testing.T) {
 			interpret := func(args ...string) (string, error) {
@@ -82,6 +82,8 @@ func TestDrivers_StatementsOfTheGuide_InstallAndEnqueue(t *testing.T) {
 			}
 			s.relay()
 			s.leaves("")
+			s.leavesSignals("")
+			s.wantInbox(p.signalled, "paid")
 			for id := range strings.FieldsSeq(p.ids) {
 				if got := s.task(id); string(got.Payload) != "\x00\xff" || got.Key != "café" {
 					t.Errorf("%+v", got)

@@ -1,6 +1,6 @@
 // Runs the migration of the second argument and enqueues with each driver, in the database of the first.
-import { outboxRow, outboxSql } from "@reparto/sdk";
-import { FakeClient, takeOutboxSql } from "@reparto/sdk/testing";
+import { outboxRow, outboxSignal, outboxSql } from "@reparto/sdk";
+import { FakeClient, takeOutboxSignalsSql, takeOutboxSql } from "@reparto/sdk/testing";
 import knex from "knex";
 import pg from "pg";
 import postgres from "postgres";
@@ -28,10 +28,13 @@ const db = new pg.Client(url);
 await db.connect();
 const row = rowOf("node-postgres");
 await db.query(outboxSql, row.args);
+await db.query(outboxSql, outboxSignal(row.id, "año", "paid").args);
 
 const fake = new FakeClient();
 await db.query("BEGIN");
 await fake.relay((await db.query(takeOutboxSql)).rows);
+await fake.relay((await db.query(takeOutboxSignalsSql)).rows);
+if ((await fake.get(row.id)).unreadSignals !== 1) throw new Error("the fake lacks the signal");
 await db.end();
 process.stdout.write(fake.recorded.map((task) => task.id).join(" "));
 fake.close();

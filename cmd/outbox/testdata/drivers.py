@@ -11,7 +11,7 @@ from sqlalchemy import create_engine, text
 from sqlalchemy.orm import Session
 
 import reparto
-from reparto.testing import TAKE_OUTBOX_SQL, FakeSyncClient
+from reparto.testing import TAKE_OUTBOX_SIGNALS_SQL, TAKE_OUTBOX_SQL, FakeSyncClient
 
 url = sys.argv[1].replace("postgres:", "postgresql:")
 fake = FakeSyncClient()
@@ -42,10 +42,15 @@ async def with_asyncpg() -> None:
     row = row_of("asyncpg")
     await db.execute(reparto.OUTBOX_SQL_NUMBERED, *row.args)
     await db.execute("SELECT reparto_outbox.enqueue_bytes($1, $2, $3)", *row_of("codec").args)
+    signal = reparto.outbox_signal("asyncpg", "año", "paid")
+    await db.execute(reparto.OUTBOX_SQL_NUMBERED, *signal.args)
     await db.execute("BEGIN")
     fake.relay(await db.fetch(TAKE_OUTBOX_SQL))
+    fake.relay(await db.fetch(TAKE_OUTBOX_SIGNALS_SQL))
     await db.close()
 
 
 asyncio.run(with_asyncpg())
+if fake.get("asyncpg").unread_signals != 1:
+    sys.exit("the fake lacks the signal")
 sys.stdout.write(" ".join(task.id for task in fake.tasks))

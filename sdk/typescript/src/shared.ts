@@ -41,6 +41,7 @@ export {
   outboxChain,
   outboxMapJoin,
   outboxRow,
+  outboxSignal,
   outboxSql,
   type OutboxGraphOptions,
   type OutboxRow,

@@ -22,7 +22,7 @@ import { callsOf } from "./worker/steps/calls.js";
 import { Suspended } from "./worker/steps/errors.js";
 
 export { FakeClient, type FakeClientOptions } from "./fake/fake-client.js";
-export { takeOutboxSql, type RelayedRow } from "./fake/outbox.js";
+export { takeOutboxSignalsSql, takeOutboxSql, type RelayedRow } from "./fake/outbox.js";
 export type { RecordedTask } from "./fake/recorded.js";
 
 const START_MS = 60_000;

@@ -1,7 +1,7 @@
 // cmd/outbox tests the rows with PostgreSQL and its drivers.
 
 import { expect, test } from "vitest";
-import { outboxChain, outboxMapJoin, outboxRow } from "../src/index.js";
+import { outboxChain, outboxMapJoin, outboxRow, outboxSignal } from "../src/index.js";
 import { FakeClient } from "../src/testing.js";
 
 test("waitForArrival ends with the task, its timeout, its signal or its client", async () => {
@@ -28,5 +28,17 @@ test("the fake runs relayed rows", async () => {
   await client.relay([outboxRow("f", "", { id: "late", expiresAt: new Date("2020-01-01") })]);
   expect((await client.waitAll(["chain", "join"])).map((result) => result.text())).toEqual(["a+0+0", "+2"]);
   await expect(client.wait("late")).rejects.toMatchObject({ reason: "TASK_EXPIRED" });
+  client.close();
+});
+
+test("the fake sends a relayed signal once", async () => {
+  const client = new FakeClient();
+  const row = outboxSignal("a", "message", "paid");
+  await client.relay([outboxRow("f", "", { id: "a" }), row, row.args]);
+  expect((await client.get("a")).unreadSignals).toBe(1);
+  await expect(client.relay([outboxSignal("b", "message")])).rejects.toMatchObject({
+    reason: "TASK_NOT_FOUND",
+  });
+  expect(() => outboxSignal("a", "message", new Uint8Array((3 << 20) + 1))).toThrow("3 MiB");
   client.close();
 });

@@ -1,6 +1,9 @@
 import { toJsonString } from "@bufbuild/protobuf";
-import type { Data, TypedFunction } from "../content.js";
+import { v7 as newId } from "uuid";
+import { string } from "../check.js";
+import { encode, type Data, type TypedFunction } from "../content.js";
 import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
+import { onlyNames } from "../names.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { enqueueTask, payloadOf } from "./convert.js";
 import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
@@ -8,6 +11,7 @@ import { checkNames } from "./names.js";
 import type { EnqueueOptions } from "./options.js";
 
 const MAX_PAYLOAD = 3 << 20;
+const checkSignalNames = onlyNames<{ id?: string }>("outboxSignal", { id: true });
 
 /** Enqueues a task inside a transaction of your own PostgreSQL. Its arguments are `OutboxRow.args`. */
 export const outboxSql = "SELECT reparto_outbox.enqueue_bytes($1, $2, $3)";
@@ -68,13 +72,40 @@ export function outboxMapJoin<Read = Data, JoinRead = Data, In = Read, JoinIn = 
   return mapJoin(each, items, join, options.id).map((node) => rowOf(node, tracingOf(tracing)));
 }
 
-function rowOf({ task, payload }: Graph[number], tracing: Tracing | undefined): OutboxRow {
-  if (tracing) task.metadata = tracing.inject(task.metadata);
+/**
+ * Encodes a signal that is sent if your transaction commits, and only then. The arguments are those of `send`.
+ * It arrives after the tasks and signals with this task ID that are in the outbox before it.
+ *
+ * ```ts
+ * await tx.query(outboxSql, outboxSignal("order-7", "paid", json(receipt)).args);
+ * ```
+ */
+export function outboxSignal(
+  taskId: string,
+  name: string,
+  value: Data = "",
+  options: { id?: string } = {},
+): OutboxRow {
+  checkSignalNames(options);
+  const fields = {
+    task_id: string("taskId", taskId),
+    signal: string("name", name),
+    signal_id: string("id", options.id ?? "") || newId(),
+  };
+  return { id: taskId, args: ["signal", bytesOf(encode("payload", value)), JSON.stringify(fields)] };
+}
+
+function bytesOf(payload: Uint8Array | Blob): Uint8Array {
   if (payload instanceof Blob)
     throw new TypeError("invalid payload: a Blob can't be read here: pass its bytes");
   if (payload.length > MAX_PAYLOAD)
     throw new RangeError("the payload exceeds 3 MiB: store it in your own table, and pass its key");
+  return payload;
+}
+
+function rowOf({ task, payload }: Graph[number], tracing: Tracing | undefined): OutboxRow {
+  if (tracing) task.metadata = tracing.inject(task.metadata);
   const rest = { ...task, function: "", freshId: false };
   const encoded = toJsonString(EnqueueTaskSchema, rest, { useProtoFieldName: true });
-  return { id: task.taskId, args: [task.function, payload, encoded] };
+  return { id: task.taskId, args: [task.function, bytesOf(payload), encoded] };
 }

@@ -25,7 +25,7 @@ import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
 import { serveLimits } from "./limit-service.js";
-import { taskOf, type RelayedRow } from "./outbox.js";
+import { readRows, type RelayedRow } from "./outbox.js";
 import { RecordedTask } from "./recorded.js";
 import { refusal } from "./refusals.js";
 import { ScheduleCalls } from "./schedule-service.js";
@@ -148,15 +148,17 @@ export class FakeClient extends Client {
   }
 
   /**
-   * Enqueues the rows of an outbox, as its relay would, and rejects like `enqueueAll`. The query may run in a
-   * transaction which the test rolls back. Without a database, pass the results of `outboxRow`.
+   * Passes on the rows of an outbox, as its relay would, and rejects like `enqueueAll` and `send`. The query may
+   * run in a transaction which the test rolls back. Without a database, pass the results of `outboxRow`.
    *
    * ```ts
    * await client.relay((await db.query(takeOutboxSql)).rows);
    * ```
    */
   async relay(rows: Iterable<RelayedRow>): Promise<void> {
-    await this.#relay.all(Array.from(rows, taskOf), undefined);
+    const { tasks, signals } = readRows(rows);
+    await this.#relay.all(tasks, undefined);
+    for (const { taskId, name, value, id } of signals) await this.send(taskId, name, value, { id });
   }
 
   /** Resolves when no handler runs, and none is about to. It rejects only for what `checkReplay` has found. */

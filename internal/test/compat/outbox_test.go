@@ -66,6 +66,9 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 		if version >= 3 {
 			must(conn.Exec(t.Context(), `SELECT reparto_outbox.enqueue('approve', '', '{"task_id":"ask","manual":true}')`))(t)
 		}
+		if version >= 4 {
+			must(conn.Exec(t.Context(), `SELECT reparto_outbox.send_bytes('timed', 'año', '\x00ff', 'first')`))(t)
+		}
 		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
 		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
 		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))
@@ -104,7 +107,7 @@ func TestOutbox_SignalsBesideAnEarlierRelay_StayUntouched(t *testing.T) {
 	earlier, url := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t)
 	conn := installOutbox(t, today(t), url)
 	must(conn.Exec(t.Context(), outboxRows+`SELECT reparto_outbox.send('timed', 'message', 'kept')`))(t)
-	if got := relayAll(t, earlier, url, conn).tasks.GetTasks(); len(got) != 4 {
+	if got := relayTasks(t, earlier, url, conn).contents().tasks.GetTasks(); len(got) != 4 {
 		t.Errorf("the tasks are %v; want 4", got)
 	}
 	if p := earlier.start(t, "outbox", "discard", "--all", "--from", url); p.Exit() != 0 {
@@ -127,8 +130,8 @@ func installOutbox(t *testing.T, by programs, url string) *pgx.Conn {
 	return conn
 }
 
-// relayAll returns the tasks of an outbox, without the times that depend on when they were relayed.
-func relayAll(t *testing.T, by programs, url string, conn *pgx.Conn) contents {
+// relayTasks starts a relay, and returns its balancer once that has the tasks.
+func relayTasks(t *testing.T, by programs, url string, conn *pgx.Conn) *balancer {
 	t.Helper()
 	b := by.startBalancer(t, anyPort, "--http", "", "--store", "memory:", "--max-ttl", lifetime.String())
 	by.start(t, "outbox", "--from", url, "--balancer", b.address)
@@ -136,8 +139,23 @@ func relayAll(t *testing.T, by programs, url string, conn *pgx.Conn) contents {
 		check(t, conn.QueryRow(t.Context(), "SELECT count(*) = 1 AND count(refusal) = 1 FROM reparto_outbox.task").Scan(&done))
 		return done
 	})
+	return b
+}
+
+// relayAll returns the tasks of an outbox, without the times that depend on when they were relayed.
+func relayAll(t *testing.T, by programs, url string, conn *pgx.Conn) contents {
+	t.Helper()
+	b := relayTasks(t, by, url, conn)
+	var hasSignals bool
+	check(t, conn.QueryRow(t.Context(), "SELECT to_regclass('reparto_outbox.signal') IS NOT NULL").Scan(&hasSignals))
+	testkit.Eventually(t, "no signal is left", func() bool {
+		return !hasSignals || must(conn.Exec(t.Context(), "SELECT FROM reparto_outbox.signal"))(t).RowsAffected() == 0
+	})
 	c := b.contents()
 	for _, task := range c.tasks.Tasks {
+		for _, signal := range task.GetSignals() {
+			signal.SendTime = nil
+		}
 		task.EnqueueTime, task.ExpireTime = nil, nil
 		if task.Waiting != nil {
 			task.RunAt = nil

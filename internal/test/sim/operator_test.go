@@ -135,6 +135,9 @@ func (h *history) choose(kind actionKind, d dice) *story {
 	prefer(80, func(s *story) bool { return runs(s) && !h.calm(s.attempts[len(s.attempts)-1].span, anyFault) })
 	prefer(30, runs)
 	prefer(50, func(s *story) bool { return len(h.actions) > 0 && h.actions[len(h.actions)-1].batch == s.batch })
+	if slices.Contains(retries, kind) && slices.ContainsFunc(fit, (*story).takesSignals) {
+		prefer(80, (*story).takesSignals)
+	}
 	if len(fit) == 0 {
 		return nil
 	}
@@ -173,8 +176,11 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 	case cancelOne:
 		info, a.err = c.CancelTask(ctx, s.id)
 	case retryOne, repair:
-		info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
-		if reasonOf(a.err) == string(reason.CleanUpBegun) && kind == retryOne {
+		fromName := kind == retryOne && s.takesSignals() && d.chance(50)
+		if !fromName {
+			info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
+		}
+		if fromName || kind == retryOne && reasonOf(a.err) == string(reason.CleanUpBegun) {
 			info, a.err = w.retryFromAName(ctx, s, d)
 		}
 	case deleteOne:

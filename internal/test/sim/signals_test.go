@@ -192,7 +192,7 @@ func (w *world) readInbox(s *story) bool {
 	return err == nil || reasonOf(err) == string(reason.TaskNotFound)
 }
 
-// retryFromAName is for a run whose plain retry was refused, since it has clean-ups.
+// retryFromAName retries a run from any of its steps.
 func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.TaskInfo, error) {
 	info, err := w.operator.Get(ctx, s.id, client.WithSteps())
 	if err != nil || len(info.Steps) == 0 {

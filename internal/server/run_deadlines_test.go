@@ -114,3 +114,18 @@ func TestRun_CallerSentNoTrace_ContinuesThatOfItsFirstAttempt(t *testing.T) {
 		h.want(h.w.Task.Metadata, "map[traceparent:"+first+"]")
 	})
 }
+
+func TestChild_SucceededWhileItsParentWasFailed_IsReadyAtItsStart(t *testing.T) {
+	inSimulation(t, Options{}, func(s *outputScene) {
+		h := &handler{outputScene: s}
+		child := childOf("c", 1)
+		child.Detach = true
+		id := h.start(child)
+		h.fail("")
+		h.holder.work(returnsBytes, 1)
+		h.awaitEnd(id)
+		h.want(h.retry(""), "<nil>")
+		h.resume()
+		h.want(h.must(&pb.Save{Children: []*pb.Child{child}, Wait: &pb.Suspend{Children: []string{"c"}}}).Ready, "true")
+	})
+}

@@ -104,6 +104,7 @@ type WorkerServiceClient interface {
 	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
 	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
 	// NAME~retry/1. If that would be too long, NAME is replaced by the first 32 hex digits of its SHA-256.
+	// Inside a step, which a replay skips, an SDK may put the step's name and a slash before NAME.
 	//
 	// SIGNALS. With the feature `signals` in `ack`, a handler can take what TaskService.SendSignal has put into
 	// the task's inbox. The balancer chooses the signal, so each is taken once, in the order of arrival.
@@ -323,6 +324,7 @@ type WorkerServiceServer interface {
 	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
 	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
 	// NAME~retry/1. If that would be too long, NAME is replaced by the first 32 hex digits of its SHA-256.
+	// Inside a step, which a replay skips, an SDK may put the step's name and a slash before NAME.
 	//
 	// SIGNALS. With the feature `signals` in `ack`, a handler can take what TaskService.SendSignal has put into
 	// the task's inbox. The balancer chooses the signal, so each is taken once, in the order of arrival.

@@ -85,6 +85,7 @@ func (r *runs) nameChildren(h *handlerSaves, l *launch) {
 		return
 	}
 	v.SetTrace(l.parent.Trace)
+	var succeeded []int
 	for _, c := range l.children {
 		if c.Err != nil {
 			continue
@@ -92,6 +93,9 @@ func (r *runs) nameChildren(h *handlerSaves, l *launch) {
 		name := task.Step{Name: c.Name, Kind: c.kind(), Value: []byte(c.Task.ID), Digest: c.Digest}
 		if child, open := v.AddChild(name); open {
 			r.d.waits.AwaitChild(relative(h.ref, &l.parent), child.Index, child.TaskID)
+			if c.State == task.Succeeded {
+				succeeded = append(succeeded, child.Index)
+			}
 		}
 	}
 	for _, x := range saves {
@@ -102,7 +106,7 @@ func (r *runs) nameChildren(h *handlerSaves, l *launch) {
 			x.answer.Children[i] = x.Children[i].Enqueuing
 			x.answer.Children[i].Task = task.Task{ID: x.Children[i].Task.ID}
 		}
-		x.Children = nil
+		x.Children, x.succeeded = nil, slices.Clone(succeeded)
 		h.beginWait(v, x)
 	}
 }

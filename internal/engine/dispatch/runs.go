@@ -43,11 +43,19 @@ type handlerSaves struct {
 // saving is a Save on its way.
 type saving struct {
 	Save
-	answer Saved
-	memory account.Holding
-	wait   *balance.HandlerWait // nil once it is decided
-	page   *ledger.Page         // what the answer has of the task's saves; nil: nothing
-	mark   uint64               // see balance.Saver.Position
+	answer    Saved
+	memory    account.Holding
+	wait      *balance.HandlerWait // nil once it is decided
+	succeeded []int                // see awaitsCopies
+	page      *ledger.Page         // what the answer has of the task's saves; nil: nothing
+	mark      uint64               // see balance.Saver.Position
+}
+
+// awaitsCopies reports whether the save has started a child that had succeeded before, as after a retry, and the
+// parent lacks that outcome yet. The handler must not go on meanwhile, or a timeout could beat that child.
+func (x *saving) awaitsCopies(v balance.Saver) bool {
+	x.succeeded = slices.DeleteFunc(x.succeeded, v.Resolved)
+	return len(x.succeeded) > 0
 }
 
 // holdCheck is how often a held wait checks whether its slot is needed.
@@ -209,7 +217,7 @@ func (r *runs) advance(h *handlerSaves) {
 	}
 	h.applied = slices.DeleteFunc(h.applied, func(x *saving) bool {
 		switch {
-		case x.wait != nil || !v.Written(x.mark) || x.page != nil && h.reading != nil:
+		case x.wait != nil || x.awaitsCopies(v) || !v.Written(x.mark) || x.page != nil && h.reading != nil:
 			return false
 		case x.page != nil:
 			r.readPage(h, x)
@@ -269,7 +277,7 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 	for _, x := range h.applied {
 		switch {
-		case x.wait == nil:
+		case x.wait == nil || x.awaitsCopies(v):
 		case v.Over(x.wait):
 			if ended := v.Deliver(x.wait); len(ended) > 0 {
 				x.page = h.plan(v, ledger.Select(ended...))
@@ -284,7 +292,9 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 	}
 	if h.suspending {
 		for _, x := range h.applied {
-			x.wait = nil
+			if len(x.succeeded) == 0 {
+				x.wait = nil
+			}
 		}
 	}
 	return again

@@ -30,7 +30,7 @@ func traceStep[T any](ctx context.Context, name string, f func(context.Context) 
 	if t == nil {
 		return f(ctx)
 	}
-	ctx, span := t.tracer.Start(ctx, "step "+name, trace.WithAttributes(attribute.String("reparto.step", name)))
+	ctx, span := t.tracer.Start(ctx, "step", trace.WithAttributes(attribute.String("reparto.step", name)))
 	why := reasonPanic // unless f returns
 	defer func() {
 		if why != "" {

@@ -113,3 +113,22 @@ func TestRetry_FromAName_RepeatsWhatFollowed(t *testing.T) {
 		h.want(len(h.resume().Inputs[1].Result), "3")
 	})
 }
+
+func TestRetry_FromAWaitThatHasTimedOut_WaitsAgain(t *testing.T) {
+	inSimulation(t, Options{}, func(s *outputScene) {
+		h := &handler{outputScene: s}
+		for _, name := range []string{"earlier", "m"} {
+			h.suspend(forMessage, sleepFor(name+"~timeout", time.Second))
+			h.resume()
+			h.step("beside "+name, nil)
+			h.receive(&pb.Receive{Name: name, Signal: "message", OrNone: true})
+		}
+		h.fail("m")
+		h.want(h.retry("m"), "<nil>")
+		h.want(len(h.resume().Steps), "4")
+		h.want(h.must(&pb.Save{Wait: sleepFor("earlier~timeout", time.Second)}).Ready, "true")
+		h.want(h.must(&pb.Save{Wait: sleepFor("m~timeout", time.Second)}).Ready, "false")
+		h.suspend(sleepFor("m~timeout", time.Second))
+		h.want(len(h.resume().Steps), "5")
+	})
+}

@@ -64,10 +64,20 @@ func TestWait_TaskExpiresFirst_WarnsAtOnce(t *testing.T) {
 	})
 }
 
+// callAfterASecond returns a handler that calls a function, unless it is itself a child.
+func callAfterASecond(function string) worker.Handler {
+	return func(ctx context.Context, t worker.Task) ([]byte, error) {
+		if time.Sleep(time.Second); len(t.Payload) > 0 {
+			return nil, nil
+		}
+		return worker.Call(ctx, "c", worker.ChildTask{Function: function, Payload: []byte("child")})
+	}
+}
+
 func TestChild_KeyHasAFirstTask_ParentWaitsWithoutFailing(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		b := at.balancer("a", Options{})
-		for _, function := range []string{"export", "again"} {
+		for _, function := range []string{"export", "again", "left", "right"} {
 			limits := &pb.FunctionLimits{OnLimit: pb.OnLimit_ON_LIMIT_KEEP_FIRST}
 			req := &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}
 			if _, err := pb.NewAdminServiceClient(b.conn).SetFunctionLimits(t.Context(), req); err != nil {
@@ -86,8 +96,9 @@ func TestChild_KeyHasAFirstTask_ParentWaitsWithoutFailing(t *testing.T) {
 				_, err := worker.Start(ctx, "c", worker.ChildTask{Function: "again", Detach: true})
 				return nil, err
 			},
-		}, 4)
-		for _, function := range []string{"export", "f", "again"} {
+			"left": callAfterASecond("right"), "right": callAfterASecond("left"),
+		}, 8)
+		for _, function := range []string{"export", "f", "again", "left", "right"} {
 			task := client.DurableTask{ID: function, Function: function, Key: "acme", MaxAttempts: 1}
 			if _, err := b.Enqueue(t.Context(), task); err != nil {
 				t.Fatal(err)
@@ -96,6 +107,9 @@ func TestChild_KeyHasAFirstTask_ParentWaitsWithoutFailing(t *testing.T) {
 		h := &handler{outputScene: &outputScene{T: t, door: b}}
 		h.want(h.awaitEnd("again").Failure.GetReason(), "KEY_IN_USE") // it is the first itself
 		time.Sleep(20 * time.Second)
+		// Each waits for the other's key. One gives up, so that the other can go on.
+		reasons := h.awaitEnd("left").Failure.GetReason() + h.awaitEnd("right").Failure.GetReason()
+		h.want(strings.Contains(reasons, "KEY_IN_USE"), "true")
 		parent := h.awaitEnd("f")
 		h.want([]any{string(parent.Result), parent.FailedAttempts}, "[exported 0]")
 	})

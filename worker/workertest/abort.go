@@ -89,10 +89,17 @@ func (r *Run) RetryFrom(name string) error {
 	if from < 0 && (name == "" || name != l.failedStep) {
 		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "the task has no such name"}
 	}
-	removed := map[string]bool{}
+	removed := map[string]bool{name: true}
 	for i, other := range l.names {
 		c := l.children[other]
 		removed[other] = from >= 0 && i >= from || c != nil && c.cleanUp
+	}
+	for sleep := range l.sleeps {
+		for other := range removed {
+			if removed[other] && steps.IsTimeoutOf(sleep, other) {
+				removed[sleep] = true
+			}
+		}
 	}
 	l.remove(removed)
 	l.finished, l.cleanedUp = false, false

@@ -26,6 +26,13 @@ func LacksRoom(err error) bool {
 // NoteNoRoom records that the running attempt was refused a child or a step for lack of room.
 func (v Saver) NoteNoRoom() { v.e.current.ensureExtra().noRoom = true }
 
+// NoteKeyHolder sets task.Run.KeyHolder, which is written with the end of the attempt.
+func (v Saver) NoteKeyHolder(id string) {
+	run := v.e.task.Run()
+	run.KeyHolder = id
+	v.e.task.SetRun(run)
+}
+
 // endsForLackOfRoom reports whether an attempt fails with the refusal that NoteNoRoom has recorded.
 func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
 	return a.extra != nil && a.extra.noRoom && f != nil && f.Retry && backsOff(f)

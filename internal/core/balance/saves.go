@@ -128,6 +128,7 @@ func (v Saver) setSavedRun(run task.Run) {
 	e := v.e
 	first := !e.task.HasSaves
 	e.task.HasSaves = true
+	run.KeyHolder = ""
 	run.FirstSave = cmp.Or(run.FirstSave, int(e.attempt))
 	v.s.setRun(e, run)
 	v.s.tasks.recharge(e)

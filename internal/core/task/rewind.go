@@ -1,6 +1,7 @@
 package task
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -47,9 +48,14 @@ func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
 	w := &Rewind{Run: r.Run(), Saves: &Saves{
 		Steps: slices.Clone(saves.Steps[:keep]), Signals: saves.Signals, Outcomes: map[int]Input{},
 	}}
+	forgotten := forgottenNames{}
+	forgotten.add(name)
+	for _, step := range saves.Steps[keep:] {
+		forgotten.add(step.Name)
+	}
 	for i := range saves.Steps {
 		if i < keep {
-			w.keep(saves, i)
+			w.keep(saves, i, forgotten)
 		} else {
 			w.forget(saves, i)
 		}
@@ -89,12 +95,13 @@ func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
 		"give one of its %d names, of which the last are %s", name, len(saves.Steps), strings.Join(last, ", "))
 }
 
-func (w *Rewind) keep(saves *Saves, index int) {
+func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {
 	if in, ended := saves.Outcomes[index]; ended {
 		w.Saves.Outcomes[index] = in
 	}
 	switch step := &w.Saves.Steps[index]; {
-	case step.Kind == CleanUp: // it has run, and the next end needs another
+	case step.Kind == CleanUp, // it has run, and the next end needs another
+		step.Kind == Sleep && forgotten.hasTimeout(step.Name):
 		step.Restart = true
 		w.Notes = append(w.Notes, step.Note(index))
 	case int(step.Seen) > len(w.Saves.Steps):
@@ -114,4 +121,22 @@ func (w *Rewind) forget(saves *Saves, index int) {
 		w.Run.Bytes -= OutcomeBytes(in.TaskID, in.LeastBytes())
 		w.Notes = append(w.Notes, Note{Name: OutcomeNote(index)})
 	}
+}
+
+// forgottenNames is the set of names that a Rewind removes. The sleep of a wait's timeout is saved before the name of
+// that wait, and must begin anew with it; see TIMEOUTS in worker.proto.
+type forgottenNames map[string]bool
+
+// add adds a name, and what stands for it in a timeout whose name would be too long.
+func (f forgottenNames) add(name string) {
+	f[name] = true
+	f[hashDigits([]byte(name), 32)] = true
+}
+
+var timeoutName = regexp.MustCompile(`^(.+)~timeout(/\d+)?$`)
+
+// hasTimeout reports whether a sleep is the timeout of one of the names.
+func (f forgottenNames) hasTimeout(sleep string) bool {
+	m := timeoutName.FindStringSubmatch(sleep)
+	return m != nil && f[m[1]]
 }

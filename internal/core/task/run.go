@@ -34,6 +34,8 @@ type Run struct {
 	Rewinds int32
 	// TakesPages says that the worker that saved last knows pages, so the task may become Task.Paged.
 	TakesPages bool
+	// KeyHolder is the task for which keep-first has refused a child, if the handler has saved nothing since.
+	KeyHolder string
 	// Traceparent continues the trace of a run whose caller sent none; see Task.TracedMetadata.
 	Traceparent string
 }
@@ -117,7 +119,7 @@ func (t *Task) ParentID() string {
 }
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
-const runOverhead = 368
+const runOverhead = 384
 
 // TraceOf returns the trace context among metadata. The result is not nil.
 func TraceOf(metadata map[string]string) map[string]string {

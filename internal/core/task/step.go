@@ -62,7 +62,8 @@ func (k StepKind) HasUserValue() bool { return k == PlainStep || k == Checkpoint
 type Step struct {
 	Name string
 	Kind StepKind
-	// Restart hides a child from the handler, so that it starts it again. That retries the child.
+	// Restart hides a name from the handler, so that it makes that call again. That retries a child, makes a new
+	// clean-up, or begins a sleep anew.
 	Restart bool
 	// Attempt and Number identify the request that has saved it.
 	Attempt int32

@@ -178,11 +178,15 @@ func (l *launch) store(ctx context.Context, children []*Child) {
 		batch[i] = c.Enqueuing
 	}
 	l.d.allTasks().Enqueue(ctx, batch)
+	refusals := map[string]error{} // by the first task of a key, which many siblings may share
 	for i, c := range children {
 		b := &batch[i]
 		c.Existed, c.State, c.RunAt, c.Err = b.Existed && b.Err == nil, b.State, b.RunAt, b.Err
 		if first := b.First(); first != nil {
-			c.Err = l.keyInUse(ctx, first)
+			if refusals[first.TaskID] == nil {
+				refusals[first.TaskID] = l.keyInUse(ctx, first)
+			}
+			c.Err = refusals[first.TaskID]
 		}
 	}
 }
@@ -192,13 +196,14 @@ type KeyBusyError struct{ *KeyInUseError }
 
 func (e *KeyBusyError) Unwrap() error { return e.KeyInUseError }
 
-// keyInUse returns the refusal of a child under keep-first. Time can't change that if the first task waits for
-// the parent.
+// keyInUse returns the refusal of a child under keep-first. Time can't change that if the first task is the parent,
+// or waits for it.
 func (l *launch) keyInUse(ctx context.Context, first *KeyInUseError) error {
-	if err := l.readAncestors(ctx); err != nil {
+	cycle, err := l.d.waits.Awaits(ctx, first.TaskID, l.parent.ID)
+	switch {
+	case err != nil && !isDamage(err):
 		return err
-	}
-	if slices.ContainsFunc(l.ancestors, func(a ancestor) bool { return a.id == first.TaskID }) {
+	case cycle:
 		return first
 	}
 	return &KeyBusyError{first}

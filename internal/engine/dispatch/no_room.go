@@ -30,7 +30,8 @@ func (r *runs) answer(ses *session, saved Saved) {
 		return
 	}
 	v.NoteNoRoom()
-	if isKeyBusy(refusal) { // that is what the limit is for
+	if busy, is := errors.AsType[*KeyBusyError](refusal); is { // no stall: that is what the limit is for
+		v.NoteKeyHolder(busy.TaskID)
 		return
 	}
 	r.d.stalls.Fail(stall.Stall{

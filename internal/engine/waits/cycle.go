@@ -193,3 +193,36 @@ func (t *Tracker) giveUp(s subscriber, d *dependency) {
 		t.holder.Resolve([]Resolution{{Key: s.waiter.Key, Role: s.waiter.role, Index: s.index, Ending: end(d.id)}})
 	}
 }
+
+// Awaits reports whether a task can't end before another one has, as far as their present waits show. These
+// include the wait of a run for the first task of a key; see task.Run.KeyHolder.
+func (t *Tracker) Awaits(ctx context.Context, id, other string) (bool, error) {
+	reached, next := map[string]bool{id: true}, []string{id}
+	for len(next) > 0 && !reached[other] {
+		part := next[:min(len(next), readStep)]
+		next = next[len(part):]
+		seen, err := t.holder.Look(ctx, part)
+		if err != nil {
+			return false, err
+		}
+		for i, s := range seen {
+			awaited, err := t.awaitedBy(ctx, part[i], s)
+			if err != nil {
+				return false, err
+			}
+			for _, id := range append(awaited, s.keyHolder()) {
+				if id != "" && !reached[id] {
+					reached[id], next = true, append(next, id)
+				}
+			}
+		}
+	}
+	return reached[other], nil
+}
+
+func (s *Sighting) keyHolder() string {
+	if s.Stored != nil && !s.Stored.State.Terminal() {
+		return s.Stored.Run().KeyHolder
+	}
+	return s.Run.KeyHolder
+}

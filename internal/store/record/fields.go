@@ -61,6 +61,7 @@ func runFields(c *coder, run *task.Run) {
 	flag(c, 31|maySkip, &run.Parent.OmitResult)
 	flag(c, 32|maySkip, &run.TakesPages)
 	text(c, 33|maySkip, &run.Traceparent)
+	text(c, 34|maySkip, &run.KeyHolder)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

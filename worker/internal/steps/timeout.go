@@ -77,3 +77,8 @@ var timeoutName = regexp.MustCompile(`~timeout(/\d+)?$`)
 
 // IsTimeout reports whether a sleep is the timeout of a wait.
 func IsTimeout(sleep string) bool { return timeoutName.MatchString(sleep) }
+
+// IsTimeoutOf reports whether a sleep is a timeout of the wait with this name.
+func IsTimeoutOf(sleep, name string) bool {
+	return IsTimeout(sleep) && sleep == derivedName(name, timeoutName.FindString(sleep))
+}

@@ -119,15 +119,21 @@ func TestTracing_CallerSentNoContext_TheRunIsOneTrace(t *testing.T) {
 		s.wantResult("ok")
 		time.Sleep(time.Second)
 		spans := recorder.Ended()
+		nameOf := func(span sdk.ReadOnlySpan) string {
+			if span.Name() == "step" {
+				return "step " + span.Attributes()[0].Value.AsString()
+			}
+			return span.Name()
+		}
 		var got []string
 		for _, span := range spans {
 			parent := "nothing"
 			for _, other := range spans {
 				if other.SpanContext().SpanID() == span.Parent().SpanID() {
-					parent = other.Name()
+					parent = nameOf(other)
 				}
 			}
-			got = append(got, span.Name()+" in "+parent)
+			got = append(got, nameOf(span)+" in "+parent)
 		}
 		want := []string{
 			"process echo in step second", "process run in nothing", "process run in process run",

@@ -249,3 +249,24 @@ test("in a child process, a run gets its signals, and its steps are named", asyn
   const items = await all(c.output(id, { follow: false }));
   expect(items.map((item) => `${item.step} ${item.text()}`)).toEqual(["reply hello"]);
 });
+
+test.each(["reply", "r".repeat(128)])("the fake begins a forgotten name's timeout anew: %#", async (name) => {
+  const c = new FakeClient().task("main", async (_, { receive }) => {
+    const early = await receive("early", "never", { timeout: "1h" }).catch((error: unknown) => {
+      if (!(error instanceof WaitTimeout)) throw error;
+      return "kept";
+    });
+    const reply = await receive(name, "reply", { timeout: "1h" });
+    throw new Fail("REFUSED", `${early as string} ${reply.text()}`);
+  });
+  const id = await c.enqueue("main", "");
+  const failure = async () => (await c.get(id)).failure;
+  await c.advance("2h");
+  expect(await failure()).toMatchObject({ reason: "WAIT_TIMEOUT" });
+
+  await c.retry(id, { fromName: name });
+  await c.advance("59m");
+  await c.send(id, "reply", "in time");
+  await c.idle();
+  expect(await failure()).toMatchObject({ reason: "REFUSED", message: "kept in time" });
+});

@@ -4,8 +4,8 @@ import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
-import { TaskStepSchema, type TaskStep } from "../gen/reparto/v1/task_pb.js";
-import { MAX_NAMES } from "../worker/steps/names.js";
+import { StepKind, TaskStepSchema, type TaskStep } from "../gen/reparto/v1/task_pb.js";
+import { hashOfName, MAX_NAMES } from "../worker/steps/names.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { refusal } from "./refusals.js";
@@ -88,8 +88,18 @@ export function forgetFrom(entry: Entry, fromName: string): void {
     entry.steps.delete(name);
     entry.children.delete(name);
   }
+  restartTimeouts(entry, [fromName, ...later]);
   for (const signal of entry.signals) if (removed.has(signal.takenBy)) signal.takenBy = "";
   entry.journalOutdated = entry.journal.length > 0;
+}
+
+/** The sleep of a timeout is saved before the name of its wait. It keeps its place, and counts as never begun. */
+function restartTimeouts({ steps }: Entry, forgotten: string[]): void {
+  const stems = new Set(forgotten.flatMap((name) => [name, hashOfName(name)]));
+  for (const { name, kind } of steps.values()) {
+    const stem = /^(.+)~timeout(\/\d+)?$/s.exec(name)?.[1];
+    if (kind === StepKind.SLEEP && stem && stems.has(stem)) steps.delete(name);
+  }
 }
 
 function admitName(entry: Entry): void {

@@ -75,7 +75,12 @@ export class Names {
 /** Returns the name of a sleep that the SDK makes for a call; see TIMEOUTS in worker.proto. */
 export function derivedName(name: string, suffix: string): string {
   if (Buffer.byteLength(name + suffix) <= 128) return name + suffix;
-  return createHash("sha256").update(name).digest("hex").slice(0, 32) + suffix;
+  return hashOfName(name) + suffix;
+}
+
+/** Stands for a name in a derived one that would be too long. */
+export function hashOfName(name: string): string {
+  return createHash("sha256").update(name).digest("hex").slice(0, 32);
 }
 
 export function checkName(name: string): string {

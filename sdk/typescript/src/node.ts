@@ -23,7 +23,8 @@ export {
 } from "./worker/handler.js";
 export type { StartHook } from "./worker/hooks.js";
 export type { Input } from "./worker/inputs.js";
-export type { ErrorMatcher, HandlerOptions, Middleware } from "./worker/offer.js";
+export type { Middleware } from "./worker/offer.js";
+export type { ErrorMatcher, HandlerOptions } from "./worker/retries.js";
 export type { WorkerOptions } from "./worker/options.js";
 export { ProcessDied } from "./worker/processes/child.js";
 export type { ProcessOptions } from "./worker/processes/options.js";

@@ -18,7 +18,7 @@ import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
-import type { HandlerOptions } from "../worker/offer.js";
+import type { HandlerOptions } from "../worker/retries.js";
 import type { WorkerOptions } from "../worker/options.js";
 import type { DurableHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";

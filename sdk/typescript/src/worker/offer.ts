@@ -4,11 +4,10 @@ import { Content, type TypedFunction } from "../content.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { onlyNames } from "../names.js";
 import { schemaOf } from "../schema.js";
-import type { Duration } from "../time.js";
 import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext } from "./handler.js";
 import { JobContext } from "./job.js";
-import { isClass, matcherOf, matchesAny, waitsOf } from "./retries.js";
+import { isClass, matcherOf, matchesAny, waitsOf, type HandlerOptions } from "./retries.js";
 import type { DurableHandler } from "./steps/api.js";
 import type { ErrorClass } from "./steps/saved-error.js";
 
@@ -18,24 +17,6 @@ import type { ErrorClass } from "./steps/saved-error.js";
  * a wait, `next` resolves with `undefined`, and `context.suspended` is true.
  */
 export type Middleware = (task: Task, context: WorkerContext, next: () => Promise<unknown>) => unknown;
-
-/** A class, which also matches among the causes of an error, or a function that gets what was thrown. */
-export type ErrorMatcher = (abstract new (...args: never[]) => Error) | ((error: unknown) => boolean);
-
-/** The policy of one function. */
-export interface HandlerOptions {
-  /**
-   * The errors that ask for another attempt, like a `Retry`. A `Fail` never does, and the task's `maxAttempts`
-   * still applies. Default: none.
-   */
-  retryOn?: ErrorMatcher | readonly ErrorMatcher[];
-  /**
-   * The waits after such errors, and after a `Retry` without `after`: `initial` (100 ms) after the first
-   * attempt, times `multiplier` (2) for each further one, up to `maximum` (10 s, or `initial` if that is
-   * longer). `jitter` is 0 to 1. Default: the task's backoff.
-   */
-  backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
-}
 
 const checkOptions = onlyNames<HandlerOptions>(
   "task",

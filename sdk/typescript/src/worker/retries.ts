@@ -3,8 +3,25 @@
 import { unwrap } from "../causes.js";
 import { quote } from "../check.js";
 import { onlyNames } from "../names.js";
-import { milliseconds } from "../time.js";
-import type { ErrorMatcher, HandlerOptions } from "./offer.js";
+import { milliseconds, type Duration } from "../time.js";
+
+/** A class, which also matches among the causes of an error, or a function that gets what was thrown. */
+export type ErrorMatcher = (abstract new (...args: never[]) => Error) | ((error: unknown) => boolean);
+
+/** The policy of one function. */
+export interface HandlerOptions {
+  /**
+   * The errors that ask for another attempt, like a `Retry`. A `Fail` never does, and the task's `maxAttempts`
+   * still applies. Default: none.
+   */
+  retryOn?: ErrorMatcher | readonly ErrorMatcher[];
+  /**
+   * The waits after such errors, and after a `Retry` without `after`: `initial` (100 ms) after the first
+   * attempt, times `multiplier` (2) for each further one, up to `maximum` (10 s, or `initial` if that is
+   * longer). `jitter` is 0 to 1. Default: the task's backoff.
+   */
+  backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+}
 
 type Backoff = NonNullable<HandlerOptions["backoff"]>;
 

@@ -5,7 +5,7 @@ import type { Content, Data, TypedFunction } from "../../content.js";
 import type { Check, StandardSchema } from "../../schema.js";
 import type { Duration } from "../../time.js";
 import type { Task, WorkerContext } from "../handler.js";
-import type { ErrorMatcher, HandlerOptions } from "../offer.js";
+import type { ErrorMatcher, HandlerOptions } from "../retries.js";
 
 /** The type of a value that a step has saved: a Date, for example, is a string. */
 export type Stored<T> = T extends { toJSON(): infer Json }

@@ -7,9 +7,9 @@ import { LINGER_MS, type Activity, type Wait } from "./activity.js";
 import type { TimeoutOptions } from "./api.js";
 import { isInBranch } from "./branches.js";
 import type { Call } from "./call.js";
+import type { RunHost, SaveRequest } from "./host.js";
 import { derivedName } from "./names.js";
 import type { Order } from "./order.js";
-import type { Run } from "./run.js";
 import { afterTurn } from "./turns.js";
 
 /** While steps keep a handler from unwinding, its waits ask again at intervals between these. */
@@ -42,6 +42,14 @@ export function timerOf({ timer }: Call, options: TimeoutOptions | undefined): S
   return timer ? sleepOf(timer, "timeout", options!.timeout!) : undefined;
 }
 
+/** What the waits need of their `Run`. */
+interface WaitingRun {
+  readonly host: RunHost;
+  readonly closed: AbortSignal;
+  prepare(call: Call, beginning: { name: string }): Promise<void> | undefined;
+  save(name: string, request: SaveRequest): Promise<Saved>;
+}
+
 /** The waits of a run: for children, times and signals. */
 export class Waits {
   /** The number of waits with a timeout so far, by the name from which their sleeps derive. */
@@ -50,7 +58,7 @@ export class Waits {
   readonly #warned = new Set<string>();
 
   constructor(
-    private readonly run: Run,
+    private readonly run: WaitingRun,
     private readonly activity: Activity,
     private readonly order: Order,
   ) {}

@@ -5,6 +5,7 @@ import io
 import itertools
 import os
 import subprocess
+from pathlib import Path
 from typing import BinaryIO
 
 import pytest
@@ -54,9 +55,19 @@ async def test_pipe_without_a_store_travels_in_the_message(client, worker):
             assert len(await client.submit("echo", head.stdout)) == 400_000
 
 
+def largest_object(root):
+    """The balancer's probes of the store come and go meanwhile, with their directories."""
+    sizes = {}
+    for directory, _, names in os.walk(root):
+        for path in (Path(directory, name) for name in names):
+            with contextlib.suppress(FileNotFoundError):
+                sizes[path] = path.stat().st_size
+    return max(sizes, key=sizes.get)
+
+
 async def test_damaged_payload_does_not_reach_the_handler(client, worker, tmp_path):
     task_id = await client.enqueue("echo", io.BytesIO(bytes(1 << 20)), max_attempts=1)
-    with max(tmp_path.rglob("*"), key=os.path.getsize).open("r+b") as stored:
+    with largest_object(tmp_path).open("r+b") as stored:
         stored.seek(5000)
         stored.write(b"damage")
     async with worker:

@@ -197,6 +197,28 @@ async def test_retry_from_a_name_keeps_earlier_decisions_and_repeats_the_rest(ru
     assert ran == ["gift", "reserve", "charge"]
 
 
+@pytest.mark.parametrize("name", ["wait", "w" * 128], ids=["short", "long"])
+async def test_retry_from_a_name_begins_its_timeout_anew(runs, name):
+    timeouts = ["1ms"]
+
+    async def main(ctx: Context) -> str:
+        try:
+            return await ctx.receive(name, "message", timeout=timeouts[-1], returns=str)
+        except WaitTimeout:
+            raise Fail("too late") from None
+
+    await runs.start(main)
+    if not runs.real:
+        await runs.client.drain()
+        runs.client.advance("1s")
+    assert (await error_of(runs.result())).message == "too late"
+    timeouts.append("1h")
+    await runs.client.retry("main", from_name=name)
+    await runs.until(lambda info: info.awaited_signals)
+    await runs.client.send("main", "message", "in time")
+    assert await runs.result() == "in time"
+
+
 def test_fake_relays_signals_and_lets_an_idle_task_expire():
     worker = Worker()
     worker.task("main")(lambda ctx: ctx.receive("a", "message"))

@@ -1,7 +1,13 @@
 """What a retry does to the saves of a fake's task. Callers hold `Tasks.lock`."""
 
+import re
+from collections.abc import Iterable
+
+from .._steps.names import derived
 from .._text import quote
 from .tasks import Record, refusal
+
+_TIMEOUT = re.compile(r"~timeout(/[0-9]+)?$")
 
 
 def rewind(record: Record, from_name: str) -> None:
@@ -16,6 +22,7 @@ def rewind(record: Record, from_name: str) -> None:
     if from_name not in names and from_name != record.task.failure.step:
         raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(from_name)}")
     removed = set(names[names.index(from_name) :] if from_name in names else ())
+    removed.update(_timeouts_of({from_name, *removed}, record.sleeps))
     removed.update(each.task.child_name for each in clean_ups)
     for name in removed:
         record.saved_bytes -= record.sizes.pop(name)
@@ -26,3 +33,9 @@ def rewind(record: Record, from_name: str) -> None:
     record.inbox.put_back(removed)
     record.journal_outdated = bool(record.journal)
     record.begun = []
+
+
+def _timeouts_of(names: set[str], sleeps: Iterable[str]) -> set[str]:
+    """Return the sleeps that limit the waits of these names. They are saved before the names."""
+    suffixes = {found[0] for sleep in sleeps if (found := _TIMEOUT.search(sleep))}
+    return {derived(name, suffix) for name in names for suffix in suffixes}.intersection(sleeps)

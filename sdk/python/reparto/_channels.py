@@ -77,6 +77,14 @@ class Channels:
             self._calls[channel] -= 1
             self._close_if_unused(channel)
 
+    def ready(self) -> grpc.Channel | None:
+        """Return the channel if it works and is to stay. Any thread may call it."""
+        channel = self._current
+        doubtful = self._failed or self._move_due or self._settings.address != self.endpoint.address
+        if channel and self._connected and not doubtful and is_connected(channel):
+            return channel
+        return None
+
     async def call(self, path: str, request: bytes, timeout: float | None) -> bytes:
         """Make one unary call, or raise NoVerdict."""
         loop = asyncio.get_running_loop()

@@ -46,7 +46,7 @@ class Connection:
         self.unary = Unary(endpoint, connect_timeout)
         self.submitter = Submitter(self.unary.channels, connect_timeout)
         self._waits = Waits(self.unary)
-        self._enqueuer = Enqueuer(self.unary)
+        self.enqueuer = Enqueuer(self.unary)
         self._storing = Storing()
         self._blobs = Blobs(self.unary)
         self._pid = os.getpid()
@@ -54,7 +54,7 @@ class Connection:
     async def close(self) -> None:
         self.unary.close()
         self._blobs.close()
-        await asyncio.gather(self.submitter.close(), self._enqueuer.close(), self._waits.close())
+        await asyncio.gather(self.submitter.close(), self.enqueuer.close(), self._waits.close())
 
     def abandon(self) -> None:
         """End the threads of a client that has no calls. Any thread may call it."""
@@ -94,10 +94,10 @@ class Connection:
         if has_options:
             async with self._storing.in_order(task):
                 await self._attach(task, payload)
-                await self._enqueuer.enqueue(task, _features.needed_by(task))
+                await self.enqueuer.enqueue(task, _features.needed_by(task))
         else:
             await self._attach(task, payload)
-            await self._enqueuer.enqueue(task, ("blobs",) if task.payload_ref else ())
+            await self.enqueuer.enqueue(task, ("blobs",) if task.payload_ref else ())
         return task.task_id
 
     async def enqueue_graph(self, graph: Graph) -> str:
@@ -106,7 +106,7 @@ class Connection:
             await self._attach(task, payload)
         # Each needs the features of all, so that a balancer that is too old stores none.
         needs = tuple({feature for task, _ in graph for feature in _features.needed_by(task)})
-        await self._enqueuer.enqueue_in_order([task for task, _ in graph], needs)
+        await self.enqueuer.enqueue_in_order([task for task, _ in graph], needs)
         return graph[-1][0].task_id
 
     async def enqueue_each(self, tasks: Graph) -> list[NoVerdict | None]:
@@ -117,7 +117,7 @@ class Connection:
             except NoVerdict as error:
                 failed_uploads[number] = _status.for_task(error, task.task_id)
         ready = [task for number, (task, _) in enumerate(tasks) if number not in failed_uploads]
-        refusals = iter(await self._enqueuer.enqueue_each(ready))
+        refusals = iter(await self.enqueuer.enqueue_each(ready))
         return [failed_uploads.get(number) or next(refusals) for number in range(len(tasks))]
 
     async def run(self, task: pb.EnqueueTask, payload: _codecs.Content, returns: Any) -> Any:
@@ -143,7 +143,7 @@ class Connection:
                     raise _status.for_task(error, task.task_id) from None
                 self.unary.connect_timeout.note(error.reason)
                 task.fresh_id, doubtful = False, _status.may_have_arrived(error)
-        await self._enqueuer.enqueue(task, _features.needed_by(task), doubtful)
+        await self.enqueuer.enqueue(task, _features.needed_by(task), doubtful)
         return pb.RunTaskResponse()
 
     async def call(self, method: str, request: Message, response: type[M]) -> M:

@@ -87,6 +87,8 @@ class Endpoint:
                 "pass tls=True, or insecure=True on a private network"
             )
         self._token = LastGood(functools.partial(read_token, token_file)) if token_file else token
+        #: The token comes from a function of the program.
+        self.calls_for_token = callable(token)
         if token and not callable(token):
             clean_token(token)
         files = (self.tls.ca_file, self.tls.key_file, self.tls.cert_file) if self.tls else ()

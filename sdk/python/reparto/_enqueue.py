@@ -5,18 +5,40 @@ import math
 import time
 from collections import deque
 from dataclasses import dataclass, replace
-from typing import cast
+from typing import NamedTuple, cast
+
+import grpc
+from google.protobuf.message import DecodeError
 
 from . import _features, _status, _store_refusals
 from ._errors import Code, NoVerdict
 from ._threads import resolve
 from ._time import backoff
-from ._unary import Unary, is_temporary
+from ._unary import ANSWER_TIMEOUT, Unary, is_temporary
 from .v1 import task_pb2 as pb
+
+PATH = "/reparto.v1.TaskService/Enqueue"
 
 _BATCH_TASKS = 1000
 _BATCH_BYTES = 1 << 20
 _SENDERS = 2
+
+
+class FirstTry(NamedTuple):
+    """A request for one task that another thread has made."""
+
+    began: float  # by time.monotonic
+    #: The encoded response, or its error. None: the balancer has not answered in time.
+    outcome: bytes | grpc.RpcError | None
+
+    def is_stored(self) -> bool:
+        if not isinstance(self.outcome, bytes):
+            return False
+        try:
+            results = pb.EnqueueResponse.FromString(self.outcome).results
+        except DecodeError:
+            return False
+        return len(results) == 1 and not results[0].HasField("error")
 
 
 @dataclass(slots=True)
@@ -29,6 +51,7 @@ class _Entry:
     store_failed: bool = False  # a write that has failed may yet take effect
     shared: bool = False  # it is in a request with the tasks of other functions and callers
     apart: bool = False  # it was not stored, and needs a request for its function
+    first: bytes | grpc.RpcError | None = None  # of a FirstTry, until it is handled
 
     def fail(self, error: NoVerdict) -> None:
         if self.stored.done():
@@ -52,6 +75,7 @@ class Enqueuer:
         self._waiting: deque[_Entry] = deque()
         self._senders: dict[asyncio.Task[None], list[_Entry]] = {}  # each with its batch
         self._apart: dict[str, Enqueuer] = {}
+        self._resumed: set[Enqueuer] = set()  # each has one task, whose request is its own
         self._dropping = False
         self._answered_at = 0.0
 
@@ -72,6 +96,21 @@ class Enqueuer:
             entry = replace(entry, stored=asyncio.Future(), shared=False)
             self._apart.setdefault(task.function, Enqueuer(self._unary))
         await self._apart[task.function]._join(entry)
+
+    async def resume(self, task: pb.EnqueueTask, first: FirstTry) -> None:
+        """Continue as `enqueue` would after that try."""
+        entry = _Entry(task, asyncio.Future(), first.began, _features.needed_by(task))
+        entry.first = first.outcome
+        if first.outcome is None:
+            task.fresh_id, entry.may_be_stored = False, True
+            # A balancer that stalls gets as long as if that call were still open.
+            entry.since += max(0, ANSWER_TIMEOUT - self._unary.connect_timeout.seconds)
+            await self._unary.channels.check()
+        self._resumed.add(alone := Enqueuer(self._unary))
+        try:
+            await alone._join(entry)
+        finally:
+            self._resumed.discard(alone)
 
     async def _join(self, entry: _Entry) -> None:
         self._waiting.append(entry)
@@ -114,6 +153,8 @@ class Enqueuer:
         await asyncio.gather(*self._senders, return_exceptions=True)
         while self._apart:
             await self._apart.popitem()[1].close()
+        while self._resumed:
+            await self._resumed.pop().close()
 
     def _add_sender(self) -> None:
         batch: list[_Entry] = []
@@ -211,6 +252,12 @@ class Enqueuer:
         return passing
 
     async def _call(self, batch: list[_Entry]) -> pb.EnqueueResponse:
+        first, batch[0].first = batch[0].first, None
+        if isinstance(first, bytes):
+            answer: pb.EnqueueResponse = pb.EnqueueResponse.FromString(first)
+            return answer
+        if first is not None:
+            raise self._unary.channels.error_of(first, PATH)
         request = pb.EnqueueRequest(tasks=[entry.task for entry in batch], shared=batch[0].shared)
         needs = {feature for entry in batch for feature in entry.needs}
 

@@ -127,7 +127,7 @@ class SyncClient(_SyncQueries):
         self, function: Any, payload: object = b"", **options: Unpack[EnqueueOptions]
     ) -> Any:
         """Store a task and return its ID; see `Client.enqueue`."""
-        return self._block(lambda: self._client.enqueue(function, payload, **options))
+        return self._direct.enqueue(function, payload, options)
 
     def enqueue_many(self, tasks: Iterable[Step[R]]) -> list[TaskId[R]]:
         """Store any number of tasks and return their IDs; see `Client.enqueue_many`."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from . import _keywords
 from ._background import Background
 from ._calls import _Calls
+from ._direct import Direct
 from ._filters import Order, TaskFilter
 from ._function import AnyFunction
 from ._function_limits import Limits
@@ -27,6 +28,7 @@ class _SyncQueries:
     def __init__(self, client: _Calls) -> None:
         self._client = client
         self._background = Background(client)
+        self._direct = Direct(client, self._background)
 
     @_keywords.checked
     def get(self, id: str, *, payload: bool = False, steps: bool = False) -> TaskInfo:

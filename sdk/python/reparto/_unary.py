@@ -5,6 +5,7 @@ import logging
 import time
 from typing import Any, Callable, Collection, Coroutine, Iterator, TypeVar
 
+import grpc
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import Message
 
@@ -20,7 +21,7 @@ log = logging.getLogger("reparto")
 M = TypeVar("M", bound=Message)
 _Send = Callable[[], Coroutine[Any, Any, bytes]]
 
-_ANSWER_TIMEOUT = 60.0
+ANSWER_TIMEOUT = 60.0
 _WARN_EVERY = 60.0
 _FEATURES_FOR = 5.0
 _TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
@@ -74,7 +75,7 @@ class Unary:
         method: str,
         request: Message,
         response: type[M],
-        timeout: float | None = _ANSWER_TIMEOUT,
+        timeout: float | None = ANSWER_TIMEOUT,
         *,
         needs: Collection[str] = (),
         before_copy: Callable[[], None] = lambda: None,
@@ -111,6 +112,13 @@ class Unary:
             raise _status.for_task(error, getattr(request, "task_id", "")) from None
         answer: M = response.FromString(encoded)
         return answer
+
+    def ready_channel(self, needs: Collection[str]) -> grpc.Channel | None:
+        """Return `Channels.ready` if its balancer is known to have these features."""
+        channel = self.channels.ready()
+        if not needs or self._knows_features() and set(needs).issubset(self._features):
+            return channel
+        return None
 
     def next_wait(self, waits: Iterator[float], error: NoVerdict) -> float:
         """Return how long to wait before repeating a call after a temporary error."""
@@ -159,8 +167,7 @@ class Unary:
             return
         for _ in range(3):  # the connection may change while the balancer is asked
             self.channels.notice_reconnect()
-            current = self._features_epoch == self.channels.epoch
-            if current and time.monotonic() < self._features_until:
+            if self._knows_features():
                 break
             if not self._asking or self._asking.done():
                 self._asking = asyncio.create_task(self._ask_features())
@@ -168,6 +175,10 @@ class Unary:
                 raise _status.for_task(error, "")
         if absent := set(needs).difference(self._features):
             raise _features.missing(self.endpoint.address, min(absent))
+
+    def _knows_features(self) -> bool:
+        current = self._features_epoch == self.channels.epoch
+        return current and time.monotonic() < self._features_until
 
     async def _ask_features(self) -> NoVerdict | None:
         """Return the error instead of raising it, since all callers may have left."""

@@ -97,9 +97,9 @@ def describe_module(name: str) -> Iterator[str]:
 
 def main() -> None:
     inside = pkgutil.iter_modules(importlib.import_module("reparto").__path__)
-    # The package v1 is generated from the contract, which has a check of its own. The other two
+    # The package v1 is generated from the contract, which has a check of its own. The others
     # import packages that this Python lacks; .ci/frameworks runs programs that use them.
-    apart = "v1", "django", "sentry"
+    apart = "v1", "django", "sentry", "openai_agents"
     modules = ["reparto"] + [
         f"reparto.{m.name}" for m in inside if public(m.name) and m.name not in apart
     ]

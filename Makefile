@@ -1,4 +1,4 @@
-.PHONY: help install check quick test sim planted loaded generate module lint bench bench-peers demo freeze release
+.PHONY: help build install check quick test sim planted loaded generate module lint bench bench-peers demo freeze release
 
 # As in releases. With cgo, Pebble also compiles a zstd in C that the store never uses.
 export CGO_ENABLED ?= 0
@@ -15,12 +15,18 @@ services = adapter amqp balancer outbox worker
 # Go records the commit by itself, but not with -buildvcs=false.
 commit = $(shell [ -e .git ] && git describe --always --dirty --abbrev=40 --exclude '*')
 
-install: ## install the programs, manual pages and completions (PREFIX=/usr/local DESTDIR=)
-	@set -e; built=$$(mktemp -d); trap 'rm -r "$$built"' EXIT; \
+# build_into builds the programs into a directory, under the names that the manual uses.
+build_into = set -e; built=$$(mktemp -d); trap 'rm -r "$$built"' EXIT; \
 	go build -ldflags '-X reparto/internal/cli.commit=$(commit)' -o "$$built/" ./cmd/client $(services:%=./cmd/%); \
-	install -d '$(bin)'; \
-	install "$$built/client" '$(bin)/reparto'; \
-	for p in $(services); do install "$$built/$$p" '$(bin)'/reparto-$$p; done
+	install -d '$(1)'; \
+	install "$$built/client" '$(1)/reparto'; \
+	for p in $(services); do install "$$built/$$p" '$(1)'/reparto-$$p; done
+
+build: ## build the programs into bin/
+	@$(call build_into,bin)
+
+install: ## install the programs, manual pages and completions (PREFIX=/usr/local DESTDIR=)
+	@$(call build_into,$(bin))
 	@set -e; umask 022; \
 	skip() { echo "manual pages and completions are not installed: $$1" >&2; exit 0; }; \
 	'$(bin)/reparto' --version >/dev/null 2>&1 || skip 'the programs, which write them, do not run on this machine'; \

@@ -16,6 +16,8 @@ ARG COMMIT=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false \
       -ldflags "-s -w -X reparto/internal/cli.version=${VERSION} -X reparto/internal/cli.commit=${COMMIT}" \
       -o /out/ ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker && \
+    ln -s client /out/reparto && \
+    for name in adapter amqp balancer outbox worker; do ln -s $name /out/reparto-$name; done && \
     mkdir /data && chown 65532:65532 /data && \
     mkdir /empty && mkdir -m 1777 /empty/tmp
 

@@ -15,6 +15,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/cli"
 )
 
 // aboutTasks returns a command that calls do for each of its task IDs. The shell
@@ -115,7 +116,7 @@ func newExplain() *cobra.Command {
 		if c.asJSON() {
 			return c.json(x)
 		}
-		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), stateOf(x.State, x.Waiting), clean(x.Text)), c.width, 0))
+		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), stateOf(x.State, x.Waiting), cli.Advice(clean(x.Text))), c.width, 0))
 		c.printLastStack(ctx, &x)
 		return nil
 	})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,6 +21,9 @@ func isInstalled(program string) (name string, is bool) {
 	name = strings.TrimSuffix(filepath.Base(program), ".exe")
 	return name, name == "reparto" || strings.HasPrefix(name, "reparto-")
 }
+
+// NameAsInstalled gives a command and its texts the names that the manual uses.
+func NameAsInstalled(root *cobra.Command) { useInstalledName(root, installedNames[root.Name()]) }
 
 // useInstalledName names root as the program that runs, if that was installed under a name
 // such as reparto-balancer: in messages, help, examples, manual pages and completions. Other
@@ -66,12 +70,15 @@ func renameCommand(text, old, name string) string {
 
 // advice finds commands that errors of other packages recommend, such as "client store
 // export".
-var advice = regexp.MustCompile(`"client (store|token) `)
+var advice = regexp.MustCompile(`"client (answer|cancel|delete|doctor|get|list|nodes|retry|schedule|send|store|token|tree|wait|workers)\b`)
 
 // installedAdvice names the client in an error as it was installed with this program.
 func installedAdvice(text, program string) string {
 	if _, is := isInstalled(program); !is {
 		return text
 	}
-	return advice.ReplaceAllString(text, `"`+installedNames["client"]+" $1 ")
+	return advice.ReplaceAllString(text, `"`+installedNames["client"]+" $1")
 }
+
+// Advice is for a text of the balancer that may recommend a command, which it names as this program was installed.
+func Advice(text string) string { return installedAdvice(text, os.Args[0]) }

@@ -44,7 +44,9 @@ func NoTaskFlags(t T, c *cobra.Command) {
 // command. With -rewrite it writes the table instead.
 func Keys(t T, c *cobra.Command, reloadable []string) {
 	t.Helper()
-	compare(t, "flags.md", c.Name(), cli.ConfigTable(c, reloadable))
+	program := c.Name()
+	cli.NameAsInstalled(c)
+	compare(t, "flags.md", program, cli.ConfigTable(c, reloadable))
 }
 
 // compare fails unless a page of docs/reference has the text between the marks of a program.

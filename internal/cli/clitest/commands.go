@@ -27,6 +27,8 @@ func Commands(ctx context.Context, t T, root *cobra.Command, commonFlags []strin
 	if code := cli.Run(ctx, root, []string{"--version"}, nil, io.Discard, io.Discard); code != cli.OK {
 		t.Fatalf("%s --version exits with %d", root.Name(), code)
 	}
+	program := root.Name()
+	cli.NameAsInstalled(root)
 	commands := runnable(root)
 	p := &page{sections: map[string]string{}, commonFlags: commonFlags}
 	p.index(commands)
@@ -34,7 +36,7 @@ func Commands(ctx context.Context, t T, root *cobra.Command, commonFlags []strin
 	for _, c := range commands {
 		p.command(c)
 	}
-	compare(t, root.Name()+".md", root.Name(), p.text.String())
+	compare(t, program+".md", program, p.text.String())
 }
 
 // runnable returns the commands below c that --help lists and that are no mere groups.

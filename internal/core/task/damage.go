@@ -7,7 +7,7 @@ import (
 
 // ErrDamagedNotes means that the stored notes of a task can't be decoded, or are not those that its
 // record counts. To read them again is of no use.
-var ErrDamagedNotes = errors.New("its notes are damaged")
+var ErrDamagedNotes = errors.New("its stored inputs, steps or signals are damaged")
 
 // DamagedError is the error of a read that has found one task damaged. To read it again is of no use.
 type DamagedError struct {

@@ -176,7 +176,7 @@ func (m marks) unwritten(name string) *task.Setting {
 func (m marks) run(ctx context.Context) {
 	for loop.Sleep(ctx, markPause) {
 		if err := m.sweep(ctx); err != nil && ctx.Err() == nil {
-			m.d.log.Warn("old marks of keep-latest were not deleted; the balancer tries again", "error", err)
+			m.d.log.Warn("the store has not deleted old records of which task started last under keep-latest; the balancer tries again", "error", err)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (n noteName) compare(o noteName) int {
 	return cmp.Or(n.last.Compare(o.last), cmp.Compare(n.ending, o.ending))
 }
 
-var errDamaged = errors.New("a note of the task's output is damaged, or was written by a newer balancer")
+var errDamaged = errors.New("a stored part of the task's output is damaged, or was written by a newer balancer")
 
 func parseName(name string) (noteName, error) {
 	if len(name) != len(notePrefix)+8+16+1 {

@@ -39,7 +39,7 @@ func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 var notEntered = []string{
 	"go test ./...", // it runs this test
 	// newTerminal does the work of these.
-	"go build -o bin/ ./cmd/...", "export PATH=$PWD/bin:$PATH", `cd "$(mktemp -d)"`,
+	"make build", "export PATH=$PWD/bin:$PATH", `cd "$(mktemp -d)"`,
 }
 
 // pageStep is a command of a page, and the output that the page shows for it.
@@ -56,7 +56,7 @@ func stepsOf(t *testing.T, page string) (steps []pageStep) {
 	path := regexp.MustCompile(`\n## (Details\n|Your function )`).Split(string(text), 2)[0]
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(path, -1) {
 		kind, body := block[1], strings.ReplaceAll(block[2], "\\\n", "")
-		if kind == "python" && page == "README.md" {
+		if (kind == "python" || kind == "js") && page == "README.md" {
 			continue
 		}
 		if kind != "sh" && (kind != "console" || !strings.HasPrefix(body, "$ ")) {
@@ -86,9 +86,22 @@ type terminal struct {
 	compared  int // commands whose output was compared
 }
 
+// installed returns a directory that has the programs under the names of the manual alone.
+func installed(t *testing.T) string {
+	dir := t.TempDir()
+	for name, program := range map[string]string{
+		"reparto": "client", "reparto-balancer": "balancer", "reparto-worker": "worker", "reparto-demo": "demo",
+	} {
+		if err := os.Symlink(binaries.Path(t, program), filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
 func newTerminal(t *testing.T) *terminal {
 	return &terminal{t: t, dir: t.TempDir(), addresses: strings.NewReplacer(), env: []string{
-		"PATH=" + filepath.Dir(binaries.Path(t, "client")) + string(os.PathListSeparator) + os.Getenv("PATH"),
+		"PATH=" + installed(t) + string(os.PathListSeparator) + os.Getenv("PATH"),
 		// Unlike a port, a socket in the directory can't be taken while the balancer restarts.
 		"REPARTO_GRPC=unix:grpc.sock", "REPARTO_BALANCER=unix:grpc.sock",
 		"REPARTO_HTTP=127.0.0.1:0", "REPARTO_LEGACY_CLIENTS=127.0.0.1:0", "REPARTO_LEGACY_WORKERS=127.0.0.1:0",
@@ -103,13 +116,13 @@ func (term *terminal) enter(s pageStep) {
 	case slices.Contains(notEntered, s.command):
 	case s.command == "go run ./cmd/demo":
 		term.startDemo()
-	case s.command == "kill -9 %balancer; wait %balancer":
+	case s.command == "kill -9 %reparto-balancer; wait %reparto-balancer":
 		term.balancer.Kill()
 	case s.command == "kill $(jobs -p)":
 		term.stopJobs()
 	case strings.HasPrefix(s.command, "python3 "):
 		term.startTextWorker(job)
-	case s.command == "client legacy":
+	case s.command == "reparto legacy":
 		testkit.Eventually(term.t, "the last tasks are reported", func() bool {
 			p := term.start(term.t, s.command)
 			return p.Exit() == 0 && p.Count(` (worker +\S+ +1|client +\S+ +0) +2 `) == 2
@@ -123,14 +136,14 @@ func (term *terminal) enter(s pageStep) {
 }
 
 func (term *terminal) start(t *testing.T, command string) *testkit.Process {
-	cmd := exec.Command("sh", "-c", term.addresses.Replace(strings.TrimPrefix(command, "go run ./cmd/")))
+	cmd := exec.Command("sh", "-c", term.addresses.Replace(command))
 	cmd.Dir, cmd.Env = term.dir, term.env
 	return testkit.Start(t, cmd)
 }
 
 // startDemo starts the demo on free ports.
 func (term *terminal) startDemo() {
-	p := term.start(term.t, "exec demo --grpc 127.0.0.1:0 --http 127.0.0.1:0 --legacy-clients 127.0.0.1:0 --legacy-workers 127.0.0.1:0")
+	p := term.start(term.t, "exec reparto-demo --grpc 127.0.0.1:0 --http 127.0.0.1:0 --legacy-clients 127.0.0.1:0 --legacy-workers 127.0.0.1:0")
 	p.WaitLine(`Ctrl-C`)
 	grpc, text := p.WaitLine(`(\S+) for gRPC`)[1], p.WaitLine(`(\S+):(\d+) for text clients`)
 	term.env = append(term.env, "REPARTO_BALANCER="+grpc)
@@ -143,7 +156,7 @@ func (term *terminal) startDemo() {
 // log, which the page sends to a file.
 func (term *terminal) startJob(command string) {
 	p := term.start(term.t, "exec "+regexp.MustCompile(` 2>>?\S+\.log$`).ReplaceAllString(command, ""))
-	if strings.HasPrefix(command, "balancer") {
+	if strings.HasPrefix(command, "reparto-balancer") {
 		term.balancer = p
 		p.WaitLine(`listening for gRPC`)
 		term.addresses = strings.NewReplacer("localhost 8888", "127.0.0.1 "+p.WaitLine(`listening for clients.*address=\S+:(\d+)`)[1],
@@ -186,7 +199,7 @@ func (term *terminal) compare(s pageStep) {
 		code := p.Exit()
 		term.compared++
 		fails := slices.ContainsFunc(s.output, func(line string) bool {
-			return strings.HasPrefix(line, "ERROR: ") || strings.HasPrefix(line, "client wait: ") || strings.Contains(line, ", such as line ")
+			return strings.HasPrefix(line, "ERROR: ") || strings.HasPrefix(line, "reparto wait: ") || strings.Contains(line, ", such as line ")
 		})
 		if fails && code != 1 || !fails && code != 0 {
 			t.Errorf("exit code %d", code)

@@ -284,3 +284,12 @@ test("BullMQ: after", async (t) => {
   await worker.prints(/^3 words/m);
   await worker.stop();
 });
+
+test("the README's run prints what its comment says", async (t) => {
+  const { start } = await setUp(t);
+  const [, code] = fs.readFileSync(join(sdk, "../../README.md"), "utf8").match(/```js\n(.*?)```/s);
+  write("readme.mjs", code.replace('"localhost:9090"', "process.env.REPARTO_BALANCER"));
+  const program = start("node", "readme.mjs");
+  await program.prints(new RegExp(`^${code.match(/console\.log.* \/\/ (.*)/)[1]}$`, "m"));
+  await program.succeeds();
+});

@@ -1,0 +1,73 @@
+package manual
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write llms.txt from the README")
+
+const root = "../../../"
+
+var markdownLink = regexp.MustCompile(`\[([^\]]+)\]\(([^)]+)\)`)
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(root + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// firstParagraph returns what follows the title of a page, without the targets of its links. It is empty if the page
+// begins with something else.
+func firstParagraph(page string) string {
+	parts := strings.SplitN(page, "\n\n", 3)
+	if len(parts) < 2 || strings.ContainsAny(parts[1][:1], "#|`-<") {
+		return ""
+	}
+	return markdownLink.ReplaceAllString(strings.TrimSpace(parts[1]), "$1")
+}
+
+// indexForModels returns the README's table of pages in the form of llmstxt.org, each with its first sentence.
+func indexForModels(t *testing.T) string {
+	readme := readFile(t, "README.md")
+	var index strings.Builder
+	fmt.Fprintf(&index, "# Reparto\n\n> %s\n\n", firstParagraph(readme))
+	index.WriteString("Start with the [README](README.md). The contract is in [proto/](proto/reparto/v1).\n")
+	_, table, _ := strings.Cut(readme, "\n## Documentation\n")
+	for row := range strings.Lines(table) {
+		links := markdownLink.FindAllStringSubmatch(row, -1)
+		if len(links) > 0 {
+			fmt.Fprintf(&index, "\n## To %s\n\n", strings.TrimSpace(strings.Split(row, "|")[1]))
+		}
+		for _, link := range links {
+			index.WriteString("- " + link[0])
+			if !strings.Contains(link[2], "#") {
+				sentence, _, _ := strings.Cut(firstParagraph(readFile(t, link[2])), ". ")
+				if sentence = strings.TrimRight(sentence, ".:"); sentence != "" {
+					index.WriteString(": " + sentence + ".")
+				}
+			}
+			index.WriteString("\n")
+		}
+	}
+	return index.String()
+}
+
+func TestIndexForModels_IsThatOfTheREADME(t *testing.T) {
+	want := indexForModels(t)
+	if *rewrite {
+		if err := os.WriteFile(root+"llms.txt", []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if readFile(t, "llms.txt") != want {
+		t.Error("llms.txt is out of date: run go test ./internal/test/manual -run IndexForModels -rewrite")
+	}
+}

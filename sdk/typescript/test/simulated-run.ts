@@ -15,7 +15,7 @@ import {
 import { Executor, type Equipment } from "../src/worker/executor.js";
 import { Cancelled, type Task } from "../src/worker/handler.js";
 import { Job, type Host, type Outcome } from "../src/worker/job.js";
-import type { HandlerOptions } from "../src/worker/offer.js";
+import type { HandlerOptions } from "../src/worker/retries.js";
 import type { WorkerOptions } from "../src/worker/options.js";
 import type { DurableContext, DurableHandler } from "../src/worker/steps/api.js";
 import type { SaveRequest } from "../src/worker/steps/host.js";

@@ -31,7 +31,7 @@ test("npm pack holds the built code and nothing else, and that works with its de
       ["dist/%.js", "dist/%.d.ts", "dist/cjs/%.js"].map((form) => form.replace("%", file.slice(0, -3))),
     );
   const packed = stdout.replaceAll("package/", "").trim().split("\n");
-  const cjsTypes = ["index", "node", "testing", "otel"].map((entry) => `dist/cjs/${entry}.d.ts`);
+  const cjsTypes = ["index", "node", "testing", "otel", "ai"].map((entry) => `dist/cjs/${entry}.d.ts`);
   expect(packed.sort()).toEqual(
     ["CHANGELOG.md", "README.md", "package.json", "dist/cjs/package.json", ...cjsTypes, ...built].sort(),
   );

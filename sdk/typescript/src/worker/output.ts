@@ -6,7 +6,7 @@ import type { OutputItem, TaskProgress } from "../gen/reparto/v1/task_pb.js";
 import { Queue } from "../queue.js";
 import { cut } from "./cut.js";
 
-const ITEM_BYTES = 16 << 10;
+export const ITEM_BYTES = 16 << 10;
 const WINDOW_BYTES = 256 << 10;
 /** An upper bound of an item's bytes in a frame, without its content. */
 const ITEM_OVERHEAD = 64;

@@ -8,6 +8,9 @@ import { Worker } from "@reparto/sdk/node";
 import { calls, heard, says, scriptedModel } from "./scripted-model.mjs";
 
 const { ToolLoopAgent, jsonSchema } = await import(process.argv[3]);
+// The pauses between short sessions double up to 10 s, times 0.5 + Math.random(). This makes them 20 times shorter.
+Math.random = () => -0.45;
+
 const lines = new EventEmitter();
 createInterface(process.stdin).on("line", (line) => lines.emit(line));
 

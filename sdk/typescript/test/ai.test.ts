@@ -1,5 +1,6 @@
 // The adapter for the AI SDK, with both versions of the real one.
 
+import { readFileSync } from "node:fs";
 import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
 import { defineFunction, Fail, type Client } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
@@ -253,6 +254,22 @@ test("the types are the agent's, and other agents and options are refused", asyn
   await expect(misspelt).rejects.toThrow("streams");
   const other = { generate: async (_: object) => "" };
   await expect(runAgent(undefined as never, "a", other, call)).rejects.toThrow("pass a ToolLoopAgent");
+});
+
+test("the code of the guide runs", async () => {
+  const [, code] = /```ts\n(.*?)```/s.exec(readFileSync("../../docs/guides/agents.md", "utf8"))!;
+  const program = `import { FakeClient } from "@reparto/sdk/testing";
+    import { calls, heard, says, scriptedModel } from "./test/scripted-model.mjs";
+    const both = [calls("find", { number: 7 }), calls("refund", { number: 7 })];
+    const model = scriptedModel((turn, { prompt }) => (turn ? says(heard(prompt)) : both));
+    const worker = new FakeClient().task("orders.find", () => "sent");
+    ${code}
+    const id = await worker.enqueue("support", "Refund order 7");
+    await worker.idle();
+    await worker.answer(worker.recorded.find((task) => task.function === "approve").id, "yes");
+    console.log((await worker.wait(id)).text());`;
+  const run = node("--input-type=module", "--eval", program);
+  expect([await run.ended, run.output()]).toEqual([0, "sent|refunded order 7\n"]);
 });
 
 test.each([

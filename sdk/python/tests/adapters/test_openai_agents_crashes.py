@@ -64,8 +64,8 @@ async def test_kills_repeat_nothing_that_has_finished(proxy, tmp_path, victims):
             *(sys.executable, Path(__file__).with_name("scripted_agent.py")),
             *(proxy.address, tmp_path),
             env=os.environ | {"PYTHONPATH": str(SDK)},
+            stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
-            start_new_session=True,
         )
         following = asyncio.create_task(scene.follow(program.stdout))
         try:
@@ -74,7 +74,7 @@ async def test_kills_repeat_nothing_that_has_finished(proxy, tmp_path, victims):
                 assert await client.wait("main", returns=str) == ANSWER
                 text = await output_of(client)
         finally:
-            os.killpg(program.pid, signal.SIGKILL)
+            program.stdin.close()
             await asyncio.gather(program.wait(), following)
     assert text == "turn 0. turn 1. " + ANSWER
     assert scene.begun == begun_when_saved and len(scene.begun) == 6

@@ -4,7 +4,9 @@ import asyncio
 import itertools
 import json
 import os
+import signal
 import sys
+import threading
 from pathlib import Path
 
 import agents
@@ -96,15 +98,22 @@ def serve(address, directory):
     worker.run()
 
 
+def end_with_the_test():
+    sys.stdin.read()
+    os._exit(0)
+
+
 if __name__ == "__main__":
     # A fork takes the place of each killed worker, since the framework's start takes seconds.
     tools = [agents.function_tool(lambda: "", name_override="x")]
     warm_up = agents.Agent("a", model=Scripted([call("x")]), tools=tools)
     asyncio.run(agents.Runner.run(warm_up, "hello"))
     _runner.backoff = lambda longest: itertools.repeat(0.02)  # it would grow with each kill
-    while True:
+    status = signal.SIGKILL
+    while status == signal.SIGKILL:
         if not (pid := os.fork()):
+            threading.Thread(target=end_with_the_test, daemon=True).start()
             os.write(1, f"pid {os.getpid()}\n".encode())
             serve(*sys.argv[1:])
             os._exit(0)
-        os.waitpid(pid, 0)
+        _, status = os.waitpid(pid, 0)

@@ -1,0 +1,1 @@
+"""The adapters for agents. .ci/frameworks installs what they need."""

@@ -140,7 +140,9 @@ async def test_order_ships_when_paid_and_releases_when_cancelled(balancer, monke
     async def release(item: str) -> None:
         released.put_nowait(item)
 
-    page = load("temporal.md", 1, balancer, monkeypatch, reserve=reserve, ship=ship, release=release)
+    page = load(
+        "temporal.md", 1, balancer, monkeypatch, reserve=reserve, ship=ship, release=release
+    )
     async with page["worker"]:
         paid, cancelled = [await client.enqueue("order", item) for item in ("lamp", "desk")]
         await client.send(paid, "pay")

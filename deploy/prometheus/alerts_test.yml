@@ -83,10 +83,18 @@ tests:
       - {series: 'reparto_tasks_finished_total{instance="a",function="bad",state="FAILED"}', values: '0+2x120'}
       - {series: 'reparto_tasks_finished_total{instance="a",function="good",state="SUCCEEDED"}', values: '0+100x120'}
       - {series: 'reparto_tasks_finished_total{instance="a",function="good",state="FAILED"}', values: '0+1x120'}
+      - {series: 'reparto_tasks_finished_total{instance="b",function="question",state="EXPIRED"}', values: '0+4x120'}
+      - {series: 'reparto_tasks_unhandled_total{instance="b",function="question",state="EXPIRED"}', values: '0x120'}
+      - {series: 'reparto_tasks_finished_total{instance="b",function="mixed",state="FAILED"}', values: '0+4x120'}
+      - {series: 'reparto_tasks_unhandled_total{instance="b",function="mixed",state="FAILED"}', values: '0+2x120'}
     alert_rule_test:
       - eval_time: 25m
         alertname: RepartoTasksFail
         exp_alerts:
+          - exp_labels: {severity: warning, instance: b, function: mixed}
+            exp_annotations:
+              summary: 50% of the tasks for mixed fail or run out of time
+              description: client list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with client retry once it is mended.
           - exp_labels: {severity: warning, instance: a, function: bad}
             exp_annotations:
               summary: 20% of the tasks for bad fail or run out of time

@@ -66,8 +66,9 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 	t := &m.Totals
 	r.Submitted += t.Submitted
 	r.Finished += t.Succeeded + t.Failed + t.Cancelled + t.Expired
-	r.Failed += t.Failed
-	r.Expired += t.Expired
+	failed, expired := t.Unhandled()
+	r.Failed += failed
+	r.Expired += expired
 	r.Retried += t.Retried
 }
 

@@ -138,6 +138,7 @@ func TestMetrics_Tasks_AreCounted(t *testing.T) {
 		`reparto_tasks_submitted_total{function="good"}`:                                "3",
 		`reparto_tasks_finished_total{function="good",state="SUCCEEDED"}`:               "3",
 		`reparto_tasks_finished_total{function="bad",state="FAILED"}`:                   "1",
+		`reparto_tasks_unhandled_total{function="bad",state="FAILED"}`:                  "1",
 		`reparto_queued_tasks{function="later"}`:                                        "1",
 		`reparto_dispatch_latency_seconds_count{function="good"}`:                       "3",
 		`reparto_run_seconds_count{function="good"}`:                                    "3",

@@ -45,7 +45,8 @@ type Sample struct {
 // Reading has the numbers of a function.
 type Reading struct {
 	Function string
-	// Counters of tasks, and of attempts after the first. They may start again from 0.
+	// Counters of tasks, and of attempts after the first. They may start again from 0. Failed and Expired lack the
+	// children for which a parent answers.
 	Submitted, Finished, Failed, Expired, Retried int64
 	// Present numbers of tasks.
 	Queued, Running int

@@ -41,8 +41,8 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 		s.counts.foreignBytes -= e.bytes
 	} else {
 		f.finished.Add(now)
-		f.totals.Count(o.State)
-		s.measures.All.Count(o.State)
+		f.totals.CountOutcome(o.State, e.task.Parent())
+		s.measures.All.CountOutcome(o.State, e.task.Parent())
 	}
 	x := s.addEffect(Finish, e)
 	x.Ref = e.ref

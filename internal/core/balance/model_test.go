@@ -291,7 +291,7 @@ func (b *model) end(j *job, o task.Outcome, reason string) {
 	if !j.t.OwnID || o.State != task.Succeeded && o.State != task.Failed {
 		delete(b.ids, j.t.ID)
 	}
-	b.totalsOf(j.t.Function).Count(o.State)
+	b.totalsOf(j.t.Function).CountOutcome(o.State, j.t.Parent())
 	if !b.inUse(j.t.Function) { // dropped, even if a session offers it again in the same fact
 		b.dropFunction(j.t.Function)
 	}

@@ -32,6 +32,7 @@ var (
 	attempts  = describe("attempts_total", "Attempts that were given to workers.", "function")
 	lost      = describe("attempts_lost_total", "Attempts that were lost with their worker.", "function")
 	finished  = describe("tasks_finished_total", "Tasks that have their outcome.", "function", "state")
+	unhandled = describe("tasks_unhandled_total", "Failed and expired tasks for which no parent answers.", "function", "state")
 	waited    = describe("dispatch_latency_seconds", "From when a task could run to when a worker was given it.", "function")
 	ran       = describe("run_seconds", "From when a worker was given a task to its answer.", "function")
 
@@ -99,6 +100,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		counter(finished, float64(f.Totals.Failed), name, "FAILED")
 		counter(finished, float64(f.Totals.Cancelled), name, "CANCELLED")
 		counter(finished, float64(f.Totals.Expired), name, "EXPIRED")
+		failed, expired := f.Totals.Unhandled()
+		counter(unhandled, float64(failed), name, "FAILED")
+		counter(unhandled, float64(expired), name, "EXPIRED")
 		histogram(to, waited, f.Dispatch, name)
 		histogram(to, ran, f.Run, name)
 	}

@@ -16,6 +16,26 @@ type Totals struct {
 	Foreign int64
 	// Superseded counts the cancelled tasks that a newer one of their key replaced.
 	Superseded int64
+	// FailedChildren and ExpiredChildren are those of Failed and Expired for which a parent answers: it handles
+	// their outcome, or fails itself. These are all children that are not detached.
+	FailedChildren, ExpiredChildren int64
+}
+
+// CountOutcome counts the outcome of a task whose parent is given, or nil.
+func (t *Totals) CountOutcome(state task.State, parent *task.Parent) {
+	t.Count(state)
+	switch {
+	case parent == nil || parent.Detached:
+	case state == task.Failed:
+		t.FailedChildren++
+	case state == task.Expired:
+		t.ExpiredChildren++
+	}
+}
+
+// Unhandled returns the numbers of failed and expired tasks for which no parent answers.
+func (t *Totals) Unhandled() (failed, expired int64) {
+	return t.Failed - t.FailedChildren, t.Expired - t.ExpiredChildren
 }
 
 // Count counts an outcome.
@@ -46,5 +66,7 @@ func (t Totals) Plus(o Totals, times int64) Totals {
 	t.Returned += times * o.Returned
 	t.Foreign += times * o.Foreign
 	t.Superseded += times * o.Superseded
+	t.FailedChildren += times * o.FailedChildren
+	t.ExpiredChildren += times * o.ExpiredChildren
 	return t
 }

@@ -172,15 +172,16 @@ install_peers() {
   fi
 }
 
-# install_all also installs the releases and Traefik.
+# install_all also installs the releases, Traefik and oauth2-proxy.
 install_all() {
   install_peers
   build_releases
   need releases
-  if have micromamba; then # Debian has no Traefik
+  if have micromamba; then # Debian has neither
     conda_program traefik
-    need traefik
+    conda_program oauth2-proxy
+    need traefik oauth2-proxy
   else
-    echo 'SKIPPED: tests with Traefik, unless it is on the PATH: micromamba would install it'
+    echo 'SKIPPED: tests with Traefik and oauth2-proxy, unless they are on the PATH: micromamba would install them'
   fi
 }

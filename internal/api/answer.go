@@ -72,7 +72,7 @@ func (s *Tasks) answer(ctx context.Context, a *task.Answer) (*task.Record, error
 		err = answerable(who, r)
 	}
 	if err == nil && !r.State.Terminal() {
-		a.Function, a.Attempt, a.Principal = r.Function, stageOf(r).attempt+1, who.Owner()
+		a.Function, a.Attempt, a.Principal = r.Function, stageOf(r).attempt+1, who.Sender()
 		if r, err = s.backend.AnswerTask(ctx, a); err == nil {
 			err = answerable(who, r) // another task may have the ID by now
 		}

@@ -48,7 +48,7 @@ func (s *Tasks) sendSignal(ctx context.Context, id string, signal task.Signal) (
 		}
 		return false, err
 	}
-	signal.Principal = who.Owner()
+	signal.Principal = who.Sender()
 	return s.backend.SendSignal(ctx, dispatch.SignalTarget{TaskID: id, Function: r.Function, Owner: r.Owner}, signal)
 }
 

@@ -20,6 +20,17 @@ func (c *Caller) Answers(function, owner string) bool {
 	return p == nil || p.MayAnswer(function) && (owner == c.Owner() || c.AnswersOthers())
 }
 
+// Sender returns the name that is recorded with the caller's answers and signals: that of the member of a
+// group, or else Owner.
+func (c *Caller) Sender() string {
+	if c != nil {
+		if identity := c.identity.Load(); identity != nil && identity.Member != "" {
+			return identity.Member
+		}
+	}
+	return c.Owner()
+}
+
 // AnswersOthers reports whether Answers is true for any task of another owner.
 func (c *Caller) AnswersOthers() bool {
 	p := c.principal()

@@ -46,7 +46,9 @@ type Credentials struct {
 type Identity struct {
 	Principal *Principal
 	// User is the name of an end user, such as app/alice; empty for all other callers.
-	User    string
+	User string
+	// Member names a caller that has its principal by a group, such as approvers/alice; empty for all others.
+	Member  string
 	Expires time.Time
 }
 

@@ -65,6 +65,9 @@ func (p *Principal) checkEndUsers(n node, f map[string]node) error {
 	if limits, given := f["per_subject"]; given && !p.endUsers {
 		return limits.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
 	}
+	if groups, given := f["groups"]; given && p.endUsers {
+		return groups.errorf("can't be combined with any: true; give the groups a principal of their own")
+	}
 	if p.endUsers && (p.administer || p.monitor || p.observe || p.payloads || len(p.work) > 0 || len(p.schedule) > 0) {
 		return n.errorf("stands for all subjects of an issuer, so it may only submit and answer; give its other rights to another principal")
 	}

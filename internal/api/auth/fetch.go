@@ -105,7 +105,7 @@ func (d *Directory) replace(r *rules) {
 	issuers := make(map[string]*issuer, len(r.issuers))
 	for name, i := range r.issuers {
 		if f := d.fetches[i.url]; f != nil {
-			i = &issuer{i.name, i.audience, i.claim, i.url, f.keys}
+			i = &issuer{i.name, i.audience, i.claim, i.groupsClaim, i.url, f.keys}
 		}
 		issuers[name] = i
 	}

@@ -24,6 +24,7 @@ type rules struct {
 	sources  map[string]source // by the URL of keys
 	// anySubject has the principals that stand for all subjects of an issuer.
 	anySubject map[string]*Principal
+	groups     []group // in the order of the file
 }
 
 type knownToken struct {
@@ -37,6 +38,7 @@ type subject struct{ issuer, name string }
 // issuer is an accepted issuer of JWTs.
 type issuer struct {
 	name, audience, claim string
+	groupsClaim           string
 
 	url  string // where its keys are fetched from; empty: they are in a file
 	keys keySet
@@ -144,7 +146,7 @@ func each(list node, do func(node) error) error {
 var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 
 func (r *reader) principal(n node) error {
-	f, err := n.fields("name", "tokens", "certificates", "subjects", "submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
+	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups", "submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
 	if err != nil {
 		return err
 	}
@@ -170,6 +172,7 @@ func (r *reader) principal(n node) error {
 		{"tokens", func(n node) error { return each(n, func(n node) error { return r.token(p, n) }) }},
 		{"certificates", func(n node) error { return each(n, func(n node) error { return r.certificate(p, n) }) }},
 		{"subjects", func(n node) error { return each(n, func(n node) error { return r.subject(p, n) }) }},
+		{"groups", func(n node) error { return each(n, func(n node) error { return r.group(p, n) }) }},
 		{"submit", func(n node) (err error) { p.submit, err = patterns(n); return err }},
 		{"work", func(n node) (err error) { p.work, err = patterns(n); return err }},
 		{"answer", func(n node) (err error) { p.answer, err = patterns(n); return err }},
@@ -285,15 +288,15 @@ func (r *reader) subject(p *Principal, n node) error {
 }
 
 func (r *reader) issuer(n node) error {
-	f, err := n.fields("issuer", "audience", "claim", "jwks_file", "jwks_url", "jwks_token_file", "jwks_ca_file")
+	f, err := n.fields("issuer", "audience", "claim", "groups_claim", "jwks_file", "jwks_url", "jwks_token_file", "jwks_ca_file")
 	if err != nil {
 		return err
 	}
-	i := &issuer{claim: "sub"}
+	i := &issuer{claim: "sub", groupsClaim: "groups"}
 	for _, field := range []struct {
 		name string
 		to   *string
-	}{{"issuer", &i.name}, {"audience", &i.audience}, {"claim", &i.claim}} {
+	}{{"issuer", &i.name}, {"audience", &i.audience}, {"claim", &i.claim}, {"groups_claim", &i.groupsClaim}} {
 		v, ok := f[field.name]
 		if !ok && *field.to == "" {
 			return n.errorf("has no %s", field.name)

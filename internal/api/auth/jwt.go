@@ -144,7 +144,12 @@ func (r *rules) verify(j *signed, i *issuer, keys []jose.JSONWebKey) (Identity, 
 	id := Identity{Principal: r.subjects[subject{i.name, name}]}
 	if id.Principal == nil {
 		var err error
-		if id, err = r.endUser(i.name, name); err != nil {
+		if p := r.ofGroups(i, j.all); p != nil {
+			id, err = member(p, name)
+		} else {
+			id, err = r.endUser(i.name, name)
+		}
+		if err != nil {
 			return id, err
 		}
 	}

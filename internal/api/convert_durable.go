@@ -263,7 +263,10 @@ func whyNot(r *task.Record) *pb.Failure {
 		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it waited for an answer"}
 	}
 	if n := len(r.Attempts); r.State == task.Expired && n > 0 && r.Attempts[n-1].Suspended() {
-		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it slept or waited for its children"}
+		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it slept, or waited for a child or a signal"}
+	}
+	if r.State == task.Expired && r.HasSaves && len(r.Attempts) == 0 && !r.Outcome.WasRunning { // a listing can't tell for what
+		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed during a wait"}
 	}
 	o := r.Outcome
 	o.State = r.State

@@ -74,7 +74,7 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: end(task.Cancelled, task.Outcome{})},
 		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it waited to run)" + kept: {
 			Record: end(task.Expired, task.Outcome{})},
-		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it slept or waited for its children)" + kept: {
+		"It expired at 2026-01-02T03:04:05Z: TASK_EXPIRED (the time limit passed while it slept, or waited for a child or a signal)" + kept: {
 			Record: slept},
 		"It waits for a worker; it is the next of its queue. Its balancer is stopping, and starts no more tasks. Once its running ones have ended, the next balancer takes it over.": {
 			Record: record(task.Queued), Stopping: true},

@@ -29,14 +29,18 @@ type question struct {
 // approvalsData is the data of the template "approvals".
 type approvalsData struct {
 	Questions     []question
+	Filter        *filter
 	Next, Nothing string
 }
 
 func (p *page) approvals() (any, error) {
-	req := &pb.ListTasksRequest{
-		Filter: &pb.TaskFilter{Manual: true, State: pb.TaskState_TASK_STATE_SCHEDULED, Function: p.r.FormValue("function")},
-		Order:  pb.TaskOrder_TASK_ORDER_ENQUEUED,
+	f := p.filter()
+	selected, err := f.wire()
+	if err != nil {
+		return nil, err
 	}
+	selected.Manual, selected.State = true, pb.TaskState_TASK_STATE_SCHEDULED
+	req := &pb.ListTasksRequest{Filter: selected, Order: pb.TaskOrder_TASK_ORDER_ENQUEUED}
 	found, token, err := p.search(req, questionsPerPage, func(t *pb.Task) bool { return runs.StateOf(t, p.now()) == runs.Unanswered })
 	if err != nil {
 		return nil, err
@@ -45,7 +49,10 @@ func (p *page) approvals() (any, error) {
 	for i, t := range found {
 		ids[i] = t.GetTaskId()
 	}
-	d := &approvalsData{Next: p.next(token), Nothing: p.nothing(token, "NoQuestions")}
+	d := &approvalsData{Filter: f, Next: p.next(token), Nothing: p.nothing(token, "NoQuestions")}
+	if f.Any() {
+		d.Nothing = p.nothing(token, "NoSuchQuestions")
+	}
 	d.Questions, err = p.questions(ids)
 	return d, err
 }

@@ -1,11 +1,8 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
-	"html/template"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,7 +42,10 @@ func (p *page) dryRun() (any, error) {
 	if rest != "" {
 		count = fmt.Sprintf(p.T["AtLeast"], count)
 	}
-	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched, Back: f.path()}
+	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched + n.runs, Back: f.path()}
+	if f.NoParent == "" {
+		d.Back = f.withChildren().path()
+	}
 	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
 	if n.ordered > 0 {
 		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
@@ -65,8 +65,8 @@ func (p *page) dryRun() (any, error) {
 		if n.dependencies > 0 {
 			d.Sentence += " " + fmt.Sprintf(p.T["AlsoDependencies"], p.number(n.dependencies))
 		}
-		if n.refused+n.ordered > 0 && p.selectsChildren(f) {
-			d.LeftOut = strings.TrimSpace(d.LeftOut + " " + p.T["LeftOutChildren"])
+		if n.runs > 0 {
+			d.Sentence = p.aboutRuns(n, d.Sentence)
 		}
 		if n.dependents > 0 {
 			d.Confirm = fmt.Sprintf(p.T["RetryThemAndDependents"], p.number(n.dependents))
@@ -93,9 +93,12 @@ func (p *page) dryRun() (any, error) {
 func (p *page) changeAll() (next string, err error) {
 	f, do := p.filter(), p.r.PostFormValue("do")
 	n, rest, err := p.bulk(do, f, false)
-	next = "/console/tasks?" + url.Values{"function": {f.Function}}.Encode()
+	next = tasksPath(f.Function, "")
 	if rest != "" {
 		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
+	}
+	if rest == "" && n.moreRuns {
+		next = withParameter(bulkPath(do, f), "more", "1")
 	}
 	if left := n.ordered + n.refused + n.left + n.needed; left > 0 {
 		next = withParameter(next, "left", strconv.FormatInt(left, 10))
@@ -110,11 +113,39 @@ const (
 )
 
 // bulkCounts are the sums of the responses to a change of many tasks.
-type bulkCounts struct{ matched, changed, ordered, refused, dependents, dependencies, left, needed int64 }
+type bulkCounts struct {
+	matched, changed, ordered, refused, dependents, dependencies, left, needed int64
+	// runs counts the runs that are retried for their children. moreRuns means that there may be others.
+	runs, children int64
+	moreRuns       bool
+}
 
-// bulk changes or counts all tasks that match, from the request's page on. If time was up before
-// all were found, rest is the page token for the others.
+// bulk is bulkCalls, and for a retry also retries the runs of the children that match.
 func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
+	if do != "retry" || f.NoParent != "" || !f.Any() || p.r.FormValue("page") != "" {
+		return p.bulkCalls(do, f, dry)
+	}
+	found, err := p.failedRuns(f) // first, since a task that is retried may fail again at once
+	if err != nil {
+		return n, "", err
+	}
+	if n, rest, err = p.bulkCalls(do, f, dry); err != nil {
+		return n, "", err
+	}
+	n.runs, n.children, n.moreRuns = int64(len(found.roots)), found.children, found.more
+	n.refused = max(0, n.refused-found.children-found.covered)
+	if !dry {
+		var retried int64
+		retried, err = p.retryRuns(found.roots)
+		n.changed += retried
+		n.refused += n.runs - retried
+	}
+	return n, rest, err
+}
+
+// bulkCalls changes or counts all tasks that match, from the request's page on. If time was up before
+// all were found, rest is the page token for the others.
+func (p *page) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
 	selected, err := f.wire()
 	if err != nil {
 		return n, "", err
@@ -155,58 +186,4 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 			return n, token, nil
 		}
 	}
-}
-
-// failuresData is the data of the template "failures".
-type failuresData struct {
-	Groups                []failureRow
-	Others, Next, Nothing string
-	Changes               bool
-}
-
-type failureRow struct {
-	Function, Reason, Count, Tasks, Retry, Delete, LastID, Message string
-	Last                                                           template.HTML
-}
-
-// cause returns the reason of a failure, with the type of its error if it has one.
-func cause(reason, errorType string) string {
-	if errorType == "" || errorType == "-" {
-		return short(reason, 128)
-	}
-	return short(reason, 128) + " · " + short(errorType, 128)
-}
-
-func (p *page) failures() (any, error) {
-	f := p.filter()
-	selected, err := f.wire()
-	if err != nil {
-		return nil, err
-	}
-	resp, err := p.tasks.ListFailureReasons(p.r.Context(), &pb.ListFailureReasonsRequest{Filter: selected, PageToken: p.r.FormValue("page")})
-	if err != nil {
-		return nil, err
-	}
-	d := &failuresData{Next: p.next(resp.NextPageToken), Nothing: p.nothing(resp.NextPageToken, "NoFailures"), Changes: p.May.Administer || p.May.Submit}
-	others := resp.OtherTasks
-	for i, g := range resp.Reasons {
-		if i >= 100 {
-			others += g.Tasks
-			continue
-		}
-		group := *f
-		group.State, group.Function, group.Reason, group.ErrorType = "FAILED", g.Function, g.Reason, g.ErrorType
-		remove := ""
-		if g.Reason != "" && g.Reason == strings.TrimSpace(g.Reason) { // else the filter would select other groups
-			remove = bulkPath("delete", &group)
-		}
-		d.Groups = append(d.Groups, failureRow{
-			Function: g.Function, Reason: cause(g.Reason, g.ErrorType), Count: p.number(g.Tasks), Tasks: group.path(),
-			Retry: bulkPath("retry", &group), Delete: remove, LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: p.ago(g.LastTime),
-		})
-	}
-	if others > 0 {
-		d.Others = fmt.Sprintf(p.T["OtherTasks"], p.number(others))
-	}
-	return d, nil
 }

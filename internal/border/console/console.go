@@ -95,7 +95,7 @@ func New(o Options) *Console {
 	if o.Others != nil {
 		recentTopic.Serve(o.Others, c.answerRecent)
 	}
-	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment}
+	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment, "field": toField}
 	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))
 	c.addRoutes()
 	if o.Sample != nil {
@@ -125,9 +125,11 @@ func (c *Console) addRoutes() {
 	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
 	c.page("/console/tasks", view{"tasks", "Tasks", false, filtered((*page).listTasks)})
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
+	c.page("/console/find", view{"find", "Search", false, (*page).find})
+	c.page("/console/retry", view{"retryFrom", "RetryFromStep", false, (*page).askRetryFrom})
 	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, filtered((*page).dryRun)})
 	c.page("/console/failures", view{"failures", "FailedTasks", false, filtered((*page).failures)})
-	c.page("/console/approvals", view{"approvals", "Approvals", false, (*page).approvals})
+	c.page("/console/approvals", view{"approvals", "Approvals", false, filtered((*page).approvals)})
 	c.page("/console/schedules", view{"schedules", "Schedules", false, (*page).listSchedules})
 	c.page("/console/schedule", view{"schedule", "Schedule", false, (*page).schedule})
 	c.page("/console/moving", view{"table", "Moving", false, (*page).moving})
@@ -138,6 +140,8 @@ func (c *Console) addRoutes() {
 
 	c.action("/console/tasks/{id}/{do}", (*page).changeTask)
 	c.action("/console/tasks/{id}/answer", (*page).answer)
+	c.action("/console/tasks/{id}/signal", (*page).sendSignal)
+	c.action("/console/tasks/{id}/run-now", (*page).runNow)
 	c.action("/console/tasks/selected", (*page).changeSelected)
 	c.action("/console/bulk", (*page).changeAll)
 	c.action("/console/functions/pause", (*page).pause)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/url"
 	"regexp"
 	"slices"
@@ -19,7 +20,7 @@ import (
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
 // address, so it can be shared as a link.
-type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata, Parent, NoParent string }
+type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata, Parent, NoParent, Children string }
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
 func (f *filter) parameters() []struct {
@@ -32,14 +33,15 @@ func (f *filter) parameters() []struct {
 	}{
 		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
 		{"key", "Key", &f.Key}, {"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
-		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType}, {"parent", "Parent", &f.Parent}, {"no_parent", "NoParent", &f.NoParent},
+		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType}, {"parent", "Parent", &f.Parent}, {"no_parent", "Children", &f.NoParent},
+		{"children", "ShowChildren", &f.Children},
 	}
 }
 
 func (p *page) filter() *filter {
 	f := &filter{}
 	for _, field := range f.parameters() {
-		*field.value = strings.TrimSpace(p.r.FormValue(field.name))
+		*field.value = fromField(strings.TrimSpace(p.r.FormValue(field.name)))
 	}
 	f.State = strings.ToUpper(f.State)
 	return f
@@ -62,7 +64,42 @@ func (p *page) checkQuery() error {
 }
 
 // Any reports whether the filter selects by anything.
-func (f *filter) Any() bool { return *f != filter{} }
+func (f *filter) Any() bool { return *f != filter{Children: f.Children} }
+
+// listed returns the filter of what the list of tasks shows: children only if f asks for them.
+func (f *filter) listed() *filter {
+	listed := *f
+	if f.Children == "" && f.Parent == "" {
+		listed.NoParent = cmp.Or(f.NoParent, "true")
+	}
+	return &listed
+}
+
+// withChildren returns a filter whose list also shows children.
+func (f *filter) withChildren() *filter {
+	with := *f
+	with.NoParent, with.Children = "", "true"
+	return &with
+}
+
+// toField returns a value for a field of a form. One with hidden characters is quoted, which shows them.
+func toField(value string) string {
+	if strings.ContainsFunc(value, unfitForField) {
+		return strconv.QuoteToASCII(value)
+	}
+	return value
+}
+
+// fromField is the inverse of toField.
+func fromField(text string) string {
+	value, err := strconv.Unquote(text)
+	if err == nil && text[0] == '"' && strings.ContainsFunc(value, unfitForField) {
+		return value
+	}
+	return text
+}
+
+func unfitForField(r rune) bool { return hidden(r) || unicode.IsControl(r) }
 
 // More reports whether a field is set that the form hides at first.
 func (f *filter) More() bool {
@@ -109,6 +146,9 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	}
 	if to.NoParent = f.NoParent != ""; to.NoParent && f.NoParent != "true" {
 		return nil, status.Errorf(codes.InvalidArgument, "no_parent is %q; give true, or leave it out", short(f.NoParent, 50))
+	}
+	if f.Children != "" && f.Children != "true" {
+		return nil, status.Errorf(codes.InvalidArgument, "children is %q; give true, or leave it out", short(f.Children, 50))
 	}
 	if f.State != "" && to.State == 0 { // which would select all
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))
@@ -165,7 +205,7 @@ func metadataPath(key, value string) string {
 	if len(pair) > maxLinked {
 		return ""
 	}
-	return "/console/tasks?" + url.Values{"metadata": {pair}}.Encode()
+	return "/console/tasks?" + url.Values{"metadata": {pair}, "children": {"true"}}.Encode()
 }
 
 // keyPath returns the list of the tasks of a key; empty if a filter, which ignores spaces around its
@@ -174,7 +214,7 @@ func keyPath(key string) string {
 	if key != strings.TrimSpace(key) {
 		return ""
 	}
-	return "/console/tasks?" + url.Values{"key": {key}}.Encode()
+	return "/console/tasks?" + url.Values{"key": {key}, "children": {"true"}}.Encode()
 }
 
 // conditions returns the fields that are set, with their labels.
@@ -184,7 +224,10 @@ func (p *page) conditions(f *filter) (all []named) {
 		if field.name == "state" && value != "" {
 			value = p.T[value]
 		}
-		if value != "" {
+		if field.name == "no_parent" && value != "" {
+			value = p.T["LeftOut"]
+		}
+		if value != "" && field.name != "children" {
 			all = append(all, named{p.T[field.word], short(value, 200)})
 		}
 	}

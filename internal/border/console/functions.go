@@ -91,7 +91,7 @@ func (p *page) function() (any, error) {
 	}
 	query, failed := url.Values{"function": {f.Name}}.Encode(), s.failures(f.Name).Failed
 	return &functionData{
-		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
+		Name: f.Name, Paused: f.Paused, Tasks: tasksPath(f.Name, ""), Failures: "/console/failures?" + query, Try: "/console/try?" + query,
 		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(s, p.T["TimesP99"]), Problems: p.problems(s, f.Name),
 		Figures: []figure{
 			{Key: "Queued", Name: p.T["Queued"], Value: p.number(f.Queued), Note: p.oldest(f.Queued, f.OldestAge.AsDuration()), Path: tasksPath(f.Name, "QUEUED")},

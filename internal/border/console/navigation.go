@@ -24,7 +24,7 @@ func (p *page) navigation() (menu, footer []link) {
 	tasks := p.May.Observe || p.May.Submit
 	menu = p.links([]entry{
 		{"Overview", p.May.Observe, []string{""}},
-		{"Tasks", tasks, []string{"tasks", "bulk", "try"}},
+		{"Tasks", tasks, []string{"tasks", "bulk", "try", "retry"}},
 		{"FailuresKind", tasks, []string{"failures"}},
 		{"Approvals", tasks || p.May.Answer, []string{"approvals"}},
 		{"Functions", p.May.Observe, []string{"functions", "function", "limits"}},

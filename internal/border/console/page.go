@@ -129,6 +129,12 @@ func (p *page) write(w http.ResponseWriter, code int, template string) {
 	_, _ = io.WriteString(w, cleanPage(body.String())) // fails if the browser has disconnected
 }
 
+// Balancer returns the address of the gRPC port, for the command lines of a template.
+func (p *page) Balancer() string { return p.c.o.Balancer }
+
+// HasSession reports whether the caller has signed in with a token, and not by a proxy or a certificate.
+func (p *page) HasSession() bool { return sessionID(p.r) != "" }
+
 // now returns the balancer's time at the start of the request.
 func (p *page) now() time.Time { return p.info.GetTime().AsTime() }
 

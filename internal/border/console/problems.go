@@ -63,7 +63,7 @@ func (p *page) problems(s *situation, function string) problemsData {
 		{p.queueProblems(s), "/console/functions"},
 		{p.workerProblems(s), "/console/workers"},
 		{p.scheduleProblems(s), "/console/schedules"},
-		{p.retryProblems(s), "/console/tasks?state=SCHEDULED"},
+		{p.retryProblems(s), tasksPath("", "SCHEDULED")},
 	} {
 		found := slices.DeleteFunc(kind.found, func(x problem) bool { return function != "" && !slices.Contains(x.functions, function) })
 		if more := len(found) - maxOfAKind; more > 0 {
@@ -150,7 +150,7 @@ func (p *page) counted(n int64, one, many string) string {
 }
 
 func tasksPath(function, state string) string {
-	return (&filter{Function: function, State: state}).path()
+	return (&filter{Function: function, State: state}).withChildren().path()
 }
 
 func (p *page) failureProblems(s *situation) (all []problem) {
@@ -248,7 +248,7 @@ func (p *page) workerProblems(s *situation) (all []problem) {
 		if id := l.GetWorkerId(); !named[id] {
 			named[id] = true
 			all = append(all, problem{
-				Kind: "Worker", Key: "lost " + l.GetHost() + " " + id, Path: "/console/tasks?" + url.Values{"worker": {id}}.Encode(), Severe: true,
+				Kind: "Worker", Key: "lost " + l.GetHost() + " " + id, Path: (&filter{Worker: id}).withChildren().path(), Severe: true,
 				Text: fmt.Sprintf(p.T["KeepsDying"], id, clean(l.GetHost()), p.number(int64(l.GetLosses())), p.span(l.GetLastLostAgo()),
 					cmp.Or(p.T[lossWords[l.GetReason()]], clean(l.GetReason()))),
 			})

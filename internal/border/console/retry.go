@@ -1,8 +1,6 @@
 package console
 
 import (
-	"slices"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -12,8 +10,8 @@ import (
 // A retry in the console includes the dependents. While the store has no index of them, that is refused
 // before anything has changed, and the console retries the tasks alone.
 
-func (p *page) retryTask(id string) error {
-	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: p.hasCancelledDependents(id)}
+func (p *page) retryTask(id, from string) error {
+	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: p.hasCancelledDependents(id), FromName: from}
 	_, err := p.tasks.RetryTask(p.r.Context(), req)
 	return err
 }
@@ -33,11 +31,4 @@ func (p *page) hasCancelledDependents(id string) bool {
 	filter := &pb.TaskFilter{After: id, State: pb.TaskState_TASK_STATE_CANCELLED}
 	resp, _ := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: filter, PageSize: 1})
 	return len(resp.GetTasks()) > 0
-}
-
-// selectsChildren reports whether the first tasks of a filter have a child that a bulk retry leaves to its parent.
-func (p *page) selectsChildren(f *filter) bool {
-	selected, _ := f.wire() // the dry run has checked it
-	resp, _ := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: selected})
-	return slices.ContainsFunc(resp.GetTasks(), func(t *pb.Task) bool { return t.GetParentId() != "" && !t.GetDetached() && t.GetFailure() != nil })
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
@@ -16,7 +17,7 @@ type stateData struct{ Class, Icon, Name string }
 // the key for one.
 var stateLooks = map[runs.State]struct{ icon, many string }{
 	"SCHEDULED": {"◷", "Scheduled"}, "QUEUED": {"⋯", "Queued"}, "RUNNING": {"▶", "Running"}, "SUCCEEDED": {"✓", "Succeeded"},
-	"FAILED": {"✗", "Failed"}, "CANCELLED": {"⊘", "Cancelled"}, "EXPIRED": {"⧖", "Expired"},
+	"FAILED": {"✗", "Failed"}, "CANCELLED": {"⊘", "Cancelled"}, "EXPIRED": {"⊗", "Expired"},
 	"WAITING": {"◷", "WAITING"}, "UNANSWERED": {"✎", "UNANSWERED"}, "MISSING": {"–", "MISSING"}, "UNREAD": {"?", "UNREAD"},
 }
 
@@ -27,6 +28,13 @@ func (p *page) stateOf(t *pb.Task) stateData { return p.runState(runs.StateOf(t,
 
 func (p *page) runState(s runs.State) stateData {
 	return stateData{strings.ToLower(string(s)), stateLooks[s].icon, cmp.Or(p.T[string(s)], string(s))}
+}
+
+// handledState is the state of a task that has failed or expired, and whose parent has gone on. It is not red.
+func (p *page) handledState(s runs.State) stateData {
+	state := p.runState(s)
+	state.Class, state.Name = "handled", fmt.Sprintf(p.T["Handled"], state.Name)
+	return state
 }
 
 // counts returns states with their numbers of tasks, such as "3 failed".

@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/parse"
+	"reparto/internal/wire/runs"
 )
 
 // taskData is the data of the template "task".
@@ -23,9 +25,12 @@ type taskData struct {
 	Failure                *named // a reason and a message
 	Changes, Cancel, Retry bool
 	AwaitsQuestion         bool // on this page, and nothing else
+	RunNow                 bool
+	Harmless               bool // nobody must act on the Failure
+	Signal                 *signalForm
 	Cause                  *causeData
 	Run                    *runData
-	// Version changes with the state, when an attempt ends, at the first saved step, and with the unread signals.
+	// Version changes with the state, when an attempt ends, at the first step, and with the unread signals.
 	Version  string
 	NoRetry  string
 	Stack    *named // a title and the stack
@@ -71,7 +76,7 @@ func (p *page) task() (any, error) {
 	}
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
-	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor, t.UnreadSignals)
+	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil)
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
@@ -88,7 +93,7 @@ func (p *page) task() (any, error) {
 	if d.Run, err = p.run(t); err != nil { // the task itself is still worth a page
 		d.Run = &runData{Incomplete: fmt.Sprintf(p.T["RunUnread"], short(status.Convert(err).Message(), 200)), Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: true}
 	}
-	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.UnreadSignals == 0 && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
+	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.RunningStep == nil && t.UnreadSignals == 0 && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
 		d.Run.Timeline = nil // it has little to show yet, and a stream is cheaper than polls
 	} else {
 		p.Live, p.Polls = d.Run.open, true
@@ -97,7 +102,12 @@ func (p *page) task() (any, error) {
 		d.Explanation, d.AwaitsQuestion = "", true
 	}
 	p.Title, p.Subtitle = t.Function, t.TaskId
-	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
+	notNeeded := t.Failure.GetReason() == string(reason.ParentSucceeded)
+	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
+	d.RunNow, d.Signal = waitsOnlyForTime(x), p.signalForm(t)
+	if d.Harmless = d.Run.Handled || notNeeded; d.Run.Handled {
+		d.State = p.handledState(runs.StateOf(t, p.now()))
+	}
 	if t.Failure != nil {
 		d.Failure, d.NoRetry = &named{p.causeOf(t.Failure), clean(t.Failure.Message)}, p.noRetry(t)
 	}
@@ -149,7 +159,7 @@ func (p *page) mayChange(t *pb.Task) bool {
 }
 
 func (p *page) facts(t *pb.Task) []fact {
-	all := []fact{{p.T["Function"], t.Function, "/console/tasks?" + url.Values{"function": {t.Function}}.Encode()}}
+	all := []fact{{p.T["Function"], t.Function, tasksPath(t.Function, "")}}
 	if t.Owner != "" {
 		all = append(all, fact{p.T["Owner"], t.Owner, "/console/tasks?" + url.Values{"owner": {t.Owner}}.Encode()})
 	}
@@ -175,8 +185,9 @@ func (p *page) facts(t *pb.Task) []fact {
 	if t.FinishTime == nil {
 		all = append(all, fact{Name: p.T["Expires"], Value: moment(t.ExpireTime)})
 	}
-	all = append(all, fact{Name: p.T["Priority"], Value: t.Priority},
-		fact{Name: p.T["Attempts"], Value: p.attemptCounts(t)})
+	if !t.Manual {
+		all = append(all, fact{Name: p.T["Priority"], Value: t.Priority}, fact{Name: p.T["Attempts"], Value: p.attemptCounts(t)})
+	}
 	if trace, ok := p.trace(t.Metadata); ok {
 		all = append(all, trace)
 	}

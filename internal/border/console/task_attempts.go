@@ -77,7 +77,20 @@ func (p *page) attemptCounts(t *pb.Task) string {
 	if all := t.GetAttempts(); len(all) > 0 {
 		made = int(all[len(all)-1].GetAttempt())
 	}
-	text := fmt.Sprintf(p.T["AttemptsText"], made, t.GetFailedAttempts(), t.GetLostAttempts())
+	var waited, broken int32
+	for _, a := range t.GetAttempts() {
+		switch why := reason.Reason(a.GetFailure().GetReason()); {
+		case why == reason.Suspended || why == reason.Snoozed:
+			waited++
+		case a.GetFailure() != nil:
+			broken++
+		}
+	}
+	failed := max(t.GetFailedAttempts(), broken-t.GetLostAttempts()) // the task counts only those that use up its limit
+	text := fmt.Sprintf(p.T["AttemptsText"], made, failed, t.GetLostAttempts())
+	if waited > 0 {
+		text += " " + fmt.Sprintf(p.T["AttemptsWaited"], p.bound(int64(waited), made == len(t.GetAttempts())))
+	}
 	if t.GetFinishTime() == nil {
 		text += " " + fmt.Sprintf(p.T["AttemptsLimit"], t.GetMaxAttempts())
 	}

@@ -35,7 +35,11 @@ type runData struct {
 	// Retry and Cancel are the labels of these buttons.
 	Retry, Cancel string
 	// Ancestor is the task to retry instead of this one, or nil.
-	Ancestor  *runs.Node
+	Ancestor *runs.Node
+	// Again is nil unless a retry of the task has to do with steps.
+	Again *againData
+	// Handled means that the task's parent has gone on after its failure.
+	Handled   bool
 	Questions []question
 	Timeline  *timelineData
 	Graph     *graphData
@@ -44,8 +48,20 @@ type runData struct {
 }
 
 // run describes the run of a task.
-func (p *page) run(t *pb.Task) (*runData, error) {
-	limit, whole := runTime, p.r.FormValue("graph") == "whole"
+func (p *page) run(t *pb.Task) (d *runData, err error) {
+	err = p.readRun(t, func(run *runs.Run, late bool) error {
+		d, err = p.runData(t, run, late)
+		return err
+	})
+	return d, err
+}
+
+// wantsWholeRun reports whether the page may take longer to read a run.
+func (p *page) wantsWholeRun() bool { return p.r.FormValue("graph") == "whole" }
+
+// readRun passes the run of a task to use, which must not keep it. late means that time ran out.
+func (p *page) readRun(t *pb.Task, use func(run *runs.Run, late bool) error) error {
+	limit, whole := runTime, p.wantsWholeRun()
 	if whole {
 		limit = wholeRunTime
 	}
@@ -61,19 +77,26 @@ func (p *page) run(t *pb.Task) (*runData, error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	late := ctx.Err() != nil
-	ctx, cancel = context.WithTimeout(p.r.Context(), runTime)
+	return use(run, ctx.Err() != nil)
+}
+
+func (p *page) runData(t *pb.Task, run *runs.Run, late bool) (*runData, error) {
+	ctx, cancel := context.WithTimeout(p.r.Context(), runTime)
 	defer cancel()
 	outline, err := run.Outline(ctx, p.tasks, runs.Folding{Unfold: p.r.FormValue("unfold")})
 	if err != nil {
 		return nil, err
 	}
 	d := p.summary(run, outline.Period)
-	if d.Timeline, d.Graph = p.timeline(outline, run.Nodes[0]), p.graph(run, t.GetCause().GetTaskId()); (late || run.Unsearched > 0) && !whole {
+	if d.Timeline, d.Graph = p.timeline(outline, run.Nodes[0]), p.graph(run, t.GetCause().GetTaskId()); (late || run.Unsearched > 0) && !p.wantsWholeRun() {
 		d.Whole = taskPath(t.GetTaskId()) + "?graph=whole"
 	}
+	if focus := run.Nodes[0]; focus.State.Unsuccessful() && d.Ancestor == nil && t.GetHasSaves() {
+		d.Again = p.again(run, t)
+	}
+	d.Handled = run.Nodes[0].Handled()
 	var unanswered []string
 	for _, n := range run.Nodes {
 		if n.State == runs.Unanswered && len(unanswered) < questionsOfRun {
@@ -113,6 +136,10 @@ func (p *page) summary(run *runs.Run, period runs.Period) *runData {
 	d.Counts = p.counts(counts)
 	x := 0.0
 	for i, c := range counts {
+		open := func(n *runs.Node) bool { return n.State == c.State && !n.Handled() }
+		if !slices.ContainsFunc(run.Nodes, open) {
+			d.Counts[i].Class = "handled"
+		}
 		width := 1 + float64((100-len(counts))*c.Tasks)/float64(len(run.Nodes)) // one failure among 10,000 stays visible
 		d.Shares, x = append(d.Shares, barData{d.Counts[i].Class, percent(x), percent(width), d.Counts[i].Name}), x+width
 	}

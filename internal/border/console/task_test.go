@@ -44,7 +44,7 @@ func TestTask_KeyAndMetadata_LinkToTheTasksThatHaveThem(t *testing.T) {
 	storetest.Write(t, store, storetest.New(r), storetest.New(other))
 	s := open(t, store, nil)
 	_, _, page := s.get("tasks/wanted")
-	links := regexp.MustCompile(`href="/console/(tasks\?(?:key|metadata)=[^"]*)"`).FindAllStringSubmatch(page, -1)
+	links := regexp.MustCompile(`href="/console/(tasks\?children=true&amp;(?:key|metadata)=[^"]*)"`).FindAllStringSubmatch(page, -1)
 	if len(links) != 1+len(r.Metadata) {
 		t.Fatalf("the links are %q", links)
 	}

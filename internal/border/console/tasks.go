@@ -31,6 +31,8 @@ type tasksData struct {
 	Next                           string
 	Changes                        bool // the caller may change tasks
 	RetryAll, CancelAll, DeleteAll string
+	WithChildren                   string // the path to try if nothing was found among the other tasks
+	Unused                         bool   // there is no task at all
 }
 
 type taskRow struct {
@@ -44,8 +46,9 @@ type taskRow struct {
 func (p *page) listTasks() (any, error) {
 	f := p.filter()
 	d := &tasksData{Filter: f, Orders: p.orderOptions(), Changes: p.May.Administer || p.May.Submit}
-	d.RetryAll, d.CancelAll, d.DeleteAll = bulkPath("retry", f), bulkPath("cancel", f), bulkPath("delete", f)
-	selected, err := f.wire()
+	listed := f.listed()
+	d.RetryAll, d.CancelAll, d.DeleteAll = bulkPath("retry", listed), bulkPath("cancel", listed), bulkPath("delete", listed)
+	selected, err := listed.wire()
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +70,10 @@ func (p *page) listTasks() (any, error) {
 			d.Next = withParameter(d.Next, "order", "id")
 		}
 	}
+	if len(found) == 0 && listed.NoParent != "" && f.Any() {
+		d.WithChildren = f.withChildren().path()
+	}
+	d.Unused = len(found) == 0 && !f.Any() && token == "" && p.r.FormValue("page") == ""
 	if d.Next != "" && len(d.Tasks) > 0 && len(d.Tasks) < tasksPerPage {
 		d.Stopped = p.T["SearchStopped"]
 	}
@@ -146,7 +153,7 @@ func (p *page) changeSelected() (next string, err error) {
 func (p *page) changeOne(id, do string) (err error) {
 	switch do {
 	case "retry":
-		err = p.retryTask(id)
+		err = p.retryTask(id, p.r.PostFormValue("from_name"))
 	case "cancel":
 		_, err = p.tasks.CancelTask(p.r.Context(), &pb.CancelTaskRequest{TaskId: id})
 	default:
@@ -188,7 +195,7 @@ func (p *page) notice() string {
 		}
 		return text
 	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped",
-		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected":
+		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected", "SignalSent", "TaskRunsNow":
 		return p.T[key]
 	}
 	return ""

@@ -3,10 +3,11 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/runs"
 )
 
@@ -15,6 +16,9 @@ type timelineData struct {
 	Ticks []tick
 	Rows  []timelineRow
 	Note  string
+	// Gaps is the shape of the waits that are shortened, and Part says what a zoom shows. Both may be empty.
+	Gaps, Part string
+	Zoom       []link
 }
 
 type tick struct{ X, Label string }
@@ -25,6 +29,7 @@ type timelineRow struct {
 	Class, Name, Sub, Path  string
 	States                  []stateData
 	Took, Reason, Note, All string
+	Zoom                    string // the path of the timeline of this row's time
 	Bars                    []barData
 }
 
@@ -50,35 +55,65 @@ var (
 
 // timeline puts the rows of a run on one axis of time.
 func (p *page) timeline(o *runs.Outline, focus *runs.Node) *timelineData {
-	d := &timelineData{Note: p.omitted(o.Omitted)}
-	whole := max(o.Length(p.now()), time.Millisecond)
-	share := func(d time.Duration) float64 { return min(100, max(0, 100*float64(d)/float64(whole))) }
-	for at, step := time.Duration(0), roundUpTime(whole/5); share(at) < 88; at += step { // the last label needs room
-		d.Ticks = append(d.Ticks, tick{percent(share(at)), p.duration(at)})
+	whole := stretch{0, max(o.Length(p.now()), time.Millisecond)}
+	shown, work := p.zoomed(whole), []stretch{whole}
+	if p.r.FormValue("waits") == "" {
+		work = workOf(o.Rows, o.Start, p.now())
 	}
-	d.Ticks[0].Label = "0"
+	a := newAxis(shown, work)
+	d := &timelineData{Note: p.omitted(o.Omitted), Ticks: p.ticks(a), Gaps: gapsShape(a), Zoom: p.zoomLinks(a, whole)}
+	if shown != whole {
+		d.Part = fmt.Sprintf(p.T["PartOfRun"], p.duration(shown.length()), o.Start.Add(shown.from).UTC().Format(timeFormat))
+	}
 	var add func(rows []*runs.Row, depth int)
 	add = func(rows []*runs.Row, depth int) {
 		for _, r := range rows {
 			row := p.timelineRow(r, focus)
-			row.Indent = make([]struct{}, depth)
-			var work []barData // drawn last, since a short one overlaps the next wait
-			for _, s := range r.Spans {
-				length := s.Length(p.now())
-				x, width, title := share(s.Start.Sub(o.Start)), share(length), p.T[phaseWords[s.Phase]]+": "+p.duration(length)
-				if s.Phase.Waits() {
-					row.Bars = append(row.Bars, barData{"wait " + string(s.Phase), percent(x), percent(width), title})
-				} else {
-					work = append(work, barData{string(s.Phase), percent(min(x, 100-thinnestBar)), percent(max(width, thinnestBar)), title})
-				}
+			row.Indent, row.Bars = make([]struct{}, depth), p.bars(r, a, o.Start)
+			if own := stretchOf(r.Period, o.Start, p.now()); len(r.Spans) > 0 && !r.Start.IsZero() {
+				row.Zoom = p.zoomPath(stretch{own.from - own.length()/20, own.to + own.length()/20}, whole)
 			}
-			row.Bars = append(row.Bars, work...)
 			d.Rows = append(d.Rows, row)
 			add(r.Rows, depth+1)
+			add(failedStep(r), depth+1)
 		}
 	}
 	add(o.Rows, 0)
 	return d
+}
+
+// bars returns those of a row that lie on the axis. start is that of the run.
+func (p *page) bars(r *runs.Row, a *axis, start time.Time) []barData {
+	var waits, work []barData // work is drawn last, since a short bar overlaps the next wait
+	for _, s := range r.Spans {
+		own := stretchOf(s.Period, start, p.now())
+		if own.to < a.from || own.from > a.to {
+			continue
+		}
+		x, title := a.x(own.from), p.T[phaseWords[s.Phase]]+": "+p.duration(own.length())
+		if width := a.x(own.to) - x; s.Phase.Waits() {
+			waits = append(waits, barData{"wait " + string(s.Phase), percent(x), percent(width), title})
+		} else {
+			x, width = min(x, 100-thinnestBar), max(width, thinnestBar)
+			work = append(work, barData{string(s.Phase), percent(x), percent(width), title})
+		}
+	}
+	return append(waits, work...)
+}
+
+// failedStep returns a row for the step whose error has ended the task of r, unless that has one.
+func failedStep(r *runs.Row) []*runs.Row {
+	name := r.Failure.GetStep()
+	if r.Kind != runs.TaskRow || name == "" {
+		return nil
+	}
+	isChild := func(c *runs.Node) bool { return c.Name == name }
+	isSaved := func(below *runs.Row) bool { return below.Name == name && below.Kind != runs.SignalRow }
+	if slices.ContainsFunc(r.Node.Children, isChild) || slices.ContainsFunc(r.Rows, isSaved) {
+		return nil
+	}
+	f := &pb.Failure{Reason: r.Failure.GetReason(), ErrorType: r.Failure.GetErrorType(), Message: r.Failure.GetMessage()}
+	return []*runs.Row{{Kind: runs.StepRow, Node: r.Node, Name: name, State: runs.Failed, Failure: f}}
 }
 
 // timelineRow returns the texts of a row.
@@ -102,11 +137,19 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		if n.NotNeeded() {
 			row.Note = p.T["NotNeeded"]
 		}
+		if n.Handled() {
+			row.States[0] = p.handledState(n.State)
+		}
 		if n.State == runs.Running {
 			row.Note = p.progress(n.Progress).Text
 		}
 	case runs.TasksRow:
 		row.Name, row.Sub, row.Path, row.States = n.Function, "× "+p.number(int64(r.Number)), p.unfoldPath(r.Fold), p.counts(r.Counts)
+		for i, c := range r.Counts {
+			if c.State.Unsuccessful() && r.Parent != nil && r.Parent.State == runs.Succeeded && n.Handled() {
+				row.States[i].Class = "handled"
+			}
+		}
 		if r.Parent != nil {
 			row.All = (&filter{Function: n.Function, Parent: r.Parent.ID}).path()
 		}
@@ -117,9 +160,12 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 	case runs.SignalsRow:
 		row.Name = fmt.Sprintf(p.T["FurtherSignals"], p.number(int64(r.Number)))
 	case runs.StepRow, runs.CheckpointRow, runs.SleepRow, runs.ReceiveRow, runs.CloseInboxRow, runs.SignalRow:
-		row.Note = p.stepNote(r)
+		row.Note = cmp.Or(p.stepNote(r), row.Note)
 		if row.Name, row.Sub = r.Name, p.T[rowWords[r.Kind]]; len(r.Value) > 0 {
 			row.Sub += " → " + preview(r.Value)
+		}
+		if step, try := r.FailedTry(); step != "" {
+			row.Name, row.Sub = step, fmt.Sprintf(p.T["AfterFailedTry"], try)
 		}
 	}
 	if r.Fold != "" && r.Fold == p.r.FormValue("unfold") {
@@ -145,12 +191,8 @@ func (p *page) stepNote(r *runs.Row) string {
 
 // unfoldPath returns this page with a fold opened, or closed if it is open.
 func (p *page) unfoldPath(fold string) string {
-	query := url.Values{}
-	if fold != p.r.FormValue("unfold") {
-		query.Set("unfold", fold)
+	if fold == p.r.FormValue("unfold") {
+		fold = ""
 	}
-	if whole := p.r.FormValue("graph"); whole != "" {
-		query.Set("graph", whole)
-	}
-	return p.r.URL.EscapedPath() + "?" + query.Encode() + "#timeline"
+	return p.timelinePath("unfold", fold)
 }

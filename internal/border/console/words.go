@@ -15,6 +15,7 @@ var words = func() map[string]text {
 	maps.Copy(all, problemWords)
 	maps.Copy(all, taskWords)
 	maps.Copy(all, runWords)
+	maps.Copy(all, findWords)
 	return all
 }()
 
@@ -23,7 +24,6 @@ var commonWords = map[string]text{
 	"SkipToContent": {"Skip to content", "Saltar al contenido"},
 	"Menu":          {"Menu", "Menú"},
 	"Installation":  {"Installation", "Instalación"},
-	"FindTask":      {"Find a task by its id", "Buscar tarea por id"},
 	"PauseUpdates":  {"Pause updates", "Pausar actualización"},
 	"Reconnecting":  {"This page is not up to date. Reconnecting…", "Esta página no está al día. Reconectando…"},
 	"ResumeUpdates": {"Resume updates", "Reanudar actualización"},
@@ -174,7 +174,8 @@ var commonWords = map[string]text{
 	"IDBegins":         {"Id begins with", "El id empieza por"},
 	"ErrorType":        {"Type of error", "Tipo de error"},
 	"Reason":           {"Reason", "Motivo"},
-	"NoParent":         {"Hide child tasks", "Ocultar tareas hijas"},
+	"ShowChildren":     {"Show child tasks", "Ver tareas hijas"},
+	"LeftOut":          {"left out", "omitidas"},
 	"MoreFilters":      {"More filters", "Más filtros"},
 	"Owner":            {"Owner", "Propietario"},
 	"EnqueuedFrom":     {"Enqueued from (UTC)", "Encolada desde (UTC)"},
@@ -242,13 +243,14 @@ var commonWords = map[string]text{
 	"OnCommandLine": {"On the command line", "En la línea de órdenes"},
 
 	// Failed tasks.
-	"Last":        {"Last failure", "Último fallo"},
-	"LastMessage": {"Latest example", "Último ejemplo"},
-	"Action":      {"Action", "Acción"},
-	"Delete":      {"Delete", "Eliminar"},
-	"NoFailures":  {"No task has failed.", "No ha fallado ninguna tarea."},
-	"OtherTasks":  {"Tasks that failed for rarer reasons: %s.", "Tareas que fallaron por motivos menos frecuentes: %s."},
-	"OnlyNewest":  {"These are not all failed tasks: a page counts up to 10,000, for a few seconds. The next page continues.", "No son todas las tareas fallidas: una página cuenta hasta 10.000, durante unos segundos. La página siguiente continúa."},
+	"Last":              {"Last failure", "Último fallo"},
+	"LastMessage":       {"Latest example", "Último ejemplo"},
+	"Action":            {"Action", "Acción"},
+	"Delete":            {"Delete", "Eliminar"},
+	"NoFailures":        {"No task has failed.", "No ha fallado ninguna tarea."},
+	"ChildrenUnchecked": {"Not all child tasks could be checked. Their runs are listed if they have failed.", "No se han podido comprobar todas las tareas hijas. Sus ejecuciones aparecen si han fallado."},
+	"OtherTasks":        {"Tasks that failed for rarer reasons: %s.", "Tareas que fallaron por motivos menos frecuentes: %s."},
+	"OnlyNewest":        {"These are not all failed tasks: a page counts up to 10,000, for a few seconds. The next page continues.", "No son todas las tareas fallidas: una página cuenta hasta 10.000, durante unos segundos. La página siguiente continúa."},
 
 	// Schedules.
 	"Schedules":        {"Schedules", "Programaciones"},

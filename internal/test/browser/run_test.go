@@ -45,12 +45,12 @@ func TestRun_SmallAndLarge_AreFollowedAnsweredAndListed(t *testing.T) {
 	w.press("page.read page/217")
 	w.wants("Retry from its parent")
 	w.open("bulk?do=retry&state=FAILED&function=page.read")
-	w.wants("retry their parents")
+	w.wants("Runs that would be retried: 1.")
 	w.press("Menu")
 	w.press("Tasks")
-	w.wants("All 307")
-	must(w, chromedp.Click(chromedp.CSS(`[name="no_parent"]`)))
 	w.wants("All 3\n")
+	must(w, chromedp.Click(chromedp.CSS(`[name="children"]`)))
+	w.wants("All 307")
 
 	// A chart shows the values under the pointer, once it has some.
 	w.open("")

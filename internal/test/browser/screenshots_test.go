@@ -26,12 +26,13 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 	}
 	b := startBalancer(t, "")
 	b.trouble()
-	pages := "300"
+	pages, pause := "300", time.Duration(0)
 	if *rewrite {
-		pages = "9999"
+		pages, pause = "9999", 8*time.Second
 		b.traffic(10 * time.Minute)
 	}
 	w := openBrowser(t, b)
+	chat := func() { b.chat("chat-7", 4, pause) }
 	order := func() { b.order("order-1042") }
 	report := func() { b.report()("sales\nreturns\nstock\nsuppliers") }
 	scan := func() { _ = b.command("enqueue", "--wait", "--id", "atlas", "book.scan", pages).Run() } // it fails
@@ -43,8 +44,9 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		{"overview", "", "light", "keeps dying", 870, nil},
 		{"function", "function?name=sleep", "dark", "Tasks per second", 640, nil},
 		{"task", "tasks/invoice-7", "light", "index out of range", 980, nil},
-		{"graph", "tasks/page-2", "light", "stopped 2 tasks", 818, b.failJoin},
-		{"run", "tasks/order-1042", "light", "Ship goods", 650, order},
+		{"graph", "tasks/page-2", "light", "stopped 2 tasks", 860, b.failJoin},
+		{"run", "tasks/order-1042", "light", "the answer below", 780, order},
+		{"chat", "tasks/chat-7", "light", "Awaited signals", 1000, chat},
 		{"tasks", "tasks", "light", "report.build", 760, report},
 		{"large-run", "tasks/atlas", "dark", "page.read", 845, scan},
 		{"failures", "failures", "light", "Delete", 372, nil},

@@ -28,7 +28,7 @@ type Kind string
 // The kinds of rows.
 const (
 	TaskRow       Kind = "task"
-	TasksRow      Kind = "tasks" // of one function; the most notable of them are below it
+	TasksRow      Kind = "tasks" // of one function, started together; the most notable of them are below it
 	AttemptRow    Kind = "attempt"
 	StepRow       Kind = "step"
 	CheckpointRow Kind = "checkpoint"
@@ -75,7 +75,8 @@ type Folding struct {
 }
 
 const (
-	smallRun     = 25 // tasks, or steps of a task, that are never folded
+	smallRun     = 25 // tasks that are never folded
+	fewSteps     = 80 // steps of a task that are never folded
 	smallGroup   = 3  // tasks of one function that are never folded
 	unfoldedRows = 200
 	maxRows      = 500
@@ -88,7 +89,7 @@ func (r *Run) Outline(ctx context.Context, from pb.TaskServiceClient, f Folding)
 	for n := r.Nodes[0]; n != nil && !o.pinned[n]; n = n.Parent {
 		o.pinned[n] = true
 	}
-	rows := o.siblings(ctx, where(r.Nodes, func(n *Node) bool { return n.Parent == nil }))
+	rows := o.siblings(ctx, byFunction(where(r.Nodes, func(n *Node) bool { return n.Parent == nil })))
 	return &Outline{Rows: rows, Omitted: o.omitted, Period: periodOf(r.Nodes)}, o.err
 }
 
@@ -102,24 +103,23 @@ type outliner struct {
 	err           error
 }
 
-// siblings returns the rows of tasks at one depth.
-func (o *outliner) siblings(ctx context.Context, nodes []*Node) (rows []*Row) {
-	nodes = slices.SortedFunc(slices.Values(nodes), Compare)
-	byFunction := map[string][]*Node{}
-	for _, n := range nodes {
-		byFunction[n.Function] = append(byFunction[n.Function], n)
-	}
-	for _, n := range nodes {
-		group := byFunction[n.Function]
-		if o.All || len(o.run.Nodes) <= smallRun || len(group) <= smallGroup {
-			group = []*Node{n}
+// siblings returns the rows of tasks at one depth. A large batch gets one row.
+func (o *outliner) siblings(ctx context.Context, batches []*batch) (rows []*Row) {
+	var groups [][]*Node
+	for _, b := range batches {
+		if o.All || len(o.run.Nodes) <= smallRun || len(b.nodes) <= smallGroup {
+			groups = slices.AppendSeq(groups, slices.Chunk(b.nodes, 1))
+		} else {
+			groups = append(groups, b.nodes)
 		}
+	}
+	slices.SortFunc(groups, func(a, b []*Node) int { return Compare(a[0], b[0]) })
+	for _, group := range groups {
 		switch {
-		case n != group[0]:
 		case o.full() && !slices.ContainsFunc(group, func(n *Node) bool { return o.pinned[n] }):
 			o.omitted += len(reach(group, func(n *Node) []*Node { return n.Children }))
 		case len(group) == 1:
-			rows = append(rows, o.task(ctx, n))
+			rows = append(rows, o.task(ctx, group[0]))
 		default:
 			rows = append(rows, o.group(ctx, group))
 		}
@@ -151,7 +151,7 @@ func (o *outliner) group(ctx context.Context, nodes []*Node) *Row {
 			below = append(below, n.Children...)
 		}
 	}
-	row.Rows = append(row.Rows, o.siblings(ctx, below)...)
+	row.Rows = append(row.Rows, o.siblings(ctx, byFunction(below))...)
 	return row
 }
 
@@ -163,7 +163,7 @@ func (o *outliner) task(ctx context.Context, n *Node) *Row {
 	row.Rows = append(attemptRows(attempts), o.steps(n, t)...)
 	row.Rows = append(row.Rows, o.unreadSignals(n, t)...)
 	o.rows += 1 + len(row.Rows)
-	row.Rows = append(row.Rows, o.siblings(ctx, n.Children)...)
+	row.Rows = append(row.Rows, o.siblings(ctx, byStart(n.Children))...)
 	slices.SortStableFunc(row.Rows, func(a, b *Row) int { return a.Start.Compare(b.Start) })
 	row.Rows = append(row.Rows, presentRows(n, t)...)
 	return row
@@ -199,7 +199,7 @@ var stepKinds = map[pb.StepKind]Kind{
 func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
 	steps, waits := t.GetSteps(), waitsOf(n, t)
 	fold, shown := "steps of "+n.ID, lastSteps // no function has a space in its name
-	if o.All || len(steps) <= smallRun {
+	if o.All || len(steps) <= fewSteps {
 		shown = len(steps)
 	} else if o.Unfold == fold {
 		shown = unfoldedRows

@@ -70,6 +70,15 @@ func (n *Node) stopped() bool {
 // NotNeeded reports whether the task is a clean-up that was cancelled because its parent has succeeded.
 func (n *Node) NotNeeded() bool { return n.Failure.GetReason() == string(reason.ParentSucceeded) }
 
+// Handled reports whether the task has failed or expired, and its parent has gone on regardless. Call Outline
+// first, which reads the steps of parents.
+func (n *Node) Handled() bool {
+	if n.State != Failed && n.State != Expired || n.Parent == nil || n.detached {
+		return false
+	}
+	return n.Parent.State == Succeeded || n.Finished.Before(n.Parent.lastSave)
+}
+
 // EndedAncestor returns the task whose retry lets the focus run again, since a child ends with its
 // parent. It returns nil if the focus can run by itself.
 func (r *Run) EndedAncestor() *Node {

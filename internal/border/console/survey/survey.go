@@ -9,6 +9,7 @@ package survey
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,10 +21,11 @@ const Window = time.Hour
 
 // Limits of each part of a survey.
 const (
-	pageSize  = 1000
-	maxPages  = 3
-	maxErrors = 4
-	timeLimit = 3 * time.Second
+	pageSize   = 1000
+	maxPages   = 3
+	maxErrors  = 4
+	maxMessage = 1000 // bytes of a failure's message
+	timeLimit  = 3 * time.Second
 )
 
 // ErrTooMany means that a part has stopped at its limit of entries.
@@ -44,7 +46,7 @@ type Survey struct {
 	Workers         Workers
 }
 
-// Outcomes counts the stored tasks of one final state.
+// Outcomes counts the stored tasks of one final state, except the children whose failures were handled.
 type Outcomes struct {
 	// Recent has those that ended within Window, by function. Err is set if some may be missing.
 	Recent map[string]*Group
@@ -111,11 +113,15 @@ func Take(ctx context.Context, c Clients, now time.Time, cluster bool) *Survey {
 	defer cancel()
 	s, since := &Survey{}, now.Add(-Window)
 	var parts sync.WaitGroup
-	parts.Go(func() { s.Failed = outcomes(ctx, c.Tasks, pb.TaskState_TASK_STATE_FAILED, since) })
-	parts.Go(func() { s.Expired = outcomes(ctx, c.Tasks, pb.TaskState_TASK_STATE_EXPIRED, since) })
+	var failed, expired []*pb.Task
+	var failedErr, expiredErr error
+	parts.Go(func() { failed, failedErr = listEnded(ctx, c.Tasks, pb.TaskState_TASK_STATE_FAILED, nil, maxPages) })
+	parts.Go(func() { expired, expiredErr = listEnded(ctx, c.Tasks, pb.TaskState_TASK_STATE_EXPIRED, nil, maxPages) })
 	parts.Go(func() { s.Schedules = schedules(ctx, c.Schedules, since) })
 	parts.Go(func() { s.Workers = workers(ctx, c.Admin, cluster) })
 	parts.Wait()
+	all := newEnded(slices.Concat(failed, expired))
+	s.Failed, s.Expired = all.outcomes(failed, failedErr, since), all.outcomes(expired, expiredErr, since)
 	return s
 }
 
@@ -130,24 +136,24 @@ func pages(read func(token string) (next string, err error)) (err error) {
 	return ErrTooMany
 }
 
-func outcomes(ctx context.Context, c pb.TaskServiceClient, state pb.TaskState, since time.Time) Outcomes {
-	o, passed := Outcomes{Recent: map[string]*Group{}}, false
-	err := pages(func(token string) (string, error) {
-		resp, err := c.ListTasks(ctx, &pb.ListTasksRequest{State: state, Order: pb.TaskOrder_TASK_ORDER_FINISHED, PageSize: pageSize, PageToken: token})
-		for _, t := range resp.GetTasks() {
-			o.Kept++
-			if passed = t.GetFinishTime().AsTime().Before(since); passed {
-				continue
-			}
-			if o.Recent[t.GetFunction()] == nil {
-				o.Recent[t.GetFunction()] = &Group{}
-			}
-			o.Recent[t.GetFunction()].add(t)
+// outcomes counts the tasks of a listing that ended with err, except those that were handled.
+func (e ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes {
+	o := Outcomes{Recent: map[string]*Group{}, KeptAll: err == nil, Err: err}
+	for _, t := range listed {
+		old := t.GetFinishTime().AsTime().Before(since)
+		if old {
+			o.Err = nil
 		}
-		return resp.GetNextPageToken(), err
-	})
-	if o.KeptAll = err == nil; !passed {
-		o.Err = err
+		if e.handled(t) {
+			continue
+		}
+		if o.Kept++; old {
+			continue
+		}
+		if o.Recent[t.GetFunction()] == nil {
+			o.Recent[t.GetFunction()] = &Group{}
+		}
+		o.Recent[t.GetFunction()].add(t)
 	}
 	return o
 }

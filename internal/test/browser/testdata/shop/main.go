@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +27,7 @@ func main() {
 		"invoice.send": sendInvoice, "report.build": buildReport, "pdf.render": hang,
 		"order.fulfil": fulfil, "stock.reserve": takes(500 * time.Millisecond), "card.charge": charge, "parcel.ship": takes(400 * time.Millisecond),
 		"book.scan": scan, "page.read": readPage,
+		"support.chat": chat, "chat.reply": takes(150 * time.Millisecond), "seat.book": book, "seat.release": takes(0), "ask": ask,
 	}
 	log.Fatal(worker.Run(context.Background(), conn, handlers, worker.Options{ID: "shop-1", Slots: 6}))
 }
@@ -130,4 +132,54 @@ func readPage(_ context.Context, t worker.Task) ([]byte, error) {
 		return nil, fmt.Errorf("%s is damaged", t.Payload)
 	}
 	return nil, nil
+}
+
+// chat answers each message with a child, after five others have looked things up. "bye" ends it.
+func chat(ctx context.Context, _ worker.Task) ([]byte, error) {
+	if err := worker.OnAbort(ctx, "close", worker.ChildTask{Function: "seat.release"}); err != nil {
+		return nil, err
+	}
+	for turn := 1; ; turn++ {
+		text, err := worker.Receive(ctx, fmt.Sprint("message/", turn), "message")
+		if err != nil || string(text) == "bye" {
+			return nil, err
+		}
+		pages := slices.Repeat([]worker.ChildTask{{Function: "page.read"}}, 5)
+		children, err := worker.StartAll(ctx, fmt.Sprint("look/", turn), pages)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := worker.WaitAll(ctx, children...); err != nil {
+			return nil, err
+		}
+		if _, err := worker.Call(ctx, fmt.Sprint("reply/", turn), worker.ChildTask{Function: "chat.reply"}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// book reserves a seat, and can't pay for it until the file of its payload exists.
+func book(ctx context.Context, t worker.Task) ([]byte, error) {
+	if _, err := worker.Step(ctx, "quote", func(context.Context) (int, error) { return 80, nil }); err != nil {
+		return nil, err
+	}
+	if err := worker.OnAbort(ctx, "release", worker.ChildTask{Function: "seat.release"}); err != nil {
+		return nil, err
+	}
+	seat := func(context.Context) (string, error) { return fmt.Sprint("seat of attempt ", t.Attempt), nil }
+	if _, err := worker.Step(ctx, "reserve", seat); err != nil {
+		return nil, err
+	}
+	tries := worker.StepOptions{Attempts: 2, Backoff: 1100 * time.Millisecond}
+	return worker.StepWith(ctx, "pay", tries, func(context.Context) ([]byte, error) { return os.ReadFile(string(t.Payload)) })
+}
+
+// ask waits a second for an answer. Without one it goes on, unless its payload is "strict".
+func ask(ctx context.Context, t worker.Task) ([]byte, error) {
+	question := worker.ChildTask{Function: "question." + string(t.Payload), Manual: true, TTL: time.Second}
+	_, err := worker.Call(ctx, "question", question)
+	if _, ended := errors.AsType[*worker.ChildError](err); ended && string(t.Payload) != "strict" {
+		return []byte("nobody has answered"), nil
+	}
+	return nil, err
 }

@@ -1,0 +1,118 @@
+package console
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/auth"
+	"reparto/internal/core/parse"
+	"reparto/internal/wire/runs"
+)
+
+// signalForm is the data of the form that sends a signal.
+type signalForm struct {
+	// ID makes the balancer take a form once that is sent twice.
+	ID string
+	// Names are those of the awaited signals, or else that of the last one.
+	Names []string
+}
+
+// signalForm returns nil if the task takes no signal from the caller.
+func (p *page) signalForm(t *pb.Task) *signalForm {
+	allowed := p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction())
+	if !allowed || t.GetFinishTime() != nil || t.GetManual() {
+		return nil
+	}
+	form := &signalForm{ID: rand.Text(), Names: t.GetAwaitedSignals()}
+	if sent := t.GetSignals(); len(form.Names) == 0 && len(sent) > 0 {
+		form.Names = []string{sent[len(sent)-1].GetName()}
+	}
+	return form
+}
+
+func (p *page) sendSignal() (next string, err error) {
+	id := parse.FromSegment(p.r.PathValue("id"))
+	_, err = p.tasks.SendSignal(p.r.Context(), &pb.SendSignalRequest{
+		TaskId: id, Name: p.r.PostFormValue("name"), SignalId: p.r.PostFormValue("signal_id"),
+		Value: []byte(strings.ReplaceAll(p.r.PostFormValue("payload"), "\r\n", "\n")),
+	})
+	return withParameter(taskPath(id), "notice", "SignalSent"), err
+}
+
+// waitsOnlyForTime reports whether RescheduleTask can run a task now.
+func waitsOnlyForTime(x *pb.ExplainTaskResponse) bool {
+	other := func(wait string) bool { return wait != "delay" && wait != "backoff" }
+	return len(x.GetWaitsFor()) > 0 && !slices.ContainsFunc(x.GetWaitsFor(), other)
+}
+
+func (p *page) runNow() (next string, err error) {
+	id := parse.FromSegment(p.r.PathValue("id"))
+	_, err = p.tasks.RescheduleTask(p.r.Context(), &pb.RescheduleTaskRequest{TaskId: id, Delay: durationpb.New(0)})
+	return withParameter(taskPath(id), "notice", "TaskRunsNow"), err
+}
+
+// offeredNames is how many of its first and of its last names the page of a task offers for a retry.
+const offeredNames = 100
+
+// againData says how a task that has saved something can be retried.
+type againData struct {
+	// Plain says what a retry without a name repeats, or why there is none.
+	Plain     string
+	NeedsName bool
+	Names     []string
+}
+
+func (p *page) again(run *runs.Run, t *pb.Task) *againData {
+	d := &againData{Names: run.Names(), Plain: p.T["RetryKeepsSteps"]}
+	if len(d.Names) > 2*offeredNames {
+		d.Names = slices.Delete(d.Names, offeredNames, len(d.Names)-offeredNames)
+	}
+	if step := t.GetFailure().GetStep(); step != "" {
+		d.Plain = fmt.Sprintf(p.T["RetryRepeatsStep"], short(step, 128))
+	}
+	if slices.ContainsFunc(run.Nodes[0].Children, func(c *runs.Node) bool { return c.CleanUp }) {
+		d.Plain, d.NeedsName = p.T["RetryNeedsName"], true
+	}
+	return d
+}
+
+// retryFromData is the data of the template "retryFrom".
+type retryFromData struct {
+	ID, From, Repeated, Kept string
+	Incomplete, Changes      bool
+}
+
+// askRetryFrom says what a retry from a name would repeat.
+func (p *page) askRetryFrom() (any, error) {
+	d := &retryFromData{ID: p.r.FormValue("task"), From: p.r.FormValue("from")}
+	t, err := runs.Get(p.r.Context(), p.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
+	if err != nil {
+		return nil, err
+	}
+	p.Subtitle, d.Changes = d.ID, p.mayChange(t)
+	return d, p.readRun(t, func(run *runs.Run, _ bool) error {
+		names := run.Names()
+		i := slices.Index(names, d.From)
+		if i < 0 {
+			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
+		}
+		d.Kept, d.Repeated, d.Incomplete = p.someNames(names[:i]), p.someNames(names[i:]), run.Incomplete
+		return nil
+	})
+}
+
+// someNames lists names, and counts those that are too many.
+func (p *page) someNames(names []string) string {
+	text := strings.Join(names[:min(len(names), offeredNames)], ", ")
+	if more := len(names) - offeredNames; more > 0 {
+		text = fmt.Sprintf(p.T["AndMore"], text, p.number(int64(more)))
+	}
+	return text
+}

@@ -1,0 +1,21 @@
+package console
+
+// findWords are the texts of the search, and of a console without tasks.
+var findWords = map[string]text{
+	"FindTask": {"Id, function, key or error", "Id, función, clave, error"},
+	"NothingFound": {
+		"Nothing was found. Give the beginning of an id, a function, or a whole key, type of error or reason.",
+		"No se ha encontrado nada. Escribe el principio de un id, una función, o una clave, un tipo de error o un motivo enteros.",
+	},
+	"AllThatMatch":   {"All that match", "Todas las que coinciden"},
+	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},
+	"ContinueSearch": {"Search further", "Seguir buscando"},
+
+	"FirstSteps": {"First steps", "Primeros pasos"},
+	"ConnectWorker": {
+		"Connect a worker. This one offers the functions echo, sleep and sum:",
+		"Conecta un trabajador. Este ofrece las funciones echo, sleep y sum:",
+	},
+	"EnqueueTask":  {"Enqueue a task, in another terminal:", "Encola una tarea, en otro terminal:"},
+	"CommandsNeed": {"Both need a token: add --token-file FILE.", "Ambos necesitan un token: añade --token-file ARCHIVO."},
+}

@@ -2,7 +2,7 @@
 
 import { Agent, type AgentOptions, type Settings } from "./ai/agent.js";
 import { onlyNames } from "./names.js";
-import type { DurableContext } from "./worker/steps/api.js";
+import type { RunContext } from "./worker/steps/api.js";
 
 export type { AgentOptions } from "./ai/agent.js";
 export { childTool } from "./ai/child-tool.js";
@@ -26,7 +26,7 @@ const checkOptions = onlyNames<AgentOptions>("runAgent", {
  * ```
  */
 export async function runAgent<Original extends { generate(call: never): PromiseLike<unknown> }>(
-  context: DurableContext,
+  context: RunContext,
   name: string,
   agent: Original,
   call: Parameters<Original["generate"]>[0],

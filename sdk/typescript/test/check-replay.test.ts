@@ -1,4 +1,4 @@
-import { Retry, type DurableContext } from "@reparto/sdk/node";
+import { Retry, type RunContext } from "@reparto/sdk/node";
 import { FakeClient, type FakeClientOptions } from "@reparto/sdk/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -6,7 +6,7 @@ import { echo, logger } from "./setup.js";
 
 class Declined extends Error {}
 
-function checked(handler: (context: DurableContext) => Promise<unknown>, options?: FakeClientOptions) {
+function checked(handler: (context: RunContext) => Promise<unknown>, options?: FakeClientOptions) {
   return new FakeClient({ checkReplay: true, logger, ...options })
     .task("main", async (_, context) => void (await handler(context)))
     .task("echo", echo);
@@ -14,12 +14,12 @@ function checked(handler: (context: DurableContext) => Promise<unknown>, options
 
 const saga =
   (charge: () => unknown) =>
-  ({ step }: DurableContext) =>
+  ({ step }: RunContext) =>
     step("charge", charge).catch((error) => step(error instanceof Declined ? "release" : "alarm", () => {}));
 
 let counter = 0;
 
-test.each<[string, (context: DurableContext) => Promise<unknown>]>([
+test.each<[string, (context: RunContext) => Promise<unknown>]>([
   [
     'at step("heads"): a replay has called step("tails")',
     ({ step }) => step(counter++ ? "tails" : "heads", () => {}),
@@ -54,7 +54,7 @@ test("checkReplay passes a correct handler, and calls none of its steps twice", 
   const charge = vi.fn(() => Promise.reject(new Declined()));
   const flaky = vi.fn().mockRejectedValueOnce(new Retry("down"));
   const count = vi.fn(() => counter++);
-  const handler = async (context: DurableContext) => {
+  const handler = async (context: RunContext) => {
     const { step, call, sleep, saved, checkpoint, startAll, waitAll, emit } = context;
     for (let page = (await saved<number>("page")) ?? 0; page < 3; page++) {
       await step(`page/${page}`, count);

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { Fail, Retry, Snooze } from "../src/worker/fail.js";
-import type { DurableContext } from "../src/worker/steps/api.js";
+import type { RunContext } from "../src/worker/steps/api.js";
 import { ErrorClasses } from "../src/worker/steps/saved-error.js";
 import { Effects, simulate } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
@@ -16,7 +16,7 @@ const declined = () => new Declined("no funds");
 
 /** Charges and ships, or releases and waits. */
 function saga(fx: Effects, failures: number, isHandled: (error: unknown) => boolean) {
-  return async ({ step, sleep }: DurableContext) => {
+  return async ({ step, sleep }: RunContext) => {
     try {
       await step("charge", fx.of("charge", declined, failures));
     } catch (error) {
@@ -119,7 +119,7 @@ describe("a caught failure", () => {
     "that the handler does not recognize many calls later is not retried silently after %s",
     async (_, calls, crashes) => {
       const fx = new Effects();
-      const handler = async ({ step, sleep }: DurableContext) => {
+      const handler = async ({ step, sleep }: RunContext) => {
         const error = await step("charge", fx.of("charge", declined)).catch((error: unknown) => error);
         for (let i = 0; i < calls; i++) await step(`log/${i}`, () => {});
         const action = isDeclined(error) ? "release" : "ship";
@@ -214,7 +214,7 @@ describe("a step runs again", () => {
 
   test.each(wrappers)("after the handler has logged its failure and thrown %s", async (_, wrap) => {
     const fx = new Effects();
-    const handler = async ({ step }: DurableContext) => {
+    const handler = async ({ step }: RunContext) => {
       try {
         await step("charge", fx.of("charge", declined));
       } catch (error) {
@@ -269,7 +269,7 @@ describe("a step runs again", () => {
     expect([await run.run(), run.passes, fx.done]).toEqual(["", 1, ["inner", "outer", "outer"]]);
   });
 
-  const pauses: [string, (context: DurableContext, n: number, attempt: number) => Promise<unknown>][] = [
+  const pauses: [string, (context: RunContext, n: number, attempt: number) => Promise<unknown>][] = [
     [
       "counts before its sleep",
       ({ checkpoint, sleep }, n) => checkpoint("n", n + 1).then(() => sleep(`${n}`, 50)),
@@ -284,7 +284,7 @@ describe("a step runs again", () => {
 
   test.each(pauses)("in a handler that polls, and %s", async (_, wait) => {
     const fx = new Effects();
-    const handler = async (context: DurableContext, { attempt }: { attempt: number }) => {
+    const handler = async (context: RunContext, { attempt }: { attempt: number }) => {
       for (let n = (await context.saved<number>("n")) ?? 0; !context.signal.aborted; n++) {
         try {
           return await context.step("poll", fx.of("poll", down, 9));
@@ -300,7 +300,7 @@ describe("a step runs again", () => {
 
 describe("a race", () => {
   test.each([
-    ["a sleep", (context: DurableContext) => context.sleep("limit", 500)],
+    ["a sleep", (context: RunContext) => context.sleep("limit", 500)],
     ["an ordinary timer", () => pause(5000)],
   ])("that %s has won stays won", async (_, limit) => {
     const fx = new Effects();

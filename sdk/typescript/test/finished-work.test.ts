@@ -1,6 +1,6 @@
 // A result after a stop is void only if the user's own code could have acted on the stop.
 
-import { sentryHooks, type DurableContext } from "@reparto/sdk/node";
+import { sentryHooks, type RunContext } from "@reparto/sdk/node";
 import { expect, test } from "vitest";
 import { scripted } from "./scripted.js";
 import { balancer, client, directory, worker } from "./setup.js";
@@ -8,7 +8,7 @@ import { balancer, client, directory, worker } from "./setup.js";
 const ignore = () => {};
 
 /** Runs a handler that does `act` after its task was cancelled, and then returns. */
-async function answerAfterCancel(act: (context: DurableContext) => unknown, withSentry = false) {
+async function answerAfterCancel(act: (context: RunContext) => unknown, withSentry = false) {
   const { worker, assign } = await scripted({ slots: 1, prefetch: 1 });
   if (withSentry) {
     const scope = { clearBreadcrumbs: ignore, setTags: ignore, setTransactionName: ignore };
@@ -35,7 +35,7 @@ test("the result of a handler that could not notice the stop counts", async () =
   expect(await answerAfterCancel(ignore, true)).toBe("done");
 });
 
-test.each<[string, (context: DurableContext) => unknown]>([
+test.each<[string, (context: RunContext) => unknown]>([
   ["takes the signal", ({ signal }) => signal.aborted],
   ["catches the error of emit", ({ emit }) => emit("x").catch(ignore)],
   ["catches the error of a step", ({ step }) => step("a", ignore).catch(ignore)],

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { Retry } from "../src/worker/fail.js";
-import type { DurableContext } from "../src/worker/steps/api.js";
+import type { RunContext } from "../src/worker/steps/api.js";
 import { Effects, simulate } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
 
@@ -10,7 +10,7 @@ const textOf = (journal: Uint8Array[]) => journal.map((record) => Buffer.from(re
 
 const decide =
   (fx: Effects) =>
-  async ({ step, sleep }: DurableContext) => {
+  async ({ step, sleep }: RunContext) => {
     const slow = step("slow", () => pause(50).then(() => "slow"));
     const winner = await Promise.race([slow, step("fast", () => "fast")]);
     const error = () => Object.assign(new TypeError("no"), { code: 7 });

@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { Retry } from "../src/worker/fail.js";
-import type { DurableContext, TryOptions } from "../src/worker/steps/api.js";
+import type { RunContext, TryOptions } from "../src/worker/steps/api.js";
 import { ChildFailed, Suspended, WaitTimeout } from "../src/worker/steps/errors.js";
 import { SimulatedRun, type Point } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
@@ -130,7 +130,7 @@ class Trial {
   ) {
     const program = generate(seed);
     this.#random = randomOf(~seed);
-    const handler = (_: unknown, context: DurableContext) => {
+    const handler = (_: unknown, context: RunContext) => {
       this.#caught = [];
       return this.#perform(program, {}, context).then(JSON.stringify, (error: unknown) => {
         if (!context.signal.aborted) this.#thrown = error;
@@ -208,7 +208,7 @@ class Trial {
   #step(
     { id, failures, error }: Node,
     seen: Decisions,
-    { step, signal }: DurableContext,
+    { step, signal }: RunContext,
     ms = 40,
     options?: TryOptions,
   ) {
@@ -225,13 +225,13 @@ class Trial {
   }
 
   /** Returns the decisions on which the code after the node rests. */
-  async #perform(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions> {
+  async #perform(node: Node, seen: Decisions, context: RunContext): Promise<Decisions> {
     if (node.gapMs) await pause(node.gapMs);
     const made = node.parts.length > 0 ? this.#branch(node, seen, context) : this.#leaf(node, seen, context);
     return { ...seen, ...(await made) };
   }
 
-  async #leaf(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions | void> {
+  async #leaf(node: Node, seen: Decisions, context: RunContext): Promise<Decisions | void> {
     const { id } = node;
     const payload = JSON.stringify({ id, seen, fails: node.failures === Infinity });
     switch (node.kind) {
@@ -313,7 +313,7 @@ class Trial {
     }
   }
 
-  async #branch(node: Node, seen: Decisions, context: DurableContext): Promise<Decisions> {
+  async #branch(node: Node, seen: Decisions, context: RunContext): Promise<Decisions> {
     const { id, parts } = node;
     const [first, second] = parts as [Node, Node];
     const perform = (part: Node, more: Decisions = {}) => this.#perform(part, { ...seen, ...more }, context);

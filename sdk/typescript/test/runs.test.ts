@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { json, Retry, Snooze, Worker, type DurableHandler, type Fail } from "@reparto/sdk/node";
+import { json, Retry, Snooze, Worker, type RunHandler, type Fail } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { encodeValue } from "../src/worker/steps/stored.js";
@@ -11,7 +11,7 @@ import { all, balancer, client, directory, echo, gate, logger, node, proxy, work
 class Declined extends Error {}
 
 describe.each(["balancer", "fake"])("with the %s", (kind) => {
-  async function serve(main: DurableHandler) {
+  async function serve(main: RunHandler) {
     const b = kind === "balancer" ? await balancer() : undefined;
     const warnings: string[] = [];
     const warn = (line: string) => warnings.push(line);
@@ -155,7 +155,7 @@ describe("without contact, no step begins", () => {
     const network = await proxy(b.grpc);
     const c = client(b.grpc);
     const [between, charge, warn, called, ended] = [gate(), vi.fn(), vi.fn(), vi.fn(), vi.fn()];
-    const main: DurableHandler = async (task, context) => {
+    const main: RunHandler = async (task, context) => {
       await between.handler(task, context);
       const charged = context.step("charge", charge);
       called();

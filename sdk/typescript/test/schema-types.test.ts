@@ -75,3 +75,20 @@ test("an output whose JSON is a valid input may be sent too, and declared types 
   for (const fn of [inferred, annotated, declared, bare])
     expect((await client.submit(fn, { at: new Date(5), size: 2 })).json()).toBe(7);
 });
+
+test("a step with options has the type of its schema, or else that of its saved value", async () => {
+  const c = new FakeClient({ logger }).task("main", async (_, { step }) => {
+    const plain = await step("plain", async ({ attempt }) => ({ attempt }), { attempts: 2 });
+    const date = await step("date", () => new Date(5), { schema: z.coerce.date() });
+    const parsed = await step("parsed", () => "7", { attempts: 2, schema: (value) => Number(value) });
+    const { amount } = await step("ark", () => ({ amount: "1" }), { schema: arkAmount });
+    expectTypeOf(amount).toEqualTypeOf<number>();
+    // @ts-expect-error -- the wanted type does not replace that of the value
+    const wrong: number = await step("wrong", () => "text", { attempts: 2 });
+    expectTypeOf([plain, date, parsed] as const).toEqualTypeOf<
+      readonly [{ attempt: number }, Date, number]
+    >();
+    return `${plain.attempt} ${date.getTime()} ${parsed} ${wrong}`;
+  });
+  expect((await c.run("main", "")).text()).toBe("1 5 7 text");
+});

@@ -8,8 +8,8 @@ import {
   sentryHooks,
   WaitTimeout,
   Worker,
-  type DurableContext,
-  type DurableHandler,
+  type RunContext,
+  type RunHandler,
 } from "@reparto/sdk/node";
 import { call, FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -17,7 +17,7 @@ import { z } from "zod";
 import { all, balancer, client, echo, gate, logger, node } from "./setup.js";
 
 describe.each(["balancer", "fake"])("with the %s", (kind) => {
-  async function serve(main: DurableHandler, undo: DurableHandler = () => {}) {
+  async function serve(main: RunHandler, undo: RunHandler = () => {}) {
     const b = kind === "balancer" ? await balancer() : undefined;
     const w = new Worker({ balancer: b?.grpc ?? "127.0.0.1:2", logger, drainTimeout: 1 })
       .task("main", main)
@@ -94,7 +94,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       done.push(name);
       if (isFirst && ["coupon", "charge"].includes(name)) throw new Error(`${name} is down`);
     };
-    const order = async (_: unknown, { step, onAbort }: DurableContext) => {
+    const order = async (_: unknown, { step, onAbort }: RunContext) => {
       await step("coupon", effect("coupon")).catch(() => step("full price", effect("full price")));
       await onAbort("release", "undo", "seat");
       await step("reserve", effect("reserve"));
@@ -213,7 +213,7 @@ test("checkReplay finds a receive whose name changes", async () => {
 });
 
 test("call gives a handler its signals, and then times out", async () => {
-  const handler: DurableHandler = async (_, { receive }) => {
+  const handler: RunHandler = async (_, { receive }) => {
     const first = await receive("a", "m", { timeout: "1h" });
     return `${first.text()} ${await receive("b", "m", { timeout: "1h" }).catch((error: Fail) => error.reason)}`;
   };

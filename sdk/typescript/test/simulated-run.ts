@@ -17,7 +17,7 @@ import { Cancelled, type Task } from "../src/worker/handler.js";
 import { Job, type Host, type Outcome } from "../src/worker/job.js";
 import type { HandlerOptions } from "../src/worker/retries.js";
 import type { WorkerOptions } from "../src/worker/options.js";
-import type { DurableContext, DurableHandler } from "../src/worker/steps/api.js";
+import type { RunContext, RunHandler } from "../src/worker/steps/api.js";
 import type { SaveRequest } from "../src/worker/steps/host.js";
 import { Stragglers } from "../src/worker/stragglers.js";
 import { Watchdog } from "../src/worker/watchdog.js";
@@ -50,7 +50,7 @@ const MAX_PASSES = 1000;
 
 /** Returns a run of a handler that takes its context first. */
 export function simulate(
-  handler: (context: DurableContext, task: Task) => unknown,
+  handler: (context: RunContext, task: Task) => unknown,
   scenario?: Scenario,
 ): SimulatedRun {
   return new SimulatedRun((task, context) => handler(context, task), scenario);
@@ -90,7 +90,7 @@ export class SimulatedRun {
   #worker?: Worker;
 
   constructor(
-    private readonly handler: DurableHandler<unknown, unknown>,
+    private readonly handler: RunHandler<unknown, unknown>,
     private readonly scenario: Scenario = {},
   ) {
     this.journal = scenario.journal ?? [];
@@ -177,7 +177,7 @@ export class SimulatedRun {
     const logger = { info() {}, warn: (line: string) => this.warnings.push(line) };
     return new Worker({ balancer: "127.0.0.1:2", logger, catchRejections: false, errors })
       .use((_task, _context, next) => next())
-      .task("main", this.handler as DurableHandler, { retryOn });
+      .task("main", this.handler as RunHandler, { retryOn });
   }
 
   #assignment() {

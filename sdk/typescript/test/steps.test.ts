@@ -9,7 +9,7 @@ import {
   Schedules,
   Suspended,
   Worker,
-  type DurableHandler,
+  type RunHandler,
   type Middleware,
   type WorkerContext,
   type WorkerHandler,
@@ -23,7 +23,7 @@ const double = defineFunction("double", { input: z.number(), output: z.number() 
 
 describe.each(["balancer", "fake"])("with the %s", (kind) => {
   /** Serves `main` with one slot. Without catchRejections, an unhandled rejection fails the test run. */
-  async function serve(main: DurableHandler) {
+  async function serve(main: RunHandler) {
     const b = kind === "balancer" ? await balancer() : undefined;
     const complain = vi.fn();
     const w = new Worker({
@@ -158,7 +158,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
 
   test("each misuse has its reason", async () => {
     const again = () => Promise.reject(new Retry("deploy", { after: 1 }));
-    const cases: [string, DurableHandler<unknown, unknown>][] = [
+    const cases: [string, RunHandler<unknown, unknown>][] = [
       ["STEP_NAME_REUSED", (_, { step }) => Promise.all([step("a", () => 1), step("a", () => 2)])],
       [
         "STEP_NAME_REUSED",
@@ -249,7 +249,7 @@ test("the fake's clock ends sleeps and questions", async () => {
 });
 
 test("call runs steps, and takes the outcomes of children", async () => {
-  const handler: DurableHandler = async (_, { step, sleep, call }) => {
+  const handler: RunHandler = async (_, { step, sleep, call }) => {
     await step("day", () => Promise.reject(new Error("frees the name"))).catch(() => {});
     const day = await step(
       "day",

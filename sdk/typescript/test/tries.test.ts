@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { Fail, Retry, Snooze } from "../src/worker/fail.js";
-import type { DurableContext, TryOptions } from "../src/worker/steps/api.js";
+import type { RunContext, TryOptions } from "../src/worker/steps/api.js";
 import { StepTimeout, WaitTimeout } from "../src/worker/steps/errors.js";
 import { Effects, simulate, type SimulatedRun } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
@@ -149,7 +149,7 @@ describe("the timeout of a wait", () => {
 
   test("stays a decision when the child has ended since, and a Retry forgets all failures", async () => {
     const fx = new Effects();
-    const handler = async ({ call, step, sleep }: DurableContext) => {
+    const handler = async ({ call, step, sleep }: RunContext) => {
       const answer = await call("ask", "child", "", { timeout: "1s" }).catch(unlessTimeout);
       await step(answer ? "ship" : "give up", () => {});
       await sleep("nap", "1m");

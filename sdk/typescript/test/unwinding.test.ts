@@ -3,14 +3,14 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { Fail, Retry } from "../src/worker/fail.js";
-import type { DurableContext } from "../src/worker/steps/api.js";
+import type { RunContext } from "../src/worker/steps/api.js";
 import { Effects, simulate } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
 
 const down = () => new Retry("down", { after: 1 });
 const unanswered = { onChild: () => ({ ms: Infinity }) };
 
-const waits: [string, (context: DurableContext) => Promise<unknown>][] = [
+const waits: [string, (context: RunContext) => Promise<unknown>][] = [
   ["an approval", ({ call }) => call("ask", "approve", "", { manual: true })],
   ["a long sleep", ({ sleep }) => sleep("nap", "1h")],
   ["a long sleep in a function", async ({ sleep }) => void (await sleep("nap", "1h"))],

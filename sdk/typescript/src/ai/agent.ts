@@ -4,7 +4,7 @@ import { json } from "../json.js";
 import type { Duration } from "../time.js";
 import { cut } from "../worker/cut.js";
 import { isUnexpected } from "../worker/failure.js";
-import type { DurableContext, Try, TryOptions } from "../worker/steps/api.js";
+import type { RunContext, Try, TryOptions } from "../worker/steps/api.js";
 import { ChildFailed, Suspended } from "../worker/steps/errors.js";
 import { CHILD, type CallChild, type Outcome } from "./child-tool.js";
 import { collect, isTemporary, restored, savable } from "./reply.js";
@@ -69,7 +69,7 @@ export class Agent {
   readonly #held = new Set<string>();
 
   constructor(
-    private readonly context: DurableContext,
+    private readonly context: RunContext,
     private readonly name: string,
     private readonly options: AgentOptions,
   ) {

@@ -1,7 +1,7 @@
 import { quote } from "../check.js";
 import type { TypedFunction } from "../content.js";
 import { json } from "../json.js";
-import type { ChildOptions, DurableContext } from "../worker/steps/api.js";
+import type { ChildOptions, RunContext } from "../worker/steps/api.js";
 import { ChildFailed } from "../worker/steps/errors.js";
 
 /** How a call of a tool has ended. The model gets an error too, so it is saved like any other outcome. */
@@ -10,7 +10,7 @@ export type Outcome = { output?: unknown; error?: { name: string; message: strin
 /** The key under which a tool has its `CallChild`. It survives a copy of the tool. */
 export const CHILD = Symbol("child");
 
-export type CallChild = (context: DurableContext, name: string, input: unknown) => Promise<Outcome>;
+export type CallChild = (context: RunContext, name: string, input: unknown) => Promise<Outcome>;
 
 /**
  * Returns a tool for `runAgent` whose calls are children of the function `fn`. Their payload is the tool's input as

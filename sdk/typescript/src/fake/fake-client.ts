@@ -20,7 +20,7 @@ import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/retries.js";
 import type { WorkerOptions } from "../worker/options.js";
-import type { DurableHandler } from "../worker/steps/api.js";
+import type { RunHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
@@ -131,7 +131,7 @@ export class FakeClient extends Client {
   /** Adds a handler, like `Worker.task`. The tasks that wait for it start now. */
   task<In = unknown, Out = Data | void, Returned = Out>(
     fn: string | TypedFunction<In, Out, unknown, Returned>,
-    handler: NoInfer<DurableHandler<In, Returned>>,
+    handler: NoInfer<RunHandler<In, Returned>>,
     options?: HandlerOptions,
   ): this {
     return this.serve(this.#worker.task(fn, handler, options));

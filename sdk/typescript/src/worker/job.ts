@@ -8,7 +8,7 @@ import { cut } from "./cut.js";
 import { isSnooze } from "./failure.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
-import type { DurableContext, Steps } from "./steps/api.js";
+import type { RunContext, RunSteps } from "./steps/api.js";
 import { callsOf } from "./steps/calls.js";
 import type { CurrentStep, RunHost, SaveRequest } from "./steps/host.js";
 import type { Run } from "./steps/run.js";
@@ -134,12 +134,12 @@ export interface Host {
 }
 
 /** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */
-export class JobContext implements DurableContext {
+export class JobContext implements RunContext {
   readonly #job: Job;
   readonly #host: Host;
   readonly #client: () => Client;
   readonly #newRun: (job: Job) => Run;
-  #calls?: Steps;
+  #calls?: RunSteps;
 
   constructor(job: Job, host: Host, client: () => Client, newRun: (job: Job) => Run) {
     this.#job = job;
@@ -202,55 +202,55 @@ export class JobContext implements DurableContext {
     return !!this.#job.run?.suspended;
   }
 
-  get step(): Steps["step"] {
+  get step(): RunSteps["step"] {
     return this.#steps.step;
   }
 
-  get checkpoint(): Steps["checkpoint"] {
+  get checkpoint(): RunSteps["checkpoint"] {
     return this.#steps.checkpoint;
   }
 
-  get saved(): Steps["saved"] {
+  get saved(): RunSteps["saved"] {
     return this.#steps.saved;
   }
 
-  get sleep(): Steps["sleep"] {
+  get sleep(): RunSteps["sleep"] {
     return this.#steps.sleep;
   }
 
-  get start(): Steps["start"] {
+  get start(): RunSteps["start"] {
     return this.#steps.start;
   }
 
-  get startAll(): Steps["startAll"] {
+  get startAll(): RunSteps["startAll"] {
     return this.#steps.startAll;
   }
 
-  get call(): Steps["call"] {
+  get call(): RunSteps["call"] {
     return this.#steps.call;
   }
 
-  get waitAll(): Steps["waitAll"] {
+  get waitAll(): RunSteps["waitAll"] {
     return this.#steps.waitAll;
   }
 
-  get waitAny(): Steps["waitAny"] {
+  get waitAny(): RunSteps["waitAny"] {
     return this.#steps.waitAny;
   }
 
-  get onAbort(): Steps["onAbort"] {
+  get onAbort(): RunSteps["onAbort"] {
     return this.#steps.onAbort;
   }
 
-  get receive(): Steps["receive"] {
+  get receive(): RunSteps["receive"] {
     return this.#steps.receive;
   }
 
-  get closeInbox(): Steps["closeInbox"] {
+  get closeInbox(): RunSteps["closeInbox"] {
     return this.#steps.closeInbox;
   }
 
-  get #steps(): Steps {
+  get #steps(): RunSteps {
     return (this.#calls ??= callsOf((this.#job.run = this.#newRun(this.#job))));
   }
 

@@ -8,7 +8,7 @@ import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext } from "./handler.js";
 import { JobContext } from "./job.js";
 import { isClass, matcherOf, matchesAny, waitsOf, type HandlerOptions } from "./retries.js";
-import type { DurableHandler } from "./steps/api.js";
+import type { RunHandler } from "./steps/api.js";
 import type { ErrorClass } from "./steps/saved-error.js";
 
 /**
@@ -24,7 +24,7 @@ const checkOptions = onlyNames<HandlerOptions>(
   { maxAttempts: "pass it with each task, or set the function's default at the balancer" },
 );
 
-type AnyHandler = DurableHandler<unknown, unknown>;
+type AnyHandler = RunHandler<unknown, unknown>;
 
 export class Offer {
   /** The handler inside its middleware. */

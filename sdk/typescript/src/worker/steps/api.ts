@@ -23,6 +23,16 @@ export type Stored<T> = T extends { toJSON(): infer Json }
 /** Checks a saved value, which an earlier version of the handler may have written. It may be an async schema. */
 export type ValueSchema<T> = StandardSchema<T> | ((value: unknown) => T);
 
+/** The type of a value that has passed a schema, if there is one. */
+type Checked<Schema, Otherwise> =
+  ValueSchema<unknown> extends Schema
+    ? Otherwise
+    : Schema extends StandardSchema<infer Valid>
+      ? Valid
+      : Schema extends (value: unknown) => infer Parsed
+        ? Awaited<Parsed>
+        : Otherwise;
+
 /** The options of `enqueue`. A child has its parent's key and priority unless they are set. */
 export interface ChildOptions extends Omit<EnqueueOptions, "id" | "signal"> {
   /** The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED. */
@@ -105,12 +115,6 @@ export interface Steps {
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
     <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
-    <T, Valid extends T = T>(
-      name: string,
-      action: (current: Try) => unknown,
-      options: TryOptions & { schema: Check<T, Valid> },
-    ): Promise<Valid>;
-    <T>(name: string, action: (current: Try) => T, options: TryOptions): Promise<Stored<Awaited<T>>>;
   };
   /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. */
   readonly checkpoint: (name: string, value: unknown) => Promise<void>;
@@ -160,6 +164,20 @@ export interface Steps {
     children: Children,
     options?: TimeoutOptions,
   ) => Promise<Children[number]>;
+}
+
+/** {@link Steps} with tries, clean-ups and signals. They are apart, because programs implement `Steps` in tests. */
+export interface RunSteps extends Steps {
+  /** As in {@link Steps}. With options, the action may get several tries, and a schema is one of the options. */
+  readonly step: {
+    <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
+    <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
+    <T, Schema extends ValueSchema<unknown> = ValueSchema<unknown>>(
+      name: string,
+      action: (current: Try) => T,
+      options: TryOptions & { schema?: Schema },
+    ): Promise<Checked<Schema, Stored<Awaited<T>>>>;
+  };
   /**
    * Registers a clean-up: a child that runs only if this task fails, is cancelled or expires. Call it before the step
    * that it undoes. Its handler has that outcome in `task.inputs`, and must accept that nothing was done.
@@ -186,10 +204,19 @@ export interface Steps {
 }
 
 /** All that a worker passes to its handlers. It may be destructured. */
+export interface RunContext extends WorkerContext, RunSteps {}
+
+/** The part of a {@link RunContext} without tries, clean-ups and signals. */
 export interface DurableContext extends WorkerContext, Steps {}
 
-/** A handler that may use {@link Steps}. */
+/** A handler that needs only {@link Steps}. */
 export type DurableHandler<In = unknown, Out = Data | void> = (
   task: Task<In>,
   context: DurableContext,
+) => Out | PromiseLike<Out>;
+
+/** A handler that may use {@link RunSteps}. */
+export type RunHandler<In = unknown, Out = Data | void> = (
+  task: Task<In>,
+  context: RunContext,
 ) => Out | PromiseLike<Out>;

@@ -1,6 +1,6 @@
 import { quote } from "../../check.js";
 import type { Check } from "../../schema.js";
-import type { Child, Steps, TimeoutOptions, TryOptions, ValueSchema } from "./api.js";
+import type { Child, RunSteps, TimeoutOptions, TryOptions, ValueSchema } from "./api.js";
 import type { Call } from "./call.js";
 import { Children } from "./children.js";
 import { Inbox, type ReceiveOptions } from "./inbox.js";
@@ -14,7 +14,7 @@ import { checkTimeout, timerOf } from "./waits.js";
 type StepExtra<T> = ValueSchema<T> | (TryOptions & { schema?: ValueSchema<T> });
 
 /** Returns the calls of a run, for its handler's context. */
-export function callsOf(run: Run): Steps {
+export function callsOf(run: Run): RunSteps {
   const values = new Values(run);
   const children = new Children(run);
   const tries = new Tries(run);
@@ -57,7 +57,7 @@ export function callsOf(run: Run): Steps {
     start: (name, ...args) => run.enter("start", name, (call) => children.start(call, ...args)),
     startAll: (name, ...args) => run.enter("startAll", name, (call) => children.startAll(call, ...args)),
     call: (name, ...args) => run.enter("call", name, (call) => children.call(call, ...args), args[2]),
-    waitAll: waitAll as Steps["waitAll"],
+    waitAll: waitAll as RunSteps["waitAll"],
     waitAny: (name, among, options) =>
       run.enter("waitAny", name, (call) => waitAny(call, among, options), options),
     onAbort: (name, ...args) => run.enter("onAbort", name, (call) => children.onAbort(call, ...args)),

@@ -153,7 +153,7 @@ func (b *balancer) register(function string, claims ...*pb.RunningTask) *session
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.as(operator))
 	stream, _ := testkit.Register(ctx, b.t, b.conn, &pb.Register{
-		WorkerId: "worker-" + function, Functions: []string{function}, Slots: 1, Blobs: true, Notes: true, Saves: true, Running: claims,
+		WorkerId: "worker-" + function, Functions: []string{function}, Slots: 1, Blobs: true, Notes: true, Saves: true, Pages: true, Running: claims,
 	})
 	return &session{b.t, stream, cancel}
 }

@@ -13,19 +13,26 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// save sends the next save of an assignment, and waits for its answer.
-func (s *session) save(a *pb.AssignTask, number uint32, save *pb.Save) *pb.Saved {
+// trySave sends the next save of an assignment, and waits for its answer.
+func (s *session) trySave(a *pb.AssignTask, number uint32, save *pb.Save) *pb.Saved {
 	s.t.Helper()
 	save.Token, save.Number = a.Token, number
 	check(s.t, s.stream.Send(&pb.WorkRequest{Saves: []*pb.Save{save}}))
 	for {
 		if frame := must(s.stream.Recv())(s.t); len(frame.Saved) > 0 {
-			if refusal := frame.Saved[0].Error; refusal != nil {
-				s.t.Fatalf("save of %s: %v", a.TaskId, refusal)
-			}
 			return frame.Saved[0]
 		}
 	}
+}
+
+// save is trySave for one that succeeds.
+func (s *session) save(a *pb.AssignTask, number uint32, save *pb.Save) *pb.Saved {
+	s.t.Helper()
+	saved := s.trySave(a, number, save)
+	if saved.Error != nil {
+		s.t.Fatalf("save of %s: %v", a.TaskId, saved.Error)
+	}
+	return saved
 }
 
 func (s *session) suspend(a *pb.AssignTask, number uint32, wait *pb.Suspend) {

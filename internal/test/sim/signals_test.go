@@ -105,8 +105,9 @@ func (r mover) makeSignalMove(ctx context.Context, m move) error {
 		return r.record(onAbort, m.Name, func() (string, error) { return "", worker.OnAbort(ctx, m.Name, child) })
 	case timedCall:
 		return r.callWithTimeout(ctx, m)
+	default:
+		return r.saveLargeSteps(ctx, m)
 	}
-	return r.saveLargeSteps(ctx, m)
 }
 
 // callWithTimeout acts on the outcome of the wait, by a step.

@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
@@ -50,10 +52,33 @@ func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r 
 			strings.Join(awaited, " or "), r.ID, awaited[0]) + resp.Explanation
 	}
 	if unread := r.Run().Inbox.Unread; unread > 0 {
-		resp.Explanation += fmt.Sprintf(" Signals that its handler has not taken: %d.", unread)
+		resp.Explanation += fmt.Sprintf(" Signals that its handler has not taken: %d%s.", unread, s.unreadNames(ctx, r))
 	}
 	if r.Run().Parent.CleanUp && r.Waiting() {
 		resp.Explanation += " It is a clean-up, and runs only if its parent ends without success."
 	}
 	return err
+}
+
+// unreadNames continues a sentence with the names of a task's unread signals, which show a misspelling. It is
+// empty if that would take a large read.
+func (s *Tasks) unreadNames(ctx context.Context, r *task.Record) string {
+	const smallRun, listed = 1 << 20, 5
+	if r.Run().SavedBytes() > smallRun {
+		return ""
+	}
+	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
+	if err != nil {
+		return "" // the explanation is right without the names
+	}
+	var names []string
+	for i, taker := range saves.Takers() {
+		if name := strconv.Quote(saves.Signals[i].Name); taker < 0 && len(names) < listed && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return ", named " + strings.Join(names, ", ")
 }

@@ -61,7 +61,8 @@ func TestRetry_RunHasCleanUps_NeedsAName(t *testing.T) {
 		first := h.start(cleanUp("release"))
 		h.step("reserve", nil)
 		h.fail("charge")
-		h.wantRefusal(h.retry(""), "CLEAN_UP_BEGUN", "client retry t --from NAME")
+		h.wantRefusal(h.retry(""), "CLEAN_UP_BEGUN", "client retry t --from reserve")
+		h.wantRefusal(h.retry("charge"), "CLEAN_UP_BEGUN", "client retry t --from reserve") // that would repeat nothing
 		h.wantRefusal(h.retry("reserve"), "CLEAN_UP_BEGUN", first+" has not ended")
 		bulk, err := h.tasks().RetryTasks(h.Context(), &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
 		h.want([]any{bulk.GetChanged(), bulk.GetRefused(), err}, "[0 1 <nil>]")

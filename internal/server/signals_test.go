@@ -32,6 +32,8 @@ func TestSignals_EarlyAndLate_AreTakenOnceInOrder(t *testing.T) {
 		h.send("other", "y")
 		waiting := h.get("t")
 		h.want([]any{waiting.State, waiting.AwaitedSignals, waiting.UnreadSignals}, "[TASK_STATE_SCHEDULED [message] 2]")
+		x, err := h.tasks().ExplainTask(h.Context(), &pb.ExplainTaskRequest{TaskId: "t"})
+		h.want([]any{strings.Contains(x.GetExplanation(), `has not taken: 2, named "other".`), err}, "[true <nil>]")
 		h.send("message", "three")
 		h.want(taken(h.resume().Signals), "[m/0=one m/1=two]")
 		h.want(h.receive(message("m/2")), "three")

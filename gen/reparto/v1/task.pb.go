@@ -4279,8 +4279,9 @@ type RetryTaskRequest struct {
 	IncludeDependents bool `protobuf:"varint,2,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
 	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
 	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
-	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
-	// feature `retry-from`.
+	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. A name that
+	// would keep all steps and children after the task's first clean-up gets CLEAN_UP_BEGUN. Needs the feature
+	// `retry-from`.
 	FromName      string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

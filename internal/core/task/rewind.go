@@ -28,6 +28,23 @@ func (r *Record) CheckPlainRetry() error {
 		`name the first step to repeat, as in "client retry %s --from NAME"`, r.ID, r.ID)
 }
 
+// CheckContinues is CheckPlainRetry for a retry that keeps so many names. It also refuses one that would repeat
+// nothing that a clean-up may have undone, and names the step to retry from.
+func (s *Saves) CheckContinues(taskID string, keep int) error {
+	first := slices.IndexFunc(s.Steps, func(step Step) bool { return step.Kind == CleanUp })
+	if first < 0 {
+		return nil
+	}
+	hasEffect := func(step Step) bool { return step.Kind.HasUserValue() || step.Kind == ChildStep }
+	undone := slices.IndexFunc(s.Steps[first:], hasEffect)
+	if undone < 0 || slices.ContainsFunc(s.Steps[max(keep, first):], hasEffect) {
+		return nil
+	}
+	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
+		`to repeat all that followed the first clean-up, use "client retry %s --from %s"`,
+		taskID, taskID, s.Steps[first+undone].Name)
+}
+
 // CleanUpIDs returns the IDs of the task's clean-ups.
 func (s *Saves) CleanUpIDs() (ids []string) {
 	for i := range s.Steps {
@@ -38,11 +55,15 @@ func (s *Saves) CleanUpIDs() (ids []string) {
 	return ids
 }
 
-// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name. saves are all of
+// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name or must not continue
+// from it. saves are all of
 // the task's; their values may have been dropped.
 func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
 	keep, err := r.indexToRewindTo(saves, name)
 	if err != nil {
+		return nil, err
+	}
+	if err := saves.CheckContinues(r.ID, keep); err != nil {
 		return nil, err
 	}
 	w := &Rewind{Run: r.Run(), Saves: &Saves{
@@ -73,13 +94,18 @@ func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
 	return w, nil
 }
 
-// indexToRewindTo returns how many names stay. The step whose error has ended the task was never saved, and
-// counts as the last.
+// indexToRewindTo returns how many names stay. The step whose error has ended the task was never saved, nor
+// was a receive that still waited. These count as the last.
 func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
 	if i := slices.IndexFunc(saves.Steps, func(s Step) bool { return s.Name == name }); i >= 0 {
 		return i, nil
 	}
 	if f := r.Outcome.Failure; f != nil && f.Step == name {
+		return len(saves.Steps), nil
+	}
+	waited := forgottenNames{}
+	waited.add(name)
+	if slices.ContainsFunc(saves.Steps, func(s Step) bool { return waited.hasTimeout(s.Name) }) {
 		return len(saves.Steps), nil
 	}
 	if len(saves.Steps) == 0 {

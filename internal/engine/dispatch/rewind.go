@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -17,8 +18,8 @@ func (d *Dispatcher) RetryFrom(ctx context.Context, id, name string) (*task.Reco
 
 // planRewind returns nil for a plain retry, if the task may have one.
 func (h holder) planRewind(ctx context.Context, r *task.Record, name string) (*task.Rewind, error) {
-	if name == "" {
-		return nil, r.CheckPlainRetry()
+	if name == "" && r.CheckPlainRetry() == nil {
+		return nil, nil
 	}
 	saves := &task.Saves{}
 	if r.HasNotes() {
@@ -31,6 +32,9 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, name string) (*t
 	}
 	if len(saves.Steps) != r.Run().Names || len(saves.Signals) != int(r.Run().Inbox.Signals) {
 		return nil, ErrDamaged
+	}
+	if name == "" { // the saves may give a more helpful refusal
+		return nil, cmp.Or(saves.CheckContinues(r.ID, len(saves.Steps)), r.CheckPlainRetry())
 	}
 	rewind, err := r.Rewind(saves, name)
 	if err != nil || !r.HasSaves { // without saves, the name is that of the failed step, and nothing is forgotten

@@ -32,7 +32,7 @@ func callsTable(z scale) table {
 		{column{"1,024, to 999 workers", count}, 1024, 9, z.count(333) * workerProcesses},
 		{column{"16 of 1 MiB", count}, 16, 1 << 20, 3},
 	}
-	t := table{name: "calls", head: "system", budget: z.time(105 * time.Second), headline: func(r results) string {
+	t := table{name: "calls", head: "system", headline: func(r results) string {
 		return fmt.Sprintf("A call takes %s, and %s with `Request` of NATS. With 1,024 in flight, Reparto answers %s calls a second, and NATS %s.",
 			r.cell(submit, one), r.cell(request, one), r.cell(submit, many), r.cell(request, many))
 	}}

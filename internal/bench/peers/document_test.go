@@ -7,36 +7,31 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
-func TestMeasure_WithinBudget_ReportsMediansAndFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		rates := []float64{9000, 1000, 2000}
-		works := func(context.Context, *stage) (cells, error) {
-			time.Sleep(10 * time.Second)
-			rate := rates[0]
-			rates = rates[1:]
-			return cells{"rate": rate}, nil
-		}
-		broken := errors.New("broken")
-		fails := func(context.Context, *stage) (cells, error) { return cells{"rate": 1}, broken }
-		of := table{
-			head: "language | system", columns: []column{{"rate", count}}, budget: 39 * time.Second,
-			rows: []row{{"Go | ours", []trial{works}}, {"Go | theirs", []trial{fails}}},
-		}
-		r, err := of.measure(t.Context(), 0)
-		want := `| language | system | rate |
+func TestMeasure_ThreeRounds_ReportsMediansAndFailures(t *testing.T) {
+	rates := []float64{9000, 1000, 2000}
+	works := func(context.Context, *stage) (cells, error) {
+		rate := rates[0]
+		rates = rates[1:]
+		return cells{"rate": rate}, nil
+	}
+	broken := errors.New("broken")
+	fails := func(context.Context, *stage) (cells, error) { return cells{"rate": 1}, broken }
+	of := table{
+		head: "language | system", columns: []column{{"rate", count}},
+		rows: []row{{"Go | ours", []trial{works}}, {"Go | theirs", []trial{fails}}},
+	}
+	r, err := of.measure(t.Context(), 3)
+	want := `| language | system | rate |
 |---|---|---|
 | Go | ours | 2,000 |
 | Go | theirs | – |
 
 Medians of 3 rounds. Failed measurements of Go, theirs: 3.`
-		if got := of.markdown(r); got != want || !errors.Is(err, broken) {
-			t.Errorf("%s\n%v; want\n%s", got, err, want)
-		}
-	})
+	if got := of.markdown(r); got != want || !errors.Is(err, broken) {
+		t.Errorf("%s\n%v; want\n%s", got, err, want)
+	}
 }
 
 func TestPublish_EachTable_HasItsPlaceInTheManual(t *testing.T) {

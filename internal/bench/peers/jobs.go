@@ -69,7 +69,7 @@ func jobsTable(z scale) table {
 	single := func(tasks int) jobLoad { return jobLoad{z.count(tasks), 1024, 1, 100} }
 	bulk := func(tasks int) jobLoad { return jobLoad{z.count(tasks / 1000), 4, 1000, 100} }
 	t := table{
-		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued, oneEnqueue}, budget: z.time(200 * time.Second),
+		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued, oneEnqueue},
 		headline: func(r results) string {
 			return fmt.Sprintf("Reparto finishes %s jobs a second, each synced to disk; JetStream finishes %s without syncing. "+
 				"On PostgreSQL and with bulk calls, Reparto finishes %s, and River %s.",

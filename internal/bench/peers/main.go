@@ -29,7 +29,7 @@ type options struct {
 }
 
 func allTables(z scale) []table {
-	return []table{jobsTable(z), callsTable(z), runsTable(z), costTable(z), outputTable(z)}
+	return []table{jobsTable(z), callsTable(z), runsTable(z), costTable(z), outputTable(z), delayTable(z)}
 }
 
 func main() {
@@ -38,9 +38,9 @@ func main() {
 		os.Exit(play(role))
 	}
 	var o options
-	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""), "only the tables that match this `regexp`: jobs, calls, runs, cost, output")
+	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""), "only the tables that match this `regexp`: jobs, calls, runs, cost, output, delay")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
-	flag.IntVar(&o.rounds, "rounds", 0, "rounds of each table; 0: as many as fit into its time")
+	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
 	flag.BoolVar(&o.write, "write", false, "write the results into docs/benchmarks.md and README.md")
 	flag.BoolVar(&o.install, "install", false, "only install and build; Debian's packages need root")
@@ -55,8 +55,8 @@ func main() {
 
 // run publishes each table as soon as it is measured. A failure does not stop later tables.
 func (o *options) run(ctx context.Context) error {
-	if o.scale <= 0 || o.rounds < 0 {
-		return errors.New("-scale must be above 0, and -rounds 0 or more")
+	if o.scale <= 0 || o.rounds <= 0 {
+		return errors.New("-scale and -rounds must be above 0")
 	}
 	var chosen []table
 	for _, t := range allTables(o.scale) {

@@ -7,33 +7,55 @@ import (
 
 // outputOrder is the configuration of drivers/output.mjs.
 type outputOrder struct {
-	Role, Address string
-	Tasks         int
+	Role     string
+	Address  string // where the tasks are enqueued and run
+	ReaderAt string // where their output is read
+	Tasks    int
+	Items    int // of each task, which sends 50 a second
 }
 
-// outputTable compares streamed output with BullMQ's progress events.
+var outputColumns = []column{{"items delivered", count}, {"p50", duration}, {"p99", duration}}
+
+// outputTable compares the streamed output of many tasks with BullMQ's progress events.
 func outputTable(z scale) table {
-	of := func(start starter, kind string) []trial {
-		return []trial{func(ctx context.Context, s *stage) (cells, error) {
-			if err := start(s, ctx); err != nil {
-				return nil, err
-			}
-			return s.stream(kind, z.count(1000))
-		}}
-	}
-	return table{
-		name: "output", head: "system", columns: []column{{"items delivered", count}, {"p50", duration}, {"p99", duration}},
-		rows: []row{{"Reparto", of((*stage).balancer, "sdk")}, {"BullMQ, progress events", of((*stage).redis, "bull")}},
-	}
+	load := outputOrder{Tasks: z.count(1000), Items: z.count(150)}
+	return table{name: "output", head: "system", columns: outputColumns, rows: []row{
+		load.row("Reparto", (*stage).balancer, "sdk"),
+		load.row("BullMQ, progress events", (*stage).redis, "bull"),
+	}}
+}
+
+// delayTable has the delay of one task's output in a system that is otherwise idle.
+func delayTable(z scale) table {
+	load := outputOrder{Tasks: 1, Items: z.count(100)}
+	return table{name: "delay", head: "system", columns: outputColumns, rows: []row{
+		load.row("Reparto", (*stage).balancer, "sdk"),
+		load.row("Reparto on PostgreSQL, read at the task's balancer", cluster(1), "sdk"),
+		load.row("Reparto on PostgreSQL, read at another balancer", cluster(2), "sdk"),
+		load.row("BullMQ, progress events", (*stage).redis, "bull"),
+	}}
+}
+
+// row runs the tasks at the first server of a system, and reads their output at the last.
+func (o outputOrder) row(name string, start starter, kind string) row {
+	return row{name, []trial{func(ctx context.Context, s *stage) (cells, error) {
+		if err := start(s, ctx); err != nil {
+			return nil, err
+		}
+		o.Address, o.ReaderAt = s.addresses[0], s.addresses[len(s.addresses)-1]
+		return s.stream(kind, o)
+	}}}
 }
 
 // stream lets the handlers begin to send once the reader has had an item of each.
-func (s *stage) stream(kind string, tasks int) (measured cells, err error) {
-	worker, err := s.play(node("output.mjs"), outputOrder{kind + "Worker", s.addresses[0], tasks})
+func (s *stage) stream(kind string, o outputOrder) (measured cells, err error) {
+	o.Role = kind + "Worker"
+	worker, err := s.play(node("output.mjs"), o)
 	if err != nil {
 		return nil, err
 	}
-	reader, err := s.play(node("output.mjs"), outputOrder{kind + "Reader", s.addresses[0], tasks})
+	o.Role = kind + "Reader"
+	reader, err := s.play(node("output.mjs"), o)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ type table struct {
 	head     string // the titles of the cells in a row's name
 	columns  []column
 	rows     []row
-	budget   time.Duration        // another round begins if it should end within this time
 	headline func(results) string // for the README; may be nil
 }
 
@@ -48,20 +47,16 @@ func (z scale) time(d time.Duration) time.Duration { return time.Duration(float6
 
 func (z scale) count(n int) int { return max(int(float64(n)*float64(z)), 1) }
 
-// measure runs the rows in a new order in each round. With 0 rounds, the budget decides their number.
-// The results are valid also with an error.
+// measure runs the rows in a new order in each round. The results are valid also with an error.
 func (t table) measure(ctx context.Context, rounds int) (r results, failures error) {
 	r = results{values: map[[2]string][]float64{}, failed: map[string]int{}}
-	for began := time.Now(); ; {
+	for r.rounds < rounds && ctx.Err() == nil {
 		r.rounds++
 		for _, i := range rand.Perm(len(t.rows)) {
 			failures = errors.Join(failures, r.add(ctx, t.rows[i]))
 		}
-		took := time.Since(began)
-		if ctx.Err() != nil || r.rounds == rounds || rounds == 0 && took+took/time.Duration(r.rounds) >= t.budget {
-			return r, failures
-		}
 	}
+	return r, failures
 }
 
 // add runs each trial of a row once.

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { config, redisAt, say, sdk } from "./role.mjs";
 
 const { createClient, Worker } = await import(sdk);
-const { Role: role, Address: balancer, Tasks: tasks } = config;
+const { Role: role, Address: balancer, ReaderAt: readerAt, Tasks: tasks, Items: items } = config;
 const connection = redisAt(config.Address);
-const [rate, seconds] = [50, 3];
-/** The reader reports after so long without an item. It can't count on all: BullMQ trims its events. */
+const rate = 50;
+/** The reader reports once it has all items, or after so long without one: BullMQ trims its events. */
 const QUIET_MS = 1000;
 const HELLO = "0";
 
@@ -25,7 +25,7 @@ function sender() {
     const offset = (interval * begun++) / tasks;
     await send(HELLO);
     const first = (await go) + offset;
-    for (let i = 0; i < rate * seconds && performance.now() < first + 1000 * seconds; i++) {
+    for (let i = 0; i < items && performance.now() < first + items * interval; i++) {
       const wait = first + i * interval - performance.now();
       if (wait > 0) await sleep(wait);
       await send(`${now()}`);
@@ -38,7 +38,8 @@ function receiver() {
   const latencies = createHistogram();
   let [hellos, heardAt] = [0, 0];
   const timer = setInterval(() => {
-    if (!heardAt || performance.now() - heardAt < QUIET_MS) return;
+    const quiet = heardAt && performance.now() - heardAt >= QUIET_MS;
+    if (!quiet && latencies.count < tasks * items) return;
     clearInterval(timer);
     say("cells", { "items delivered": latencies.count, p50: latencies.percentile(50), p99: latencies.percentile(99) });
   }, 250);
@@ -57,8 +58,9 @@ const roles = {
   async sdkReader() {
     const receive = receiver();
     const client = createClient({ balancer });
+    const reader = readerAt === balancer ? client : createClient({ balancer: readerAt });
     async function follow() {
-      for await (const item of client.output(await client.enqueue("stream", "")))
+      for await (const item of reader.output(await client.enqueue("stream", "")))
         if (item.kind === "data") receive(item.text());
     }
     await Promise.all(Array.from({ length: tasks }, follow));

@@ -8,6 +8,54 @@ import type { Caller } from "./caller.js";
 /** Three of the balancer's heartbeats. */
 const SILENCE_MS = 45_000;
 
+/** The lifetime of one call. Its signal aborts if the balancer is silent for too long. It must be closed. */
+export class WatchedCall {
+  readonly #scope: Scope;
+  readonly #patience: Patience;
+  /** Set until the first response. */
+  #stopWaiting?: () => void;
+  /** Infinity while the caller handles a response: that time is no silence. */
+  #waitingSince = performance.now();
+  /** One timer serves all responses. */
+  #cancelTimeout = after(SILENCE_MS, () => this.#expire());
+
+  constructor(caller: Caller, patience: Patience, signal?: AbortSignal) {
+    this.#scope = new Scope(signal, caller.closed);
+    this.#patience = patience;
+    this.#stopWaiting = patience.wait(0, () => this.#scope.abort(new Error("it does not answer")));
+  }
+
+  get signal(): AbortSignal {
+    return this.#scope.signal;
+  }
+
+  /** A response has come. */
+  heard(): void {
+    this.#stopWaiting?.();
+    this.#stopWaiting = undefined;
+    this.#patience.reset();
+    this.#waitingSince = Infinity;
+  }
+
+  /** The caller waits for the next response. */
+  listen(): void {
+    this.#waitingSince = performance.now();
+  }
+
+  close(): void {
+    this.#stopWaiting?.();
+    this.#cancelTimeout();
+    this.#scope.abort();
+    this.#scope.release();
+  }
+
+  #expire(): void {
+    const left = SILENCE_MS - Math.max(performance.now() - this.#waitingSince, 0);
+    if (left > 0) this.#cancelTimeout = after(left, () => this.#expire());
+    else this.#scope.abort(new Error(`no answer within ${SILENCE_MS} ms`));
+  }
+}
+
 /** Yields the responses of one call. It throws if the balancer is silent for too long. */
 export async function* responsesOf<T>(
   caller: Caller,
@@ -15,30 +63,17 @@ export async function* responsesOf<T>(
   open: (options: { signal: AbortSignal }) => AsyncIterable<T> | Promise<AsyncIterable<T>>,
   signal?: AbortSignal,
 ): AsyncIterable<T> {
-  const scope = new Scope(signal, caller.closed);
-  const stopWaiting = patience.wait(0, () => scope.abort(new Error("it does not answer")));
-  // One timer serves all responses. The time that the caller takes for one is no silence.
-  let waitingSince = performance.now();
-  let cancelTimeout = after(SILENCE_MS, function expire() {
-    const left = SILENCE_MS - Math.max(performance.now() - waitingSince, 0);
-    if (left > 0) cancelTimeout = after(left, expire);
-    else scope.abort(new Error(`no answer within ${SILENCE_MS} ms`));
-  });
+  const call = new WatchedCall(caller, patience, signal);
   try {
-    const responses = (await open({ signal: scope.signal }))[Symbol.asyncIterator]();
-    for (let next, first = true; !(next = await responses.next()).done; first = false) {
-      if (first) stopWaiting();
-      patience.reset();
-      waitingSince = Infinity;
+    const responses = (await open({ signal: call.signal }))[Symbol.asyncIterator]();
+    for (let next; !(next = await responses.next()).done;) {
+      call.heard();
       yield next.value;
-      waitingSince = performance.now();
+      call.listen();
     }
   } catch (error) {
-    throw scope.signal.reason ?? error;
+    throw call.signal.reason ?? error;
   } finally {
-    stopWaiting();
-    cancelTimeout();
-    scope.abort();
-    scope.release();
+    call.close();
   }
 }

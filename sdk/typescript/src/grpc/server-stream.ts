@@ -8,7 +8,9 @@ import { Code, ConnectError, createContextValues } from "@connectrpc/connect";
 import type { Http2SessionManager } from "@connectrpc/connect-node";
 import { requestHeader, validateResponse, validateTrailer } from "@connectrpc/connect/protocol-grpc";
 import { abortable, onAbort } from "../abort.js";
+import { ReadOutputResponseSchema } from "../gen/reparto/v1/task_pb.js";
 import { copyFields, frameOf, PREFIX_BYTES } from "./frames.js";
+import { plainOutput } from "./plain-output.js";
 
 /** Far above any response of a balancer. */
 const MAX_MESSAGE_BYTES = 64 << 20;
@@ -111,8 +113,8 @@ class Responses<Desc extends DescMessage> implements AsyncIterableIterator<Messa
   async next(): Promise<IteratorResult<MessageShape<Desc>, undefined>> {
     for (;;) {
       if (this.#failure) throw this.#failure.error;
-      const bytes = this.#message();
-      if (bytes) return { done: false, value: fromBinary(this.schema, bytes) };
+      const value = this.#message();
+      if (value) return { done: false, value };
       if (this.stream.readableEnded || this.stream.destroyed) break;
       await this.#event();
     }
@@ -127,7 +129,7 @@ class Responses<Desc extends DescMessage> implements AsyncIterableIterator<Messa
   }
 
   /** Returns the next message if all of it has arrived. */
-  #message(): Uint8Array | undefined {
+  #message(): MessageShape<Desc> | undefined {
     if (!this.#has(PREFIX_BYTES)) return;
     const length = this.#buffer.readUInt32BE(this.#offset + 1);
     if (this.#buffer[this.#offset] !== 0 || length > MAX_MESSAGE_BYTES)
@@ -136,8 +138,11 @@ class Responses<Desc extends DescMessage> implements AsyncIterableIterator<Messa
     const start = this.#offset + PREFIX_BYTES;
     this.#offset = start + length;
     this.#unread -= PREFIX_BYTES + length;
+    const isOutput = (this.schema as DescMessage) === ReadOutputResponseSchema;
+    const plain = isOutput && plainOutput(this.#buffer, start, this.#offset);
+    if (plain) return plain as unknown as MessageShape<Desc>;
     // A copy: a chunk shares its memory with those of other streams.
-    return new Uint8Array(this.#buffer.subarray(start, this.#offset));
+    return fromBinary(this.schema, new Uint8Array(this.#buffer.subarray(start, this.#offset)));
   }
 
   /** Reports whether `#buffer` has so many bytes behind `#offset`, and reads if it must. */

@@ -228,15 +228,15 @@ func (p *page) commands(t *pb.Task) []string {
 	}
 	all := []string{
 		"curl " + scheme + clean(p.r.Host) + "/v1/tasks/" + parse.Segment(t.TaskId),
-		"client get --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
-		"client tree --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
+		"reparto get --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
+		"reparto tree --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
 		`grpcurl -plaintext -d '{"task_id":"` + t.TaskId + `"}' ` + p.c.o.Balancer + " reparto.v1.TaskService/GetTask",
 	}
 	if t.ResultBlob != nil {
-		all = append(all, "client wait --balancer "+p.c.o.Balancer+" -o result "+argument(t.TaskId))
+		all = append(all, "reparto wait --balancer "+p.c.o.Balancer+" -o result "+argument(t.TaskId))
 	}
 	if text := string(t.Payload); !t.ContentWithheld && t.PayloadBlob == nil && len(text) <= 1000 && clean(text) == text {
-		all = append(all, "client enqueue --balancer "+p.c.o.Balancer+" "+argument(t.Function)+" '"+strings.ReplaceAll(text, "'", `'\''`)+"'")
+		all = append(all, "reparto enqueue --balancer "+p.c.o.Balancer+" "+argument(t.Function)+" '"+strings.ReplaceAll(text, "'", `'\''`)+"'")
 	}
 	return all
 }

@@ -181,7 +181,7 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 			info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
 		}
 		if fromName || kind == retryOne && reasonOf(a.err) == string(reason.CleanUpBegun) {
-			info, a.err = w.retryFromAName(ctx, s, d)
+			info, a.left, a.err = w.retryFromAName(ctx, s, d)
 		}
 	case deleteOne:
 		a.err = c.DeleteTask(ctx, s.id)

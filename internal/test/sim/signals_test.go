@@ -194,16 +194,16 @@ func (w *world) readInbox(s *story) bool {
 }
 
 // retryFromAName retries a run from any of its steps.
-func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.TaskInfo, error) {
+func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.TaskInfo, *client.Dependents, error) {
 	info, err := w.operator.Get(ctx, s.id, client.WithSteps())
 	if err != nil || len(info.Steps) == 0 {
-		return info, errors.Join(err, errors.New("the run has no step to retry from"))
+		return info, nil, errors.Join(err, errors.New("the run has no step to retry from"))
 	}
 	at := d.IntN(len(info.Steps))
 	w.history.locked(func() { s.rewinds = append(s.rewinds, rewind{w.history.now(), info.Steps[:at]}) })
-	info, _, err = w.operator.RetryTaskWith(ctx, s.id, client.RetryOptions{From: info.Steps[at].Name})
+	info, left, err := w.operator.RetryTaskWith(ctx, s.id, client.RetryOptions{From: info.Steps[at].Name})
 	w.history.locked(func() { w.history.counts["retry from a name: "+reasonOf(err)]++ })
-	return info, err
+	return info, left, err
 }
 
 // A rewind is a call for a retry from a name, which may have had its effect.

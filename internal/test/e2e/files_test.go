@@ -22,9 +22,9 @@ func TestCommands_EndlessFile_IsRefused(t *testing.T) {
 		{"client", "submit", "--tls-ca", zero, "f", "x"},
 		{"worker", "--token-file", zero},
 		{"worker", "--config", zero},
-		{"adapter", "--tls-cert", zero, "--tls-key", zero},
+		{"adapter", "--tls-cert", zero, "--tls-key", zero, "--legacy-clients", "127.0.0.1:0", "--legacy-workers", "127.0.0.1:0"},
 		{"balancer", "--tls-cert", zero, "--tls-key", zero},
-		{"balancer", "--auth", zero, "--grpc", "127.0.0.1:0", "--store", "memory:"},
+		{"balancer", "--auth", zero, "--grpc", "127.0.0.1:0", "--store", "memory:", "--legacy-clients", "", "--legacy-workers", ""},
 	} {
 		p := start(t, args[0], args[1:]...)
 		if code := p.Exit(); code != 2 || !strings.Contains(p.Output(), zero+": is ") {

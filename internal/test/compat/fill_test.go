@@ -117,7 +117,10 @@ func (f *filler) run(task *pb.EnqueueTask, state pb.TaskState, answers ...*pb.Ta
 }
 
 func failure(message string, retry bool) *pb.TaskResult {
-	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry, ErrorType: "printer.Größe", Stack: "print.go:7 größe\n\tmain.go:12"}}
+	return &pb.TaskResult{Failure: &pb.Failure{
+		Reason: "OUT_OF_PAPER", Message: message, Retry: retry,
+		ErrorType: "printer.Größe", Stack: "print.go:7 größe\n\tmain.go:12", Step: "print",
+	}}
 }
 
 func (f *filler) addTasks(blobs bool) {
@@ -126,6 +129,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addGraphs()
 	f.addOutput()
 	f.addRuns()
+	f.addSignals()
 	if !blobs {
 		return
 	}

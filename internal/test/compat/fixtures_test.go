@@ -93,7 +93,7 @@ func TestFixtures_EachVersionOfEachFormat_HasOne(t *testing.T) {
 // notInFixtures are the fields that write need not fill.
 var notInFixtures = []string{
 	// They depend on the caller or on the running balancer.
-	"Task.content_withheld", "Schedule.content_withheld", "Schedule.problem",
+	"Task.content_withheld", "Schedule.content_withheld", "Schedule.problem", "Task.running_step",
 	// They are no part of a stored task.
 	"Failure.status", "Failure.retry_after_ms", "Task.payload_preview",
 	// They need a file of schedules, or a change of the balancer's limits.
@@ -168,4 +168,17 @@ func unpack(t *testing.T, path string) string {
 	dir := t.TempDir()
 	check(t, os.CopyFS(dir, files))
 	return dir
+}
+
+func TestStore_JustWrittenToday_OpensWhole(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for name, k := range kinds {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			write(t, today(t), k, dir)
+			verify(t, "today", k, dir)
+		})
+	}
 }

@@ -83,11 +83,11 @@ func (f *filler) addRuns() {
 	testkit.Eventually(f.t, "one outcome is copied", func() bool { return len(f.get(a.TaskId).Waiting.GetTaskIds()) == 1 })
 }
 
-// wantRunsToContinue ends the wait of each suspended run.
+// wantRunsToContinue ends the wait of each run that is suspended for its children.
 func (b *balancer) wantRunsToContinue(tasks []*pb.Task) {
 	b.t.Helper()
 	for _, run := range tasks {
-		if len(run.Children) == 0 {
+		if len(run.Children) == 0 || len(run.AwaitedSignals) > 0 {
 			continue
 		}
 		child := map[string]string{}

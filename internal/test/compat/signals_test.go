@@ -4,6 +4,7 @@ package compat
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,6 +16,46 @@ import (
 func (b *balancer) sendSignal(id, value string) error {
 	_, err := b.tasks().SendSignal(b.as(operator), &pb.SendSignalRequest{TaskId: id, Name: "message", Value: []byte(value)})
 	return err
+}
+
+// addSignals adds a run with a clean-up, which has taken one signal, has not read another, and waits
+// for a third, if the balancer knows signals.
+func (f *filler) addSignals() {
+	info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t)
+	if !slices.Contains(info.GetFeatures(), "signals") {
+		return
+	}
+	run := f.add(shop, f.detailed("chat"))
+	w := f.register(run.GetFunction())
+	defer w.leave()
+	a := w.next()
+	check(f.t, f.sendSignal(run.GetTaskId(), "one"))
+	check(f.t, f.sendSignal(run.GetTaskId(), "two"))
+	cleanUp := &pb.Child{Name: "undo", OnAbort: true, Task: &pb.EnqueueTask{Function: f.round + ".undo"}}
+	w.save(a, 1, &pb.Save{Children: []*pb.Child{cleanUp}})
+	w.save(a, 2, &pb.Save{Receive: &pb.Receive{Name: "first", Signal: "message"}})
+	w.suspend(a, 3, &pb.Suspend{Signal: "other"})
+	f.await(run.GetTaskId(), scheduled)
+}
+
+// wantSignalsToWake wakes each run of addSignals, and fails it, which starts its clean-up.
+func (b *balancer) wantSignalsToWake(tasks []*pb.Task) {
+	b.t.Helper()
+	for _, run := range tasks {
+		if len(run.GetAwaitedSignals()) == 0 {
+			continue
+		}
+		must(b.tasks().SendSignal(b.as(operator), &pb.SendSignalRequest{TaskId: run.GetTaskId(), Name: "other"}))(b.t)
+		w := b.register(run.GetFunction())
+		a := w.next()
+		taken := slices.Concat(a.GetSignals(), w.save(a, 1, &pb.Save{Receive: &pb.Receive{Name: "second", Signal: "message"}}).GetSignals())
+		if len(taken) != 2 || string(taken[0].GetValue()) != "one" || string(taken[1].GetValue()) != "two" {
+			b.t.Errorf("%s has taken the signals %v", run.GetTaskId(), taken)
+		}
+		w.answer(a, failure("give up", false))
+		b.await(a.GetInputs()[0].GetTaskId(), queued)
+		w.leave()
+	}
 }
 
 func TestSignals_BesideTheLastReleaseWithout_AreRefusedByName(t *testing.T) {

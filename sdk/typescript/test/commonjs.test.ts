@@ -111,6 +111,7 @@ test("a CommonJS program has the types of each entry point, and they are those o
     typeRoots: [resolve("node_modules/@types")],
   };
   writeFileSync(`${root}/tsconfig.json`, JSON.stringify({ compilerOptions }));
-  const tsc = node("node_modules/typescript/bin/tsc", "-p", root);
+  // Not bin/tsc: Node 20.5 loads no module without an extension.
+  const tsc = node("node_modules/typescript/lib/tsc.js", "-p", root);
   expect(await tsc.ended, tsc.output()).toBe(0);
 });

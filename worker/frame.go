@@ -49,8 +49,8 @@ func (f *frame) reset() {
 }
 
 func (f *frame) empty() bool {
-	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil &&
-		len(f.pb.RunningSteps) == 0
+	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 &&
+		len(f.pb.RunningSteps) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
 }
 
 // take moves saves and finished answers into the frame, as many as fit, each after its job's output, then

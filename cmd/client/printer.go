@@ -200,7 +200,15 @@ func (p *printer) object(e *entry) *object {
 // cancelled or expired.
 func failureOf(err error) *failureObject {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok {
-		return &failureObject{failed.Reason, failed.Message, failed.Retry, failed.RetryAfter.Milliseconds(), failed.Stack, failed.ErrorType, failed.Step}
+		return &failureObject{
+			Reason:     failed.Reason,
+			Message:    failed.Message,
+			Retry:      failed.Retry,
+			RetryAfter: failed.RetryAfter.Milliseconds(),
+			Stack:      failed.Stack,
+			ErrorType:  failed.ErrorType,
+			Step:       failed.Step,
+		}
 	}
 	e := errorOf(err)
 	return &failureObject{Reason: e.Reason, Message: e.Message}

@@ -76,14 +76,15 @@ func newRetry() *cobra.Command {
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
 	withoutVariables(cmd.Flags(), "from")
-	withAll(cmd, c, "queued again", func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
+	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
 		r, err := to.RetryTasks(ctx, f, all)
 		if status.Code(err) == codes.Unavailable && all.Dependents && !all.DryRun {
 			c.notef("if it has queued tasks, a repeat misses their dependents; client list --reason %s shows them", reason.DependencyFailed)
 		}
 		return r, err
-	}, states...)
+	}
+	withAll(cmd, c, "queued again", retryAll, states...)
 	cmd.Args = cobra.MatchAll(checkFrom, cmd.Args)
 	return cmd
 }

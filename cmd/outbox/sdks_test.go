@@ -59,8 +59,16 @@ func TestDrivers_StatementsOfTheGuide_InstallAndEnqueue(t *testing.T) {
 		sdk, need, probe, program, ids, signalled string
 		interpreter                               []string
 	}{
-		{"python", "psycopg", "import grpc, psycopg, psycopg2, asyncpg, sqlalchemy", python, "SQLAlchemy psycopg psycopg2 asyncpg codec", "asyncpg", []string{"/usr/bin/python3", "-c"}},
-		{"typescript", "node", `import "knex"; import "@reparto/sdk"`, node, "Knex postgres.js node-postgres", "node-postgres", []string{"node", "--input-type=module", "-e"}},
+		{
+			sdk: "python", need: "psycopg", probe: "import grpc, psycopg, psycopg2, asyncpg, sqlalchemy", program: python,
+			ids: "SQLAlchemy psycopg psycopg2 asyncpg codec", signalled: "asyncpg",
+			interpreter: []string{"/usr/bin/python3", "-c"},
+		},
+		{
+			sdk: "typescript", need: "node", probe: `import "knex"; import "@reparto/sdk"`, program: node,
+			ids: "Knex postgres.js node-postgres", signalled: "node-postgres",
+			interpreter: []string{"node", "--input-type=module", "-e"},
+		},
 	} {
 		t.Run(p.sdk, func(t *testing.T) {
 			interpret := func(args ...string) (string, error) {

@@ -161,7 +161,8 @@ func printStatus(to io.Writer, s outbox.Status, refused []outbox.Refused) error 
 		if r.Signal != "" {
 			what = "signal " + r.Signal
 		}
-		lines = append(lines, strings.Join([]string{printable(r.ID), printable(what), r.CreatedAt.UTC().Format(time.RFC3339), printable(r.Refusal)}, "\t"))
+		columns := []string{printable(r.ID), printable(what), r.CreatedAt.UTC().Format(time.RFC3339), printable(r.Refusal)}
+		lines = append(lines, strings.Join(columns, "\t"))
 	}
 	if more := s.Refused - int64(len(refused)); more > 0 && len(refused) > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more; --limit lists them", more))

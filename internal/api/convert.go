@@ -128,7 +128,14 @@ func failureToWire(f *task.Failure) *pb.Failure {
 	if f == nil {
 		return nil
 	}
-	return &pb.Failure{Reason: Cut(f.Reason, task.MaxFailureReason), Message: Cut(f.Message, task.MaxFailureMessage), Retry: f.Retry, RetryAfterMs: f.RetryAfter.Milliseconds(), ErrorType: f.ErrorType, Step: f.Step}
+	return &pb.Failure{
+		Reason:       Cut(f.Reason, task.MaxFailureReason),
+		Message:      Cut(f.Message, task.MaxFailureMessage),
+		Retry:        f.Retry,
+		RetryAfterMs: f.RetryAfter.Milliseconds(),
+		ErrorType:    f.ErrorType,
+		Step:         f.Step,
+	}
 }
 
 // KnownID returns a peer's task ID, or "" if it is too long to be valid.

@@ -169,7 +169,12 @@ func Refuse(err error) error {
 			`: list by id, or wait until it is built; in PostgreSQL, "client store migrate" builds it`)
 	}
 	if first, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
-		r := &refusal{code: codes.AlreadyExists, reason: string(reason.KeyInUse), message: first.Error(), metadata: map[string]string{"first_task_id": first.TaskID}}
+		r := &refusal{
+			code:     codes.AlreadyExists,
+			reason:   string(reason.KeyInUse),
+			message:  first.Error(),
+			metadata: map[string]string{"first_task_id": first.TaskID},
+		}
 		if _, ofChild := errors.AsType[*dispatch.KeyBusyError](err); ofChild {
 			r.retryAfter = retryHint
 		}

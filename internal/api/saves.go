@@ -48,7 +48,8 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 			c.Name, c.Detach = child.GetName(), child.GetDetach() || child.GetOnAbort()
 			c.OmitResult, c.CleanUp = child.GetOmitResult(), child.GetOnAbort()
 			c.Digest = task.ChildDigest(child.GetTask().GetFunction(), child.GetTask().GetPayload())
-			if c.Task, c.Err = s.child(ctx, &in, child); c.Err != nil {
+			c.Task, c.Err = s.child(ctx, &in, child)
+			if c.Err != nil {
 				s.Refusals.Task(ctx, c.Err, 1)
 			}
 		}

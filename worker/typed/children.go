@@ -64,7 +64,7 @@ func (f Function[In, Out]) OnAbort(ctx context.Context, name string, in In, t wo
 	return worker.OnAbort(ctx, name, t)
 }
 
-// answerFormat is the key in a question's metadata that tells the console what the answer must be.
+// answerFormat is the key in a question's metadata that names the format of the answer, for the console.
 const answerFormat = "answer-format"
 
 func (f Function[In, Out]) childTask(name string, in In, t worker.ChildTask) (worker.ChildTask, error) {

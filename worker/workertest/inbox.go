@@ -103,7 +103,8 @@ func (l *ledger) receive(receive *pb.Receive, answer *pb.Saved) {
 	case !receive.GetOrNone():
 		return
 	}
-	if answer.Error = l.admit(name, 0); answer.GetError() != nil {
+	answer.Error = l.admit(name, 0)
+	if answer.GetError() != nil {
 		return
 	}
 	if receive.GetCloseInbox() && l.inbox.closedBy == "" {

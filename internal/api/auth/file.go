@@ -146,7 +146,8 @@ func each(list node, do func(node) error) error {
 var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 
 func (r *reader) principal(n node) error {
-	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups", "submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
+	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups",
+		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
 	if err != nil {
 		return err
 	}

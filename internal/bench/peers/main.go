@@ -38,7 +38,8 @@ func main() {
 		os.Exit(play(role))
 	}
 	var o options
-	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""), "only the tables that match this `regexp`: jobs, calls, runs, cost, output, delay")
+	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
+		"only the tables that match this `regexp`: jobs, calls, runs, cost, output, delay")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")

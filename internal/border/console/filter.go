@@ -31,9 +31,19 @@ func (f *filter) parameters() []struct {
 		name, word string
 		value      *string
 	}{
-		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
-		{"key", "Key", &f.Key}, {"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
-		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType}, {"parent", "Parent", &f.Parent}, {"no_parent", "Children", &f.NoParent},
+		{"id", "IDBegins", &f.ID},
+		{"state", "State", &f.State},
+		{"function", "Function", &f.Function},
+		{"reason", "Reason", &f.Reason},
+		{"key", "Key", &f.Key},
+		{"owner", "Owner", &f.Owner},
+		{"worker", "Worker", &f.Worker},
+		{"from", "EnqueuedFrom", &f.From},
+		{"to", "EnqueuedBefore", &f.To},
+		{"metadata", "Metadata", &f.Metadata},
+		{"error_type", "ErrorType", &f.ErrorType},
+		{"parent", "Parent", &f.Parent},
+		{"no_parent", "Children", &f.NoParent},
 		{"children", "ShowChildren", &f.Children},
 	}
 }

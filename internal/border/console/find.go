@@ -31,7 +31,8 @@ type foundTasks struct {
 func (p *page) find() (any, error) {
 	text := fromField(strings.TrimSpace(p.r.FormValue("q")))
 	d := &findData{Text: short(text, 128)}
-	if p.Subtitle = d.Text; text == "" || !utf8.ValidString(text) {
+	p.Subtitle = d.Text
+	if text == "" || !utf8.ValidString(text) {
 		return d, nil
 	}
 	for _, kind := range []struct {

@@ -26,7 +26,7 @@ type taskData struct {
 	Changes, Cancel, Retry bool
 	AwaitsQuestion         bool // on this page, and nothing else
 	RunNow                 bool
-	Harmless               bool // nobody must act on the Failure
+	Harmless               bool // the Failure needs no action
 	Signal                 *signalForm
 	Cause                  *causeData
 	Run                    *runData
@@ -76,12 +76,14 @@ func (p *page) task() (any, error) {
 	}
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
-	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil)
+	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ",
+		t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil)
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
 	final := t.State >= pb.TaskState_TASK_STATE_SUCCEEDED
-	if p.Live = !final; !final { // else the page shows the rest
+	p.Live = !final
+	if !final { // else the page shows the rest
 		d.Explanation = inOneFormat(clean(x.Explanation))
 	}
 	if !t.ContentWithheld {
@@ -93,7 +95,7 @@ func (p *page) task() (any, error) {
 	if d.Run, err = p.run(t); err != nil { // the task itself is still worth a page
 		d.Run = &runData{Incomplete: fmt.Sprintf(p.T["RunUnread"], short(status.Convert(err).Message(), 200)), Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: true}
 	}
-	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.RunningStep == nil && t.UnreadSignals == 0 && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
+	if err == nil && d.Run.Size == "" && !final && !hasHistory(t) {
 		d.Run.Timeline = nil // it has little to show yet, and a stream is cheaper than polls
 	} else {
 		p.Live, p.Polls = d.Run.open, true
@@ -105,7 +107,8 @@ func (p *page) task() (any, error) {
 	notNeeded := t.Failure.GetReason() == string(reason.ParentSucceeded)
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
 	d.RunNow, d.Signal = waitsOnlyForTime(x), p.signalForm(t)
-	if d.Harmless = d.Run.Handled || notNeeded; d.Run.Handled {
+	d.Harmless = d.Run.Handled || notNeeded
+	if d.Run.Handled {
 		d.State = p.handledState(runs.StateOf(t, p.now()))
 	}
 	if t.Failure != nil {
@@ -124,6 +127,11 @@ func (p *page) task() (any, error) {
 	}
 	d.Commands = p.commands(t)
 	return d, nil
+}
+
+// hasHistory reports whether a timeline of the task would show more than its first attempt.
+func hasHistory(t *pb.Task) bool {
+	return t.HasSaves || t.RunningStep != nil || t.UnreadSignals > 0 || t.FailedAttempts+t.LostAttempts > 0
 }
 
 // waitWords has the key of the words for each name in ExplainTaskResponse.waits_for.

@@ -90,7 +90,9 @@ func (p *page) runData(t *pb.Task, run *runs.Run, late bool) (*runData, error) {
 		return nil, err
 	}
 	d := p.summary(run, outline.Period)
-	if d.Timeline, d.Graph = p.timeline(outline, run.Nodes[0]), p.graph(run, t.GetCause().GetTaskId()); (late || run.Unsearched > 0) && !p.wantsWholeRun() {
+	d.Timeline = p.timeline(outline, run.Nodes[0])
+	d.Graph = p.graph(run, t.GetCause().GetTaskId())
+	if (late || run.Unsearched > 0) && !p.wantsWholeRun() {
 		d.Whole = taskPath(t.GetTaskId()) + "?graph=whole"
 	}
 	if focus := run.Nodes[0]; focus.State.Unsuccessful() && d.Ancestor == nil && t.GetHasSaves() {

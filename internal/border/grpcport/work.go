@@ -112,7 +112,9 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if r == nil {
 		return nil, api.Invalid("register", "is missing from the first frame; register before anything else")
 	}
-	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput())+len(f.frame.GetSaves())+len(f.frame.GetRunningSteps()) > 0 {
+	reports := len(f.frame.GetTaskResults()) + len(f.frame.GetProgress()) + len(f.frame.GetOutput()) +
+		len(f.frame.GetSaves()) + len(f.frame.GetRunningSteps())
+	if reports > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil {
 		return nil, api.Invalid("register", "came with something else; the first frame holds the registration alone")
 	}
 	address := ""

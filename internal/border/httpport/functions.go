@@ -95,7 +95,13 @@ func doWithBody[Resp proto.Message](b *Border, w http.ResponseWriter, r *http.Re
 func writeOutcome(w http.ResponseWriter, id string, result []byte, failure *pb.Failure) {
 	w.Header().Set(taskIDHeader, id)
 	if failure != nil {
-		writeJSON(w, http.StatusUnprocessableEntity, problem{Reason: failure.GetReason(), Message: failure.GetMessage(), TaskID: id, ErrorType: failure.GetErrorType(), Step: failure.GetStep()})
+		writeJSON(w, http.StatusUnprocessableEntity, problem{
+			Reason:    failure.GetReason(),
+			Message:   failure.GetMessage(),
+			TaskID:    id,
+			ErrorType: failure.GetErrorType(),
+			Step:      failure.GetStep(),
+		})
 		return
 	}
 	kind := "application/octet-stream"

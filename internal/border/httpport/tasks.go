@@ -160,7 +160,9 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if (t.GetFailedAttempts() > 0 || t.GetHasSaves() || t.GetState() == pb.TaskState_TASK_STATE_RUNNING) && r.URL.Query().Has(waitParameter.name) { // WaitTask returns no stacks, children or running step
+	// WaitTask returns no stacks, children or running step.
+	mayHaveMore := t.GetFailedAttempts() > 0 || t.GetHasSaves() || t.GetState() == pb.TaskState_TASK_STATE_RUNNING
+	if mayHaveMore && r.URL.Query().Has(waitParameter.name) {
 		if whole, _ := b.taskNow(r, t.GetTaskId()); whole.GetState() == t.GetState() {
 			t = whole
 		}

@@ -64,8 +64,10 @@ func (r *Relay) metrics(s Status) prometheus.Gatherer {
 		gauge("reparto_outbox_oldest_seconds", "The age of the oldest of these rows.", s.Oldest.Seconds()),
 		gauge("reparto_outbox_refused_rows", "Rows that the balancer has refused for good.", float64(s.Refused)),
 		gauge("reparto_outbox_distant_rows", "Rows whose time is still too far ahead for the balancer.", float64(s.Distant)),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "reparto_outbox_relayed_total", Help: "Rows whose tasks or signals the balancer has accepted from this relay."},
-			func() float64 { return float64(r.relayed.Load()) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "reparto_outbox_relayed_total",
+			Help: "Rows whose tasks or signals the balancer has accepted from this relay.",
+		}, func() float64 { return float64(r.relayed.Load()) }),
 	)
 	return all
 }

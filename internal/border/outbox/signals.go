@@ -77,7 +77,8 @@ func (s *signalRelay) isDue(ctx context.Context, tx pgx.Tx) (due bool, err error
 		if table.exists && !table.writable {
 			s.warn("signals in the outbox are not relayed: grant SELECT, UPDATE, DELETE ON reparto_outbox.signal")
 		}
-		if s.usable = table.writable; !s.usable {
+		s.usable = table.writable
+		if !s.usable {
 			return false, err
 		}
 	}

@@ -60,8 +60,12 @@ func (r Row) skippedBy(hello *script.Event) string {
 	return hello.Skips[r.Name]
 }
 
-var allRows = slices.Concat(registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows, cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows, waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, rescheduleRows,
-	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, questionRows)
+var allRows = slices.Concat(
+	registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows,
+	cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows,
+	waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, rescheduleRows,
+	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, questionRows,
+)
 
 // Select returns the rows whose names match one of the patterns, as in path.Match; without
 // patterns, all rows. A pattern that matches no row is an error.

@@ -23,7 +23,7 @@ type Run struct {
 	Retried bool
 	// Journal is not part of the Saves: a task may have one without HasSaves.
 	Journal RunJournal
-	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it tells
+	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it shows
 	// other balancers that the holder may know of a running step.
 	ReportsSteps bool
 	// Inbox may have signals without HasSaves too.

@@ -186,8 +186,8 @@ type Outcome struct {
 // Bytes returns the memory that the outcome takes while it is kept.
 func (o *Outcome) Bytes() int {
 	n := overhead + len(o.Result) + MetadataBytes(o.Metadata)
-	if o.Failure != nil {
-		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack) + len(o.Failure.ErrorType) + len(o.Failure.Step)
+	if f := o.Failure; f != nil {
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + len(f.Step)
 	}
 	return n
 }

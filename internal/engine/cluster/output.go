@@ -9,7 +9,7 @@ import (
 	"reparto/internal/engine/output"
 )
 
-// followOutput tells the other balancers whose output has followers here; see output.Streams.Hurry.
+// followOutput sends the other balancers the tasks whose output has followers here; see output.Streams.Hurry.
 var followOutput = mail.NewTopic[*linkpb.FollowOutput, *linkpb.OutputFollowed]("follow-output")
 
 func (c *Cluster) hurryForPeer(_ context.Context, m *linkpb.FollowOutput) (*linkpb.OutputFollowed, error) {

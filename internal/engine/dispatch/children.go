@@ -130,7 +130,8 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 			c.Digest = known.Digest
 			continue
 		}
-		if l.children = append(l.children, c); known.Restart {
+		l.children = append(l.children, c)
+		if known.Restart {
 			l.restart[c.Task.ID] = true
 		}
 	}

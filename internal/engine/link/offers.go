@@ -61,7 +61,16 @@ func (l *Link) readOffers() {
 		known := o.known[key]
 		if known == nil {
 			o.last++
-			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, Notes: f.Notes, Saves: f.Saves, Pages: f.Pages, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
+			known = &linkpb.Offer{
+				Id:              o.last,
+				Functions:       f.Functions,
+				Repeatable:      f.Repeatable,
+				Notes:           f.Notes,
+				Saves:           f.Saves,
+				Pages:           f.Pages,
+				MaxPayloadBytes: int64(f.MaxPayload),
+				MaxBlobBytes:    int64(f.MaxPayload),
+			}
 			if o.known == nil {
 				o.known = map[string]*linkpb.Offer{}
 			}

@@ -26,14 +26,26 @@ func stepsFromWire(list []*linkpb.Step) (steps []task.Step) {
 
 func waitsToWire(waits []task.Suspend) (list []*linkpb.Suspend) {
 	for _, w := range waits {
-		list = append(list, &linkpb.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, SleepUs: w.Sleep.Microseconds(), Signal: w.Signal})
+		list = append(list, &linkpb.Suspend{
+			Children:  w.Children,
+			Any:       w.Any,
+			SleepName: w.SleepName,
+			SleepUs:   w.Sleep.Microseconds(),
+			Signal:    w.Signal,
+		})
 	}
 	return list
 }
 
 func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 	for _, w := range list {
-		waits = append(waits, task.Suspend{Children: w.Children, Any: w.Any, SleepName: w.SleepName, Sleep: time.Duration(w.SleepUs) * time.Microsecond, Signal: w.Signal})
+		waits = append(waits, task.Suspend{
+			Children:  w.Children,
+			Any:       w.Any,
+			SleepName: w.SleepName,
+			Sleep:     time.Duration(w.SleepUs) * time.Microsecond,
+			Signal:    w.Signal,
+		})
 	}
 	return waits
 }

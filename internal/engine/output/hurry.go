@@ -7,8 +7,8 @@ import (
 )
 
 // A follower at another balancer gets an item after the holder's write and its own balancer's poll. While there are
-// few such followers, both happen at hurriedInterval instead of Interval. The follower's balancer tells the others
-// of its Followed tasks, and these call Hurry. If that message is lost, the items only come later.
+// few such followers, both happen at hurriedInterval instead of Interval. The follower's balancer sends the others
+// its Followed tasks, and these call Hurry. If that message is lost, the items only come later.
 
 const (
 	// hurriedInterval is how often hurried output is written, and how often it is polled.

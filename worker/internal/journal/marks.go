@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// marks tells which decisions a retry from a name makes void. A call that begins something after a decision leaves a
+// marks records which decisions a retry from a name makes void. A call that begins something after a decision leaves a
 // mark with its name, and each failure and event has the number of marks before it. So a decision holds for as long
 // as the task has the name of a later mark.
 type marks struct {

@@ -35,7 +35,7 @@ func newEnded(tasks []*pb.Task) ended {
 	return e
 }
 
-// handled reports whether nobody must act on the failure of a task, because an ancestor has not passed it on.
+// handled reports whether the failure of a task needs no action, because an ancestor has not passed it on.
 func (e ended) handled(t *pb.Task) bool {
 	for range len(e.byID) + 1 { // reused IDs can form a cycle
 		if !AnsweredFor(t) {
@@ -88,7 +88,8 @@ func listEnded(
 			}
 			all = append(all, t)
 		}
-		if req.PageToken = resp.GetNextPageToken(); err != nil || req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if err != nil || req.GetPageToken() == "" {
 			return all, err
 		}
 	}

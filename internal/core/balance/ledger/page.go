@@ -131,7 +131,8 @@ func (l *Ledger) Page(selected Selection, wall time.Time, bytes int) *Page {
 		if index == selected.first && selected.skip > 0 {
 			item.repeated, sent, size = true, selected.skip, 0
 		}
-		if item.withOutcome = n.State == task.Succeeded || n.Seen > 0; item.withOutcome {
+		item.withOutcome = n.State == task.Succeeded || n.Seen > 0
+		if item.withOutcome {
 			size += n.outcomeBytes
 		}
 		if sent < len(n.signals) { // a name comes with its first signal, so that skip is 0 only before the name

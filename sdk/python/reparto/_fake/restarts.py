@@ -1,4 +1,4 @@
-"""Tells a reader of a fake's output which of its earlier items are void."""
+"""Reports to a reader of a fake's output which of its earlier items are void."""
 
 from collections.abc import Container
 

@@ -9,9 +9,9 @@ const QUICK_MS = 200;
 /** An upper bound of a report's bytes in a frame. */
 const REPORT_BYTES = 1200;
 
-/** Tells the balancer which steps the jobs of a pool are in. */
+/** Reports to the balancer which steps the jobs of a pool are in. */
 export class RunningSteps {
-  /** What the balancer has been told, or is about to be. A job without such a step is absent. */
+  /** The steps that were reported, or are about to be. A job without such a step is absent. */
   readonly #shown = new Map<Job, CurrentStep>();
   /** The timers of the steps that may yet turn out to be quick. */
   readonly #timers = new Map<Job, NodeJS.Timeout>();

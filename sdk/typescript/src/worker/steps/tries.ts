@@ -138,7 +138,7 @@ export class Tries {
     return this.#running.keys().next().value;
   }
 
-  /** Tells the host about a change of that step, if it is the oldest. */
+  /** Reports a change of that step to the host, if it is the oldest. */
   #report(step: Call | undefined): void {
     if (step !== this.#oldest) return;
     const current = step && this.#running.get(step)!;

@@ -63,7 +63,7 @@ func must[T any](v T, err error) T {
 func (r *coldRig) reset() {
 	r.s, r.workers = New(r.opt), map[string]*Session{}
 	r.held, r.writing, r.forget, r.query, r.pages, r.running = nil, nil, nil, nil, nil, nil
-	r.s.Pager.Enable()
+	r.s.Pager.Enable(must(r.store.Shelves(r.t.Context())))
 	r.s.Marks.Enable(0)
 	for name, l := range r.limits {
 		r.s.LimitFunction(r.now, name, l)

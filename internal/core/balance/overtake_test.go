@@ -290,3 +290,45 @@ func TestAdoptionRoom_Missing(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepLatest_DueDelayedTaskIsLoadedAndStarts_LeavesTheMarkOfTheNewer(t *testing.T) {
+	for name, load := range map[string]func(*coldRig){
+		"restart":  (*coldRig).restart,
+		"adoption": func(r *coldRig) { r.adoptBeside(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 16})
+			r.limits = map[string]task.FunctionLimits{"f": latest}
+			r.reset()
+			r.fillWarm()
+			r.limits["f"] = latest
+			r.join("f", 1, 0)
+			delayed := r.task(0, "k")
+			delayed.Durable.RunAt = r.now.Add(10 * time.Second)
+			r.enqueue(delayed)
+			r.enqueue(r.task(1, "other"))
+			r.drain()
+			r.enqueue(r.task(2, "k"))
+			r.answer(0, &task.Failure{Retry: true, RetryAfter: time.Minute})
+			r.settle()
+			r.enqueue(r.task(3, "k"))
+			r.drain()
+			r.leave("f")
+			r.opt.MaxWarmTasks = 1000
+			r.s.SetLimits(r.opt)
+			r.advance(20 * time.Second)
+			if !r.s.Knows(delayed.ID) || r.s.Knows("t00002") {
+				t.Fatal("the delayed task must be warm, and the one in a backoff cold")
+			}
+			load(r)
+			r.join("f", 1, 0)
+			for range 2 {
+				r.drain()
+				r.advance(time.Minute)
+			}
+			if want := []string{"t00001", "t00002", "t00003", "t00000"}; !slices.Equal(r.started["f"], want) {
+				t.Errorf("%v have started; want %v; the outcomes are %v", r.started["f"], want, r.outcomes)
+			}
+		})
+	}
+}

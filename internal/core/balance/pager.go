@@ -12,8 +12,8 @@ import (
 // A cold task is only in the store, where it has an index entry that puts it on a shelf. The Pager has the
 // counts of the shelves. The caller writes the index entries with the changes, and reads what the Pager asks for:
 //
-//	s.Pager.Enable()                    // the store has the index
-//	s.Pager.SetShelves(now, counts)     // after a start or an adoption
+//	s.Pager.Enable(counts)              // before a start or an adoption, if the store has the index
+//	s.Pager.SetShelves(now, counts)     // after it
 //	if q := s.Pager.Query(nil); q != nil {
 //		pages, err := store.ReadCold(ctx, q)
 //		s.Pager.Loaded(now, pages)      // or NotLoaded
@@ -66,8 +66,19 @@ type Pager struct {
 	sweptAt             time.Time
 }
 
-// Enable lets tasks become cold from now on.
-func (pg *Pager) Enable() { pg.enabled = true }
+// Enable lets tasks become cold from now on. Call it with the store's counts before its warm tasks are loaded: a
+// loaded task whose delay has ended must follow the cold ones, and so needs a number above theirs.
+func (pg *Pager) Enable(stored []task.ShelfCount) {
+	pg.enabled = true
+	pg.numberAfter(stored)
+}
+
+// numberAfter gives later tasks higher numbers than those of the cold ones.
+func (pg *Pager) numberAfter(stored []task.ShelfCount) {
+	for _, c := range stored {
+		pg.core.tasks.lastSeq = max(pg.core.tasks.lastSeq, c.LastSeq)
+	}
+}
 
 // SetBesideOlder reports whether a balancer shares the store that could not take over a backlog
 // beyond its memory.
@@ -93,8 +104,8 @@ func (pg *Pager) SetShelves(now time.Time, stored []task.ShelfCount) {
 	pg.now, pg.byWake.from = now, task.Place{}
 	inMemory := pg.indexedInMemory()
 	current := make(map[*shelf]bool, len(stored))
+	pg.numberAfter(stored)
 	for _, c := range stored {
-		pg.core.tasks.lastSeq = max(pg.core.tasks.lastSeq, c.LastSeq)
 		c.Tasks -= inMemory[c.Shelf].Tasks
 		if c.Tasks <= 0 {
 			continue

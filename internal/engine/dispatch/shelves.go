@@ -36,7 +36,7 @@ func (d *Dispatcher) readShelves(ctx context.Context) ([]task.ShelfCount, error)
 		return nil, &StoreError{err}
 	}
 	d.shelves.enabled = true
-	d.state.Pager.Enable()
+	d.state.Pager.Enable(counts)
 	return counts, nil
 }
 

@@ -120,8 +120,8 @@ func (f *findings) checkCleanUp(s *story) {
 		return
 	}
 	about, parent := []*story{s, s.parent}, f.history.stored[s.parent.id]
-	gone := f.mayBeGone(s.parent, never) // a parent that is missing counts as failed
 	for _, a := range s.attempts {
+		gone := f.mayBeGone(s.parent, a.from) // a parent that is missing counts as failed
 		failed := parent.mayBe(func(v *version) bool { return !v.unfinished() && v.state != task.Succeeded })
 		needed := slices.ContainsFunc(failed, span{0, a.from}.overlaps)
 		if f.judges(cleanUpIfNeeded, !needed && gone) && !needed {

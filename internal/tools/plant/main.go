@@ -24,6 +24,9 @@ import (
 
 const simulation = "./internal/test/sim"
 
+// firstSeedWithAllFeatures is above the seeds that never get the simulation's newer features, such as signals.
+const firstSeedWithAllFeatures = 1_000_000
+
 type options struct {
 	limit     time.Duration // for each fault
 	firstSeed uint64
@@ -34,7 +37,7 @@ type options struct {
 func main() {
 	var o options
 	flag.DurationVar(&o.limit, "for", time.Minute, "how long to try seeds with each fault")
-	flag.Uint64Var(&o.firstSeed, "from", 1, "the first seed")
+	flag.Uint64Var(&o.firstSeed, "from", firstSeedWithAllFeatures, "the first seed")
 	only := flag.String("only", "", "try only these faults, separated by commas; an unknown name only builds them all")
 	flag.Parse()
 	o.only, o.lists = strings.FieldsFunc(*only, func(r rune) bool { return r == ',' }), flag.Args()

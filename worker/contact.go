@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
@@ -71,15 +72,34 @@ func (p *pool) endContact() {
 	}
 }
 
+// errNotBegun makes a job give its task back.
+var errNotBegun = errors.New("the worker lost contact before the task began")
+
+// mayStillBegin is called after each download that precedes a handler, since that may take any time. It returns
+// errNotBegun if the balancer may have given the task to another worker meanwhile.
+func mayStillBegin(ctx context.Context) error {
+	if j, ok := ctx.Value(jobKey{}).(*job); ok {
+		if _, current := j.isCurrent(); !current {
+			return errNotBegun
+		}
+	}
+	return nil
+}
+
+// isCurrent returns the epoch of the pool, and reports whether the assignment is known to be current in it.
+func (j *job) isCurrent() (epoch uint32, current bool) {
+	p := j.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.epoch, j.epoch == p.epoch && !p.contact.gap(time.Now())
+}
+
 // awaitContact is steps.Host.Contact. After a gap or a break, only the answer to a save proves that the
 // assignment is still current; see endContact. An empty one writes nothing.
 func (j *job) awaitContact(ctx context.Context, name string) error {
 	p := j.pool
 	for {
-		p.mu.Lock()
-		epoch := p.epoch
-		current := j.epoch == epoch && !p.contact.gap(time.Now())
-		p.mu.Unlock()
+		epoch, current := j.isCurrent()
 		if current {
 			return nil
 		}

@@ -99,6 +99,11 @@ func (b *blobs) withInputs(h Handler, inputs []*pb.Input, streams bool) Handler 
 				return nil, err
 			}
 		}
+		if size > 0 {
+			if err := mayStillBegin(ctx); err != nil {
+				return nil, err
+			}
+		}
 		return h(ctx, t)
 	}
 }

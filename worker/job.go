@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -226,6 +227,11 @@ func (j *job) run() (abandon error) {
 	}()
 	var result []byte
 	steps.Handle(func() { result, err = j.handler(ctx, t) })
+	if errors.Is(err, errNotBegun) {
+		j.answer.Failure = givenBack(err.Error())
+		err, returned = nil, true
+		return nil
+	}
 	suspended, step, err = j.endSteps(err)
 	if err == nil && !suspended {
 		err = j.checkResultSize(result)

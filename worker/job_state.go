@@ -36,6 +36,9 @@ func (j *job) preparing(t *pb.AssignTask) Handler {
 		if all.GetError() != nil {
 			return nil, steps.Refusal("", all.GetError())
 		}
+		if err := mayStillBegin(ctx); err != nil {
+			return nil, err
+		}
 		t.Steps, t.Inputs, t.Signals = all.GetSteps(), all.GetInputs(), all.GetSignals()
 		if t.GetJournalOutdated() {
 			j.steps.Store(steps.Outdated(stateOf(t)))

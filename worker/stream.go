@@ -108,6 +108,9 @@ func (l *large) call(ctx context.Context, t Task, h Handler) ([]byte, error) {
 		if err != nil {
 			return nil, transferFailed("payload", err)
 		}
+		if err := mayStillBegin(ctx); err != nil {
+			return nil, err
+		}
 	}
 	result, err := h(ctx, t)
 	if err != nil || !l.uploads(int64(len(result))) {

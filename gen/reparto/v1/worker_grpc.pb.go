@@ -133,7 +133,7 @@ type WorkerServiceClient interface {
 	// STARTING. Start no task once the balancer may have given it to another worker:
 	//
 	//   - Start an assignment only in the session that delivered it. When the session ends, give
-	//     back those that have not begun.
+	//     back those that have not begun, also those whose payloads or pages are still being fetched.
 	//   - Start none while you have read no frame for two heartbeat intervals, counted at first
 	//     from sending `register`. Time for which the process or machine was suspended counts.
 	//   - The frames that end such a gap may be old, with the end of the stream behind them. So
@@ -353,7 +353,7 @@ type WorkerServiceServer interface {
 	// STARTING. Start no task once the balancer may have given it to another worker:
 	//
 	//   - Start an assignment only in the session that delivered it. When the session ends, give
-	//     back those that have not begun.
+	//     back those that have not begun, also those whose payloads or pages are still being fetched.
 	//   - Start none while you have read no frame for two heartbeat intervals, counted at first
 	//     from sending `register`. Time for which the process or machine was suspended counts.
 	//   - The frames that end such a gap may be old, with the end of the stream behind them. So

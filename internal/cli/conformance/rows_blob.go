@@ -16,7 +16,8 @@ import (
 )
 
 var blobRows = []Row{
-	{"blob/payload-by-reference", "The worker downloads a payload. If it is missing or damaged, the answer is BLOB_MISSING with `retry`.", may, func(x *scene) {
+	{"blob/payload-by-reference", "The worker downloads a payload. If it is missing or damaged, the answer is BLOB_MISSING with `retry`. " +
+		"If the session ends meanwhile, the task is given back.", may, func(x *scene) {
 		s, tasks := x.worker(script.Worker{}), x.tasks(3, quick)
 		equal(x, "register.blobs", s.register.Blobs, true)
 		payload := tasks[0].Payload
@@ -40,6 +41,7 @@ var blobRows = []Row{
 		for _, t := range tasks[1:] {
 			equal(x, "retry", s.failed(t, reason.BlobMissing).Retry, true)
 		}
+		s.endDuringDownload()
 	}},
 	{"blob/result-by-reference", "The worker uploads a large result, completes the upload, and answers with `result_ref`.", may, func(x *scene) {
 		const size = 5000
@@ -76,4 +78,28 @@ func (x *scene) blobStore(serve http.HandlerFunc) string {
 	x.running.Go(func() { _ = server.Serve(l) }) // it ends by Close
 	x.cleanup(func() { _ = server.Close() })
 	return "http://" + l.Addr().String()
+}
+
+// endDuringDownload cuts the session while a payload is on its way, and checks that its handler never begins.
+func (s *session) endDuringDownload() {
+	x := s.x
+	t := x.task(quick)
+	payload, asked, reconnected := t.Payload, false, make(chan struct{})
+	url := x.blobStore(func(w http.ResponseWriter, r *http.Request) {
+		x.post(func() { asked = true })
+		select {
+		case <-reconnected:
+			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(payload))
+		case <-r.Context().Done():
+		}
+	})
+	sum := sha256.Sum256(payload)
+	t.Payload = nil
+	t.PayloadDownload = &pb.Download{Url: url, Headers: blobSignature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
+	s.assign(t)
+	s.until("the download", func() bool { return asked })
+	x.cut()
+	second := x.registration().accept()
+	close(reconnected)
+	second.neverBegan(t)
 }

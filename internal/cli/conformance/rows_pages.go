@@ -17,6 +17,11 @@ var pageRows = []Row{
 		may | announced, assignmentHasPages,
 	},
 	{
+		"pages/not-after-break",
+		"If the session ends while pages are missing, the task is given back, and its handler does not begin.",
+		may | announced, sessionEndsBeforeLastPage,
+	},
+	{
 		"pages/answer",
 		"The answer to a wait is used only with all its pages.",
 		may | announced, answerHasPages,
@@ -61,6 +66,20 @@ func assignmentHasPages(x *scene) {
 	})
 	s.returned(t, "one,two,out,1")
 	x.wantSteps(t)
+}
+
+func sessionEndsBeforeLastPage(x *scene) {
+	r := x.currentWorker().newRun(stepCall("a", "one"))
+	r.saved = &pb.AssignTask{NextPage: []byte("second")}
+	t := r.assign()
+	r.s.save(t)
+	x.cut()
+	s := x.currentSession()
+	s.until("a save or the result", func() bool { return len(s.saves) > 0 || s.results[t.GetToken()] != nil })
+	if len(s.saves) > 0 { // a worker may ask for the page again
+		s.page(t, "second", &pb.Saved{})
+	}
+	s.neverBegan(t)
 }
 
 func answerHasPages(x *scene) {

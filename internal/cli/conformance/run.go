@@ -34,6 +34,11 @@ type run struct {
 // currentWorker starts a worker whose balancer has all features.
 func (x *scene) currentWorker() *session {
 	x.start(script.Worker{})
+	return x.currentSession()
+}
+
+// currentSession accepts the worker's next registration, as currentWorker does.
+func (x *scene) currentSession() *session {
 	s := x.registration()
 	s.ack.Journals = true
 	s.ack.Features = (feature.Signals | feature.CleanUp | feature.OmitResult).Names()

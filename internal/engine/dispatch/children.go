@@ -353,7 +353,11 @@ func (l *launch) retry(ctx context.Context, c *Child) error {
 	}
 	r := seen[0].Stored
 	if r != nil && task.RetryableStates.Has(r.State) {
-		r, err = l.d.allTasks().RetryTask(ctx, r.ID)
+		retry := l.d.allTasks().RetryTask
+		if c.Task.Overdraft {
+			retry = l.d.allTasks().RetryWithOverdraft
+		}
+		r, err = retry(ctx, r.ID)
 	}
 	switch {
 	case errors.Is(err, ErrTaskNotFound):

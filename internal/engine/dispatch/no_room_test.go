@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 )
@@ -64,4 +65,39 @@ func TestFailure_QueueFullWithoutARefusal_UsesAnAttempt(t *testing.T) {
 		w.endWith(queueFull, task.JournalChange{})
 		w.wantState("p", task.Failed, string(reason.QueueFull))
 	})
+}
+
+func TestChildren_MemoryIsFull_ParentGetsItsChildInTheEnd(t *testing.T) {
+	for name, prepare := range map[string]func(*testing.T, *stepper){
+		"a new child": func(*testing.T, *stepper) {},
+		"a child that has failed before a retry": func(t *testing.T, w *stepper) {
+			w.start("a")
+			failNode(t, w.d, "a", "")
+			fail(w.ses, w.Assignment, task.Failure{Reason: "X"})
+			retryNode(t, w.d, "p")
+			w.take()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := Options{Balance: balance.Options{MaxMemory: testMemory}}
+			withRun(t, o, func(t *testing.T, w *stepper) {
+				prepare(t, w)
+				enqueueUntilRefused(t, w.d, "--memory", func(_ int, tk *task.Task) {
+					tk.Function, tk.Owner, tk.Key = "a", "ann", "k"
+					tk.SetAfter(task.After{IDs: []string{"p"}, Count: 1, Open: 1}) // it can't become cold
+				})
+				refusals := 0
+				for ; refusals < 20; refusals++ {
+					if _, err := w.try(childSave("a", "a")); !isFull(err) {
+						break
+					}
+					w.endWith(queueFull, task.JournalChange{})
+					w.take()
+				}
+				if refusals == 0 || refusals == 20 {
+					t.Errorf("the child was refused %d times; want a backoff of minutes, and then the child", refusals)
+				}
+			})
+		})
+	}
 }

@@ -39,6 +39,7 @@ type Tasks interface {
 	CancelUnless(ctx context.Context, id string, spare Spare) (*task.Record, error)
 	ExplainTask(ctx context.Context, id string) (*Explanation, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
+	RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error)
 }
 
 // shared reports whether other balancers may use the store.

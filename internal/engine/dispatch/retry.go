@@ -22,8 +22,14 @@ func (d *Dispatcher) RetryUnlessOutdated(ctx context.Context, id string) (*task.
 	return d.retry(ctx, id, retryOptions{unlessOutdated: true})
 }
 
+// RetryWithOverdraft is RetryTask for a child that is started again with task.Task.Overdraft.
+func (d *Dispatcher) RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error) {
+	return d.retry(ctx, id, retryOptions{overdraft: true})
+}
+
 type retryOptions struct {
 	unlessOutdated bool
+	overdraft      bool
 	from           string // see RetryFrom; empty: a plain retry
 }
 
@@ -61,6 +67,7 @@ func (d *Dispatcher) retry(ctx context.Context, id string, opt retryOptions) (*t
 		}
 		call.arrivals = arrivals
 	}
+	call.overdraft = opt.overdraft
 	return d.revive(ctx, r, call)
 }
 
@@ -90,7 +97,7 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 		d.mu.Unlock()
 		return nil, ErrOutdated
 	}
-	if err := d.state.MayRevive(r); err != nil {
+	if err := d.state.MayRevive(r, call.overdraft); err != nil {
 		d.mu.Unlock()
 		return nil, err
 	}
@@ -124,8 +131,9 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 
 // retryCall is a retry in progress.
 type retryCall struct {
-	arrivals *balance.ArrivalWatch // nil unless newer tasks matter
-	rewind   *task.Rewind          // nil for a plain retry
+	overdraft bool                  // see task.Task.Overdraft
+	arrivals  *balance.ArrivalWatch // nil unless newer tasks matter
+	rewind    *task.Rewind          // nil for a plain retry
 	// revived is set, under Dispatcher.mu, once any call has revived the task. It may have finished
 	// again or gone cold since, so the record that this call has read must not be used.
 	revived bool

@@ -27,6 +27,7 @@ type request struct {
 
 	// Older balancers ignore these.
 	UnlessOutdated                  bool   // a condition of Retry
+	Overdraft                       bool   // Retry is RetryWithOverdraft
 	EvenRunning, UnlessAcknowledged bool   // the conditions of Cancel
 	From                            string // the name of RetryFrom; it needs the feature retry-from
 }

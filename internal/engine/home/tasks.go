@@ -18,6 +18,11 @@ func (r *Router) RetryUnlessOutdated(ctx context.Context, id string) (*task.Reco
 	return r.retry(ctx, request{Retry: id, UnlessOutdated: true})
 }
 
+// RetryWithOverdraft is like the dispatcher's, at the home of the function.
+func (r *Router) RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error) {
+	return r.retry(ctx, request{Retry: id, Overdraft: true})
+}
+
 // RetryFrom is like the dispatcher's, at the home of the function.
 func (r *Router) RetryFrom(ctx context.Context, id, name string) (*task.Record, error) {
 	return r.retry(ctx, request{Retry: id, From: name})
@@ -43,6 +48,9 @@ func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
 	if q.UnlessOutdated {
 		return r.Dispatcher.RetryUnlessOutdated(ctx, q.Retry)
+	}
+	if q.Overdraft {
+		return r.Dispatcher.RetryWithOverdraft(ctx, q.Retry)
 	}
 	if q.From != "" {
 		return r.Dispatcher.RetryFrom(ctx, q.Retry, q.From)

@@ -379,3 +379,38 @@ func TestStep_RecoveredPanic_IsReplayed(t *testing.T) {
 		s.want(at, "charge release")
 	})
 }
+
+func TestFailure_AnotherGoroutineCallsFirstInALaterPass_StepDoesNotRunAgain(t *testing.T) {
+	atSite(t, func(s *site) {
+		var passes, failures atomic.Int32
+		step := func(name string, delay time.Duration) func(context.Context) error {
+			return func(ctx context.Context) error {
+				time.Sleep(delay)
+				return errorOf(worker.Step(ctx, name, func(context.Context) (int, error) { return 1, nil }))
+			}
+		}
+		handlers := runs(func(ctx context.Context) error {
+			_ = together(ctx, func(ctx context.Context) error {
+				return errorOf(worker.Step(ctx, "charge", func(context.Context) (int, error) {
+					failures.Add(1)
+					return 0, errors.New("declined")
+				}))
+			})
+			if passes.Add(1) == 1 { // it ends before the goroutine of the audit has got to its call
+				_ = together(ctx, step("release", 0))
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return together(ctx, step("audit", 0), step("release", time.Millisecond))
+		})
+		first := s.work(handlers, worker.Options{})
+		s.begin("")
+		time.Sleep(time.Second)
+		first.stop()
+		s.work(handlers, worker.Options{})
+		s.wantResult("ok")
+		if failures.Load() != 1 {
+			s.Errorf("the step that had failed ran %d times", failures.Load())
+		}
+	})
+}

@@ -122,7 +122,7 @@ func (r *Run) diverges(ctx context.Context, c *call) bool {
 	}
 	suspects := func() []*received { return slices.DeleteFunc(r.inDoubt(fs.all), r.trusted) }
 	leavesTrail := func() bool { return !r.trail.expects(c) && len(r.trail.missing) > 0 && len(r.misleading()) > 0 }
-	if r.journal.Parallel() {
+	if r.journal.Parallel() || !c.origin.own() { // the calls of a group's goroutines may not have overlapped yet
 		patience, cancel := context.WithTimeout(ctx, grace)
 		defer cancel()
 		for r.phase == live && (len(suspects()) > 0 || leavesTrail()) && r.awaitChange(patience) {

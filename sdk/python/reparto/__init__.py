@@ -85,7 +85,7 @@ from ._sync_schedules import SyncSchedules
 from ._time import Duration
 from ._worker import Worker
 
-__version__ = "0.5.0.dev0"
+__version__ = "0.6.0.dev0"
 
 __all__ = [
     "After",

@@ -15,6 +15,7 @@ var releasedSteps = []string{
 	"1 fd6ea953a4d503a5f4f09314eb82ded024d8c9734d9ede330c799ff5d4b22653",
 	"1 b5d3b7c363a3e1e40f2936017932cad4fcc6f302ea92b5e47a37ebe5176d3177",
 	"1 8b7533d2fc6400af5a42469e353551141a73c95bfd102e4e540d51c3ad87b936",
+	"1 e38336c8ed3df679d03cc7704879c39bd7101641a7771f5a790b3e6fe6e81535",
 }
 
 // releasedMeta is the SHA-256 of the SQL that comes before the first step.

@@ -18,6 +18,7 @@ func TestNeeds_EachKindOfField_NamesTheFirstGenerationThatReadsIt(t *testing.T) 
 		"after":            {task.Durable{After: &task.After{IDs: []string{"a"}, Count: 1}}, 3},
 		"manual":           {task.Durable{Manual: true}, 4},
 		"child":            {task.Durable{Run: &task.Run{Parent: task.Parent{ID: "p"}}}, 4},
+		"clean-up":         {task.Durable{Run: &task.Run{Parent: task.Parent{ID: "p", CleanUp: true}}}, 5},
 		"may skip":         {task.Durable{Unknown: later(maySkip)}, 3},
 		"must know":        {task.Durable{FailedRetention: time.Hour, Unknown: later(mustKnow)}, Generation},
 	} {

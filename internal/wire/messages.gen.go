@@ -872,6 +872,10 @@ func (w *writer) hintOfTaskResult(m *pb.TaskResult) int {
 		n += taskHint + w.hintOfSuspend(e)
 	}
 	n += len(m.Journal)
+	n += 2 * baseHint * len(m.FailedSteps)
+	for _, e := range m.RepeatedSteps {
+		n += 4 + len(e)
+	}
 	n += hintOfMap(m.ResultMetadata)
 	return n
 }
@@ -910,6 +914,12 @@ func (w *writer) writeTaskResult(m *pb.TaskResult) {
 	if m.ReplacesJournal {
 		w.varint(10, protowire.EncodeBool(m.ReplacesJournal))
 	}
+	for _, e := range m.FailedSteps {
+		w.flat(11, e)
+	}
+	for _, e := range m.RepeatedSteps {
+		w.string(12, e)
+	}
 	if len(m.ResultMetadata) > 0 {
 		w.entries(35, m.ResultMetadata)
 	}
@@ -945,6 +955,18 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 			m.Journal = d.payload(v)
 		case 10<<3 | varint:
 			m.ReplacesJournal = n != 0
+		case 11<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.StepFailure
+			d.flat(orNew(&e), v)
+			m.FailedSteps = append(m.FailedSteps, e)
+		case 12<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.RepeatedSteps = append(m.RepeatedSteps, d.string(v))
 		case 35<<3 | bytes:
 			d.entry(&m.ResultMetadata, v)
 		default:
@@ -969,6 +991,7 @@ func (w *writer) hintOfSave(m *pb.Save) int {
 	}
 	n += len(m.Page)
 	n += len(m.Traceparent)
+	n += 2 * baseHint * len(m.FailedSteps)
 	return n
 }
 
@@ -1006,6 +1029,9 @@ func (w *writer) writeSave(m *pb.Save) {
 	if len(m.Traceparent) > 0 {
 		w.string(9, m.Traceparent)
 	}
+	for _, e := range m.FailedSteps {
+		w.flat(10, e)
+	}
 }
 
 func (d *decoder) readSave(m *pb.Save, b []byte) {
@@ -1041,6 +1067,13 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 			m.Page = d.payload(v)
 		case 9<<3 | bytes:
 			m.Traceparent = d.string(v)
+		case 10<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.StepFailure
+			d.flat(orNew(&e), v)
+			m.FailedSteps = append(m.FailedSteps, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1085,7 +1118,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 34
+	n := 37
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1103,6 +1136,10 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	}
 	n += 2 * baseHint * len(m.Signals)
 	n += len(m.NextPage)
+	for _, e := range m.RepeatSteps {
+		n += 4 + len(e)
+	}
+	n += len(m.KeySeed)
 	return n
 }
 
@@ -1176,6 +1213,15 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if len(m.NextPage) > 0 {
 		w.bytes(21, m.NextPage)
 	}
+	if m.RepeatFailed {
+		w.varint(22, protowire.EncodeBool(m.RepeatFailed))
+	}
+	for _, e := range m.RepeatSteps {
+		w.string(23, e)
+	}
+	if len(m.KeySeed) > 0 {
+		w.bytes(24, m.KeySeed)
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -1243,6 +1289,15 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.Signals = append(m.Signals, e)
 		case 21<<3 | bytes:
 			m.NextPage = d.payload(v)
+		case 22<<3 | varint:
+			m.RepeatFailed = n != 0
+		case 23<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.RepeatSteps = append(m.RepeatSteps, d.string(v))
+		case 24<<3 | bytes:
+			m.KeySeed = d.payload(v)
 		default:
 			d.useLibrary = true
 			return

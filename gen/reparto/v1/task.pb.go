@@ -2554,7 +2554,9 @@ type Task struct {
 	// As Child.on_abort.
 	CleanUp bool `protobuf:"varint,61,opt,name=clean_up,json=cleanUp,proto3" json:"clean_up,omitempty"`
 	// The step that its handler is in. Only from GetTask, and only for a step that takes some time.
-	RunningStep   *StepTry `protobuf:"bytes,62,opt,name=running_step,json=runningStep,proto3" json:"running_step,omitempty"`
+	RunningStep *StepTry `protobuf:"bytes,62,opt,name=running_step,json=runningStep,proto3" json:"running_step,omitempty"`
+	// The steps whose errors its handler has caught, oldest first. Only with GetTaskRequest.steps, and from RetryTask.
+	FailedSteps   []*FailedStep `protobuf:"bytes,63,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2904,6 +2906,109 @@ func (x *Task) GetRunningStep() *StepTry {
 	return nil
 }
 
+func (x *Task) GetFailedSteps() []*FailedStep {
+	if x != nil {
+		return x.FailedSteps
+	}
+	return nil
+}
+
+// FailedStep is a step whose error the handler has caught; see StepFailure in worker.proto.
+type FailedStep struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	ErrorType string                 `protobuf:"bytes,2,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	// Visible like Failure.message.
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Tries   int32  `protobuf:"varint,4,opt,name=tries,proto3" json:"tries,omitempty"`
+	// When the balancer learned of it, and in which attempt.
+	FailTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=fail_time,json=failTime,proto3" json:"fail_time,omitempty"`
+	Attempt  int32                  `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// Later attempts get the same error, and don't call the step.
+	Kept          bool `protobuf:"varint,7,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedStep) Reset() {
+	*x = FailedStep{}
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedStep) ProtoMessage() {}
+
+func (x *FailedStep) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedStep.ProtoReflect.Descriptor instead.
+func (*FailedStep) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *FailedStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FailedStep) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *FailedStep) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *FailedStep) GetTries() int32 {
+	if x != nil {
+		return x.Tries
+	}
+	return 0
+}
+
+func (x *FailedStep) GetFailTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FailTime
+	}
+	return nil
+}
+
+func (x *FailedStep) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *FailedStep) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
 // TaskSignal is a signal in the inbox of a task.
 type TaskSignal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2924,7 +3029,7 @@ type TaskSignal struct {
 
 func (x *TaskSignal) Reset() {
 	*x = TaskSignal{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3041,7 @@ func (x *TaskSignal) String() string {
 func (*TaskSignal) ProtoMessage() {}
 
 func (x *TaskSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3054,7 @@ func (x *TaskSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSignal.ProtoReflect.Descriptor instead.
 func (*TaskSignal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TaskSignal) GetName() string {
@@ -3015,7 +3120,7 @@ type StepTry struct {
 
 func (x *StepTry) Reset() {
 	*x = StepTry{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3132,7 @@ func (x *StepTry) String() string {
 func (*StepTry) ProtoMessage() {}
 
 func (x *StepTry) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3145,7 @@ func (x *StepTry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTry.ProtoReflect.Descriptor instead.
 func (*StepTry) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StepTry) GetName() string {
@@ -3075,7 +3180,7 @@ type StateCount struct {
 
 func (x *StateCount) Reset() {
 	*x = StateCount{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3192,7 @@ func (x *StateCount) String() string {
 func (*StateCount) ProtoMessage() {}
 
 func (x *StateCount) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3205,7 @@ func (x *StateCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateCount.ProtoReflect.Descriptor instead.
 func (*StateCount) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StateCount) GetState() TaskState {
@@ -3136,7 +3241,7 @@ type TaskStep struct {
 
 func (x *TaskStep) Reset() {
 	*x = TaskStep{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3253,7 @@ func (x *TaskStep) String() string {
 func (*TaskStep) ProtoMessage() {}
 
 func (x *TaskStep) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3266,7 @@ func (x *TaskStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStep.ProtoReflect.Descriptor instead.
 func (*TaskStep) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TaskStep) GetName() string {
@@ -3231,7 +3336,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3243,7 +3348,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3256,7 +3361,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -3318,7 +3423,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3435,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3448,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -3383,7 +3488,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3500,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3513,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -3433,7 +3538,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3550,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3563,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -3500,7 +3605,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3617,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3630,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -3565,7 +3670,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3682,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3695,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -3687,7 +3792,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3804,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3817,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -3839,7 +3944,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3956,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +3969,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -3891,7 +3996,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +4008,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4021,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -3935,7 +4040,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4052,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4065,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -3989,7 +4094,7 @@ type AnswerTaskRequest struct {
 
 func (x *AnswerTaskRequest) Reset() {
 	*x = AnswerTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4106,7 @@ func (x *AnswerTaskRequest) String() string {
 func (*AnswerTaskRequest) ProtoMessage() {}
 
 func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4119,7 @@ func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskRequest.ProtoReflect.Descriptor instead.
 func (*AnswerTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AnswerTaskRequest) GetTaskId() string {
@@ -4075,7 +4180,7 @@ type AnswerTaskResponse struct {
 
 func (x *AnswerTaskResponse) Reset() {
 	*x = AnswerTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4192,7 @@ func (x *AnswerTaskResponse) String() string {
 func (*AnswerTaskResponse) ProtoMessage() {}
 
 func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4205,7 @@ func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskResponse.ProtoReflect.Descriptor instead.
 func (*AnswerTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AnswerTaskResponse) GetTask() *Task {
@@ -4132,7 +4237,7 @@ type SendSignalRequest struct {
 
 func (x *SendSignalRequest) Reset() {
 	*x = SendSignalRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4144,7 +4249,7 @@ func (x *SendSignalRequest) String() string {
 func (*SendSignalRequest) ProtoMessage() {}
 
 func (x *SendSignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4157,7 +4262,7 @@ func (x *SendSignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignalRequest.ProtoReflect.Descriptor instead.
 func (*SendSignalRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SendSignalRequest) GetTaskId() string {
@@ -4227,7 +4332,7 @@ type SendSignalResponse struct {
 
 func (x *SendSignalResponse) Reset() {
 	*x = SendSignalResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4239,7 +4344,7 @@ func (x *SendSignalResponse) String() string {
 func (*SendSignalResponse) ProtoMessage() {}
 
 func (x *SendSignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4252,7 +4357,7 @@ func (x *SendSignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignalResponse.ProtoReflect.Descriptor instead.
 func (*SendSignalResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SendSignalResponse) GetSignalId() string {
@@ -4282,14 +4387,19 @@ type RetryTaskRequest struct {
 	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. A name that
 	// would keep all steps and children after the task's first clean-up gets CLEAN_UP_BEGUN. Needs the feature
 	// `retry-from`.
-	FromName      string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	FromName string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay. Needs the
+	// feature `failed-steps`.
+	RepeatFailed bool `protobuf:"varint,4,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
+	// Like `repeat_failed`, for the steps with these names; at most 100.
+	RepeatSteps   []string `protobuf:"bytes,5,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4411,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4424,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -4338,6 +4448,20 @@ func (x *RetryTaskRequest) GetFromName() string {
 	return ""
 }
 
+func (x *RetryTaskRequest) GetRepeatFailed() bool {
+	if x != nil {
+		return x.RepeatFailed
+	}
+	return false
+}
+
+func (x *RetryTaskRequest) GetRepeatSteps() []string {
+	if x != nil {
+		return x.RepeatSteps
+	}
+	return nil
+}
+
 type RetryTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Task  *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -4349,7 +4473,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4485,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4498,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -4410,7 +4534,7 @@ type RetriedDependents struct {
 
 func (x *RetriedDependents) Reset() {
 	*x = RetriedDependents{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4546,7 @@ func (x *RetriedDependents) String() string {
 func (*RetriedDependents) ProtoMessage() {}
 
 func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4559,7 @@ func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
 func (*RetriedDependents) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RetriedDependents) GetRetried() int64 {
@@ -4483,7 +4607,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4619,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4632,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RescheduleTaskRequest) GetTaskId() string {
@@ -4549,7 +4673,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4685,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4698,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RescheduleTaskResponse) GetTask() *Task {
@@ -4605,7 +4729,7 @@ type RescheduleTasksRequest struct {
 
 func (x *RescheduleTasksRequest) Reset() {
 	*x = RescheduleTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4741,7 @@ func (x *RescheduleTasksRequest) String() string {
 func (*RescheduleTasksRequest) ProtoMessage() {}
 
 func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4754,7 @@ func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RescheduleTasksRequest) GetFilter() *TaskFilter {
@@ -4701,7 +4825,7 @@ type RescheduleTasksResponse struct {
 
 func (x *RescheduleTasksResponse) Reset() {
 	*x = RescheduleTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4837,7 @@ func (x *RescheduleTasksResponse) String() string {
 func (*RescheduleTasksResponse) ProtoMessage() {}
 
 func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4850,7 @@ func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RescheduleTasksResponse) GetMatched() int64 {
@@ -4768,7 +4892,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4904,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4917,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -4812,7 +4936,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +4948,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4961,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 type CancelTasksRequest struct {
@@ -4854,7 +4978,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4866,7 +4990,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4879,7 +5003,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -4917,7 +5041,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4929,7 +5053,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4942,7 +5066,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -4982,7 +5106,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4994,7 +5118,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5007,7 +5131,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -5065,7 +5189,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5077,7 +5201,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5090,7 +5214,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -5157,7 +5281,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5293,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5306,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -5224,7 +5348,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5360,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5373,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -5292,7 +5416,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5304,7 +5428,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5317,7 +5441,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -5347,7 +5471,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5483,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5496,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -5416,7 +5540,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5552,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5565,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -5503,7 +5627,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5639,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5652,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -5597,7 +5721,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +5733,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +5746,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -5807,7 +5931,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5943,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5956,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -5864,7 +5988,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5876,7 +6000,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5889,7 +6013,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -5928,7 +6052,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6064,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6077,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -5991,7 +6115,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +6127,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +6140,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -6046,7 +6170,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6058,7 +6182,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6071,7 +6195,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -6111,7 +6235,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6247,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6260,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -6242,7 +6366,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6254,7 +6378,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6267,7 +6391,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -6321,7 +6445,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6333,7 +6457,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6346,7 +6470,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -6580,7 +6704,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\x89\x0f\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xc4\x0f\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -6634,10 +6758,21 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0eunread_signals\x18; \x01(\x05R\runreadSignals\x12'\n" +
 	"\x0fawaited_signals\x18< \x03(\tR\x0eawaitedSignals\x12\x19\n" +
 	"\bclean_up\x18= \x01(\bR\acleanUp\x126\n" +
-	"\frunning_step\x18> \x01(\v2\x13.reparto.v1.StepTryR\vrunningStep\x1a;\n" +
+	"\frunning_step\x18> \x01(\v2\x13.reparto.v1.StepTryR\vrunningStep\x129\n" +
+	"\ffailed_steps\x18? \x03(\v2\x16.reparto.v1.FailedStepR\vfailedSteps\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
+	"\n" +
+	"FailedStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x02 \x01(\tR\terrorType\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
+	"\x05tries\x18\x04 \x01(\x05R\x05tries\x127\n" +
+	"\tfail_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bfailTime\x12\x18\n" +
+	"\aattempt\x18\x06 \x01(\x05R\aattempt\x12\x12\n" +
+	"\x04kept\x18\a \x01(\bR\x04kept\"\xe1\x01\n" +
 	"\n" +
 	"TaskSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
@@ -6748,11 +6883,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\roptional_text\"K\n" +
 	"\x12SendSignalResponse\x12\x1b\n" +
 	"\tsignal_id\x18\x01 \x01(\tR\bsignalId\x12\x18\n" +
-	"\aexisted\x18\x02 \x01(\bR\aexisted\"w\n" +
+	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xbf\x01\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12-\n" +
 	"\x12include_dependents\x18\x02 \x01(\bR\x11includeDependents\x12\x1b\n" +
-	"\tfrom_name\x18\x03 \x01(\tR\bfromName\"x\n" +
+	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12#\n" +
+	"\rrepeat_failed\x18\x04 \x01(\bR\frepeatFailed\x12!\n" +
+	"\frepeat_steps\x18\x05 \x03(\tR\vrepeatSteps\"x\n" +
 	"\x11RetryTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
 	"\n" +
@@ -7013,7 +7150,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -7043,235 +7180,238 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*EnqueueStreamResponse)(nil),      // 25: reparto.v1.EnqueueStreamResponse
 	(*Enqueued)(nil),                   // 26: reparto.v1.Enqueued
 	(*Task)(nil),                       // 27: reparto.v1.Task
-	(*TaskSignal)(nil),                 // 28: reparto.v1.TaskSignal
-	(*StepTry)(nil),                    // 29: reparto.v1.StepTry
-	(*StateCount)(nil),                 // 30: reparto.v1.StateCount
-	(*TaskStep)(nil),                   // 31: reparto.v1.TaskStep
-	(*Attempt)(nil),                    // 32: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 33: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 34: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 35: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 36: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 37: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 38: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 39: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 40: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 41: reparto.v1.CancelTaskResponse
-	(*AnswerTaskRequest)(nil),          // 42: reparto.v1.AnswerTaskRequest
-	(*AnswerTaskResponse)(nil),         // 43: reparto.v1.AnswerTaskResponse
-	(*SendSignalRequest)(nil),          // 44: reparto.v1.SendSignalRequest
-	(*SendSignalResponse)(nil),         // 45: reparto.v1.SendSignalResponse
-	(*RetryTaskRequest)(nil),           // 46: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 47: reparto.v1.RetryTaskResponse
-	(*RetriedDependents)(nil),          // 48: reparto.v1.RetriedDependents
-	(*RescheduleTaskRequest)(nil),      // 49: reparto.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),     // 50: reparto.v1.RescheduleTaskResponse
-	(*RescheduleTasksRequest)(nil),     // 51: reparto.v1.RescheduleTasksRequest
-	(*RescheduleTasksResponse)(nil),    // 52: reparto.v1.RescheduleTasksResponse
-	(*DeleteTaskRequest)(nil),          // 53: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 54: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 55: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 56: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 57: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 58: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 59: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 60: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 61: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 62: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 63: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 64: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 65: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 66: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 67: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 68: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 69: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 70: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 71: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 72: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 73: reparto.v1.ReadOutputResponse
-	nil,                                // 74: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 75: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 76: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 77: reparto.v1.Error.MetadataEntry
-	nil,                                // 78: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 79: reparto.v1.Callback.MetadataEntry
-	nil,                                // 80: reparto.v1.Task.MetadataEntry
-	nil,                                // 81: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 82: google.protobuf.Duration
-	(*Download)(nil),                   // 83: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 84: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 85: reparto.v1.Blob
+	(*FailedStep)(nil),                 // 28: reparto.v1.FailedStep
+	(*TaskSignal)(nil),                 // 29: reparto.v1.TaskSignal
+	(*StepTry)(nil),                    // 30: reparto.v1.StepTry
+	(*StateCount)(nil),                 // 31: reparto.v1.StateCount
+	(*TaskStep)(nil),                   // 32: reparto.v1.TaskStep
+	(*Attempt)(nil),                    // 33: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 34: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 35: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 36: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 37: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 38: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 39: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 40: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 41: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 42: reparto.v1.CancelTaskResponse
+	(*AnswerTaskRequest)(nil),          // 43: reparto.v1.AnswerTaskRequest
+	(*AnswerTaskResponse)(nil),         // 44: reparto.v1.AnswerTaskResponse
+	(*SendSignalRequest)(nil),          // 45: reparto.v1.SendSignalRequest
+	(*SendSignalResponse)(nil),         // 46: reparto.v1.SendSignalResponse
+	(*RetryTaskRequest)(nil),           // 47: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 48: reparto.v1.RetryTaskResponse
+	(*RetriedDependents)(nil),          // 49: reparto.v1.RetriedDependents
+	(*RescheduleTaskRequest)(nil),      // 50: reparto.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),     // 51: reparto.v1.RescheduleTaskResponse
+	(*RescheduleTasksRequest)(nil),     // 52: reparto.v1.RescheduleTasksRequest
+	(*RescheduleTasksResponse)(nil),    // 53: reparto.v1.RescheduleTasksResponse
+	(*DeleteTaskRequest)(nil),          // 54: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 55: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 56: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 57: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 58: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 59: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 60: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 61: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 62: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 63: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 64: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 65: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 66: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 67: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 68: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 69: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 70: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 71: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 72: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 73: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 74: reparto.v1.ReadOutputResponse
+	nil,                                // 75: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 76: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 77: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 78: reparto.v1.Error.MetadataEntry
+	nil,                                // 79: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 80: reparto.v1.Callback.MetadataEntry
+	nil,                                // 81: reparto.v1.Task.MetadataEntry
+	nil,                                // 82: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 83: google.protobuf.Duration
+	(*Download)(nil),                   // 84: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 85: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 86: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	74,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	82,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	82,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	82,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	75,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	83,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	83,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	83,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	83,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	75,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	84,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	76,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	76,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	77,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	77,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	78,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	78,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	84,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	82,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	79,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	85,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	82,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	84,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	82,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	82,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	82,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	83,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	85,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	83,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	83,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	83,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	82,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	83,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
 	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	83,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	84,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
 	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
 	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	79,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	82,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	82,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	80,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	83,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	83,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
 	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
 	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	84,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	85,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	84,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	84,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	84,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	84,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	84,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	32,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	80,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	85,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	85,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	85,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	85,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	85,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	33,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	81,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	85,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	85,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	86,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	86,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
 	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
 	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	70,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	71,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
 	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
 	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
 	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	30,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
-	31,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	84,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
-	28,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
-	29,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
-	84,  // 63: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
-	0,   // 64: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
-	1,   // 65: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	84,  // 66: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	84,  // 67: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	84,  // 68: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	84,  // 69: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	8,   // 70: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	3,   // 71: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 72: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	82,  // 73: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 74: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 75: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 76: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	38,  // 77: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 78: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 79: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	84,  // 80: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	84,  // 81: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	81,  // 82: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	27,  // 83: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	27,  // 84: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	8,   // 85: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	27,  // 86: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 87: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	48,  // 88: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	84,  // 89: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	82,  // 90: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	82,  // 91: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	27,  // 92: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	38,  // 93: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	84,  // 94: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	82,  // 95: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	82,  // 96: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	38,  // 97: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	38,  // 98: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	48,  // 99: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	38,  // 100: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	38,  // 101: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	63,  // 102: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	84,  // 103: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 104: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	84,  // 105: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	82,  // 106: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	82,  // 107: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	84,  // 108: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 109: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 110: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	29,  // 111: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	16,  // 112: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	82,  // 113: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 114: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 115: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	70,  // 116: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 117: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	71,  // 118: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 119: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 120: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 121: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 122: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 123: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	33,  // 124: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	35,  // 125: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	37,  // 126: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	40,  // 127: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	42,  // 128: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	44,  // 129: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	46,  // 130: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	49,  // 131: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	53,  // 132: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	55,  // 133: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	57,  // 134: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	51,  // 135: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	59,  // 136: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	61,  // 137: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	64,  // 138: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	66,  // 139: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	68,  // 140: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	72,  // 141: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 142: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 143: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 144: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 145: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	34,  // 146: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	36,  // 147: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	39,  // 148: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	41,  // 149: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	43,  // 150: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	45,  // 151: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	47,  // 152: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	50,  // 153: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	54,  // 154: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	56,  // 155: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	58,  // 156: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	52,  // 157: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	60,  // 158: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	62,  // 159: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	65,  // 160: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	67,  // 161: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	69,  // 162: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	73,  // 163: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	142, // [142:164] is the sub-list for method output_type
-	120, // [120:142] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	31,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
+	32,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
+	85,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	29,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
+	30,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
+	28,  // 63: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
+	85,  // 64: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
+	85,  // 65: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	0,   // 66: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 67: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	85,  // 68: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	85,  // 69: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	85,  // 70: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	85,  // 71: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	8,   // 72: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 73: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 74: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	83,  // 75: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 76: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 77: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 78: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	39,  // 79: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 80: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 81: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	85,  // 82: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	85,  // 83: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	82,  // 84: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	27,  // 85: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	27,  // 86: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	8,   // 87: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	27,  // 88: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 89: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	49,  // 90: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	85,  // 91: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 92: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	83,  // 93: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	27,  // 94: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	39,  // 95: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	85,  // 96: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 97: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	83,  // 98: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	39,  // 99: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 100: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	49,  // 101: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	39,  // 102: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 103: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	64,  // 104: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	85,  // 105: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 106: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	85,  // 107: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 108: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	83,  // 109: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	85,  // 110: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 111: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 112: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	30,  // 113: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	16,  // 114: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	83,  // 115: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 116: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 117: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	71,  // 118: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 119: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	72,  // 120: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 121: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 122: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 123: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 124: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 125: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	34,  // 126: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	36,  // 127: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	38,  // 128: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	41,  // 129: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	43,  // 130: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	45,  // 131: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	47,  // 132: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	50,  // 133: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	54,  // 134: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	56,  // 135: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	58,  // 136: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	52,  // 137: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	60,  // 138: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	62,  // 139: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	65,  // 140: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	67,  // 141: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	69,  // 142: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	73,  // 143: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 144: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 145: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 146: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 147: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	35,  // 148: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	37,  // 149: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	40,  // 150: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	42,  // 151: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	44,  // 152: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	46,  // 153: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	48,  // 154: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	51,  // 155: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	55,  // 156: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	57,  // 157: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	59,  // 158: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	53,  // 159: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	61,  // 160: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	63,  // 161: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	66,  // 162: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	68,  // 163: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	70,  // 164: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	74,  // 165: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	144, // [144:166] is the sub-list for method output_type
+	122, // [122:144] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -7295,13 +7435,13 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[36].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[37].OneofWrappers = []any{
 		(*AnswerTaskRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[38].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[39].OneofWrappers = []any{
 		(*SendSignalRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[65].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[66].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -7312,7 +7452,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   76,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

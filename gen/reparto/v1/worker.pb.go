@@ -283,7 +283,9 @@ type Register struct {
 	StopsElsewhere bool `protobuf:"varint,20,opt,name=stops_elsewhere,json=stopsElsewhere,proto3" json:"stops_elsewhere,omitempty"`
 	// The worker knows PAGES, which SIGNALS need too. Only such workers get a task that has saved more than
 	// fits into its assignment.
-	Pages         bool `protobuf:"varint,15,opt,name=pages,proto3" json:"pages,omitempty"`
+	Pages bool `protobuf:"varint,15,opt,name=pages,proto3" json:"pages,omitempty"`
+	// The worker knows AssignTask.repeat_failed and `repeat_steps`. Only such workers get a task that has them.
+	Repeats       bool `protobuf:"varint,16,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -440,6 +442,13 @@ func (x *Register) GetStopsElsewhere() bool {
 func (x *Register) GetPages() bool {
 	if x != nil {
 		return x.Pages
+	}
+	return false
+}
+
+func (x *Register) GetRepeats() bool {
+	if x != nil {
+		return x.Repeats
 	}
 	return false
 }
@@ -794,7 +803,14 @@ type AssignTask struct {
 	// The signals that the receives among `steps` have taken, in the order of these.
 	Signals []*Signal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`
 	// Not empty: more `steps`, `inputs` or `signals` follow; see PAGES.
-	NextPage      []byte `protobuf:"bytes,21,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	NextPage []byte `protobuf:"bytes,21,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	// As in RetryTaskRequest, until a result has replaced the journal; see JOURNAL.
+	RepeatFailed bool     `protobuf:"varint,22,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
+	RepeatSteps  []string `protobuf:"bytes,23,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
+	// With `takes_saves`: the idempotency key of a step is the first 32 hex digits of the SHA-256 of these bytes and
+	// its name. They change only with a retry from a name, and for a new task with the same id. Empty: a balancer is
+	// too old.
+	KeySeed       []byte `protobuf:"bytes,24,opt,name=key_seed,json=keySeed,proto3" json:"key_seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -976,6 +992,27 @@ func (x *AssignTask) GetNextPage() []byte {
 	return nil
 }
 
+func (x *AssignTask) GetRepeatFailed() bool {
+	if x != nil {
+		return x.RepeatFailed
+	}
+	return false
+}
+
+func (x *AssignTask) GetRepeatSteps() []string {
+	if x != nil {
+		return x.RepeatSteps
+	}
+	return nil
+}
+
+func (x *AssignTask) GetKeySeed() []byte {
+	if x != nil {
+		return x.KeySeed
+	}
+	return nil
+}
+
 // TaskResult is the answer to an assignment.
 type TaskResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -997,6 +1034,9 @@ type TaskResult struct {
 	Journal []byte `protobuf:"bytes,9,opt,name=journal,proto3" json:"journal,omitempty"`
 	// The task's earlier records are deleted, and only `journal` remains.
 	ReplacesJournal bool `protobuf:"varint,10,opt,name=replaces_journal,json=replacesJournal,proto3" json:"replaces_journal,omitempty"`
+	// See FAILED STEPS. `repeated_steps` is applied first. At most 1,000 and 10,000; the rest is dropped.
+	FailedSteps   []*StepFailure `protobuf:"bytes,11,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
+	RepeatedSteps []string       `protobuf:"bytes,12,rep,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
 	// Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
 	// task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
 	ResultMetadata map[string]string `protobuf:"bytes,35,rep,name=result_metadata,json=resultMetadata,proto3" json:"result_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1102,6 +1142,20 @@ func (x *TaskResult) GetReplacesJournal() bool {
 		return x.ReplacesJournal
 	}
 	return false
+}
+
+func (x *TaskResult) GetFailedSteps() []*StepFailure {
+	if x != nil {
+		return x.FailedSteps
+	}
+	return nil
+}
+
+func (x *TaskResult) GetRepeatedSteps() []string {
+	if x != nil {
+		return x.RepeatedSteps
+	}
+	return nil
 }
 
 func (x *TaskResult) GetResultMetadata() map[string]string {
@@ -1376,7 +1430,9 @@ type Save struct {
 	// The W3C traceparent of this attempt's span, if the assignment's metadata has none. The balancer keeps the
 	// first one that accompanies a new name. Later assignments and children have it in their metadata, so that the
 	// run is one trace.
-	Traceparent   string `protobuf:"bytes,9,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,9,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// Only beside `journal`; see FAILED STEPS. At most 1,000; the rest is dropped.
+	FailedSteps   []*StepFailure `protobuf:"bytes,10,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1474,6 +1530,85 @@ func (x *Save) GetTraceparent() string {
 	return ""
 }
 
+func (x *Save) GetFailedSteps() []*StepFailure {
+	if x != nil {
+		return x.FailedSteps
+	}
+	return nil
+}
+
+// StepFailure is the error that a step has given its handler. It replaces an earlier one of that name.
+type StepFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// As in Failure.
+	ErrorType string `protobuf:"bytes,2,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	// At most 256 bytes; the rest is cut.
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// How many tries have failed.
+	Tries         int32 `protobuf:"varint,4,opt,name=tries,proto3" json:"tries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepFailure) Reset() {
+	*x = StepFailure{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepFailure) ProtoMessage() {}
+
+func (x *StepFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
+func (*StepFailure) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *StepFailure) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StepFailure) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *StepFailure) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *StepFailure) GetTries() int32 {
+	if x != nil {
+		return x.Tries
+	}
+	return 0
+}
+
 // Receive takes signals from the task's inbox, and saves that under a name. A name that is saved takes no more.
 type Receive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1491,7 +1626,7 @@ type Receive struct {
 
 func (x *Receive) Reset() {
 	*x = Receive{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1638,7 @@ func (x *Receive) String() string {
 func (*Receive) ProtoMessage() {}
 
 func (x *Receive) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1651,7 @@ func (x *Receive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receive.ProtoReflect.Descriptor instead.
 func (*Receive) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Receive) GetName() string {
@@ -1562,7 +1697,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1709,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1722,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Signal) GetName() string {
@@ -1637,7 +1772,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1784,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1797,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Step) GetName() string {
@@ -1730,7 +1865,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1877,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1890,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Child) GetName() string {
@@ -1822,7 +1957,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1969,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1982,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Saved) GetToken() uint64 {
@@ -1944,7 +2079,7 @@ type Suspend struct {
 
 func (x *Suspend) Reset() {
 	*x = Suspend{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2091,7 @@ func (x *Suspend) String() string {
 func (*Suspend) ProtoMessage() {}
 
 func (x *Suspend) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2104,7 @@ func (x *Suspend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
 func (*Suspend) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Suspend) GetChildren() []string {
@@ -2024,7 +2159,7 @@ type CancelTask struct {
 
 func (x *CancelTask) Reset() {
 	*x = CancelTask{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[19]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2171,7 @@ func (x *CancelTask) String() string {
 func (*CancelTask) ProtoMessage() {}
 
 func (x *CancelTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[19]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2184,7 @@ func (x *CancelTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTask.ProtoReflect.Descriptor instead.
 func (*CancelTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelTask) GetTaskId() string {
@@ -2089,7 +2224,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[20]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2236,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[20]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2249,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 // Drain announces that its sender is leaving; see LEAVING.
@@ -2131,7 +2266,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[21]
+	mi := &file_reparto_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2278,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[21]
+	mi := &file_reparto_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2291,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Drain) GetReconnectAfterMs() int64 {
@@ -2197,7 +2332,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x12'\n" +
 	"\x05saved\x18\a \x03(\v2\x11.reparto.v1.SavedR\x05saved\x126\n" +
 	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
-	"outputAcks\"\x86\x05\n" +
+	"outputAcks\"\xa0\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -2217,7 +2352,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05notes\x18\r \x01(\bR\x05notes\x12\x14\n" +
 	"\x05saves\x18\x0e \x01(\bR\x05saves\x12'\n" +
 	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x12\x14\n" +
-	"\x05pages\x18\x0f \x01(\bR\x05pages\x1a9\n" +
+	"\x05pages\x18\x0f \x01(\bR\x05pages\x12\x18\n" +
+	"\arepeats\x18\x10 \x01(\bR\arepeats\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -2245,7 +2381,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xc6\x06\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xa9\a\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -2270,10 +2406,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\ajournal\x18\x12 \x03(\fR\ajournal\x12)\n" +
 	"\x10journal_outdated\x18\x13 \x01(\bR\x0fjournalOutdated\x12,\n" +
 	"\asignals\x18\x14 \x03(\v2\x12.reparto.v1.SignalR\asignals\x12\x1b\n" +
-	"\tnext_page\x18\x15 \x01(\fR\bnextPage\x1a;\n" +
+	"\tnext_page\x18\x15 \x01(\fR\bnextPage\x12#\n" +
+	"\rrepeat_failed\x18\x16 \x01(\bR\frepeatFailed\x12!\n" +
+	"\frepeat_steps\x18\x17 \x03(\tR\vrepeatSteps\x12\x19\n" +
+	"\bkey_seed\x18\x18 \x01(\fR\akeySeed\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x04\n" +
 	"\n" +
 	"TaskResult\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -2287,7 +2426,9 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\foutput_items\x18\b \x01(\x04R\voutputItems\x12\x18\n" +
 	"\ajournal\x18\t \x01(\fR\ajournal\x12)\n" +
 	"\x10replaces_journal\x18\n" +
-	" \x01(\bR\x0freplacesJournal\x12S\n" +
+	" \x01(\bR\x0freplacesJournal\x12:\n" +
+	"\ffailed_steps\x18\v \x03(\v2\x17.reparto.v1.StepFailureR\vfailedSteps\x12%\n" +
+	"\x0erepeated_steps\x18\f \x03(\tR\rrepeatedSteps\x12S\n" +
 	"\x0fresult_metadata\x18# \x03(\v2*.reparto.v1.TaskResult.ResultMetadataEntryR\x0eresultMetadata\x1aA\n" +
 	"\x13ResultMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2308,7 +2449,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb3\x02\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xef\x02\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
@@ -2318,7 +2459,15 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\ajournal\x18\x06 \x01(\fR\ajournal\x12-\n" +
 	"\areceive\x18\a \x01(\v2\x13.reparto.v1.ReceiveR\areceive\x12\x12\n" +
 	"\x04page\x18\b \x01(\fR\x04page\x12 \n" +
-	"\vtraceparent\x18\t \x01(\tR\vtraceparent\"o\n" +
+	"\vtraceparent\x18\t \x01(\tR\vtraceparent\x12:\n" +
+	"\ffailed_steps\x18\n" +
+	" \x03(\v2\x17.reparto.v1.StepFailureR\vfailedSteps\"p\n" +
+	"\vStepFailure\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x02 \x01(\tR\terrorType\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
+	"\x05tries\x18\x04 \x01(\x05R\x05tries\"o\n" +
 	"\aReceive\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x17\n" +
@@ -2390,7 +2539,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -2405,71 +2554,74 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*Output)(nil),       // 10: reparto.v1.Output
 	(*OutputAck)(nil),    // 11: reparto.v1.OutputAck
 	(*Save)(nil),         // 12: reparto.v1.Save
-	(*Receive)(nil),      // 13: reparto.v1.Receive
-	(*Signal)(nil),       // 14: reparto.v1.Signal
-	(*Step)(nil),         // 15: reparto.v1.Step
-	(*Child)(nil),        // 16: reparto.v1.Child
-	(*Saved)(nil),        // 17: reparto.v1.Saved
-	(*Suspend)(nil),      // 18: reparto.v1.Suspend
-	(*CancelTask)(nil),   // 19: reparto.v1.CancelTask
-	(*Heartbeat)(nil),    // 20: reparto.v1.Heartbeat
-	(*Drain)(nil),        // 21: reparto.v1.Drain
-	nil,                  // 22: reparto.v1.Register.LabelsEntry
-	nil,                  // 23: reparto.v1.AssignTask.MetadataEntry
-	nil,                  // 24: reparto.v1.TaskResult.ResultMetadataEntry
-	(*Download)(nil),     // 25: reparto.v1.Download
-	(*Input)(nil),        // 26: reparto.v1.Input
-	(*Failure)(nil),      // 27: reparto.v1.Failure
-	(*OutputItem)(nil),   // 28: reparto.v1.OutputItem
-	(*EnqueueTask)(nil),  // 29: reparto.v1.EnqueueTask
-	(*Enqueued)(nil),     // 30: reparto.v1.Enqueued
-	(*Error)(nil),        // 31: reparto.v1.Error
+	(*StepFailure)(nil),  // 13: reparto.v1.StepFailure
+	(*Receive)(nil),      // 14: reparto.v1.Receive
+	(*Signal)(nil),       // 15: reparto.v1.Signal
+	(*Step)(nil),         // 16: reparto.v1.Step
+	(*Child)(nil),        // 17: reparto.v1.Child
+	(*Saved)(nil),        // 18: reparto.v1.Saved
+	(*Suspend)(nil),      // 19: reparto.v1.Suspend
+	(*CancelTask)(nil),   // 20: reparto.v1.CancelTask
+	(*Heartbeat)(nil),    // 21: reparto.v1.Heartbeat
+	(*Drain)(nil),        // 22: reparto.v1.Drain
+	nil,                  // 23: reparto.v1.Register.LabelsEntry
+	nil,                  // 24: reparto.v1.AssignTask.MetadataEntry
+	nil,                  // 25: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 26: reparto.v1.Download
+	(*Input)(nil),        // 27: reparto.v1.Input
+	(*Failure)(nil),      // 28: reparto.v1.Failure
+	(*OutputItem)(nil),   // 29: reparto.v1.OutputItem
+	(*EnqueueTask)(nil),  // 30: reparto.v1.EnqueueTask
+	(*Enqueued)(nil),     // 31: reparto.v1.Enqueued
+	(*Error)(nil),        // 32: reparto.v1.Error
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
 	7,  // 1: reparto.v1.WorkRequest.task_results:type_name -> reparto.v1.TaskResult
 	8,  // 2: reparto.v1.WorkRequest.progress:type_name -> reparto.v1.Progress
-	20, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
-	21, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
+	21, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
+	22, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
 	12, // 5: reparto.v1.WorkRequest.saves:type_name -> reparto.v1.Save
 	10, // 6: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
 	9,  // 7: reparto.v1.WorkRequest.running_steps:type_name -> reparto.v1.RunningStep
 	4,  // 8: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
 	6,  // 9: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
-	19, // 10: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
-	20, // 11: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
-	21, // 12: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
-	17, // 13: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
+	20, // 10: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
+	21, // 11: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
+	22, // 12: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
+	18, // 13: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
 	11, // 14: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
-	22, // 15: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
+	23, // 15: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
 	3,  // 16: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
 	5,  // 17: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
-	23, // 18: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	25, // 19: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	26, // 20: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
-	15, // 21: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
-	14, // 22: reparto.v1.AssignTask.signals:type_name -> reparto.v1.Signal
-	27, // 23: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	18, // 24: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
-	24, // 25: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	28, // 26: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
-	15, // 27: reparto.v1.Save.steps:type_name -> reparto.v1.Step
-	16, // 28: reparto.v1.Save.children:type_name -> reparto.v1.Child
-	18, // 29: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
-	13, // 30: reparto.v1.Save.receive:type_name -> reparto.v1.Receive
-	29, // 31: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
-	30, // 32: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
-	31, // 33: reparto.v1.Saved.error:type_name -> reparto.v1.Error
-	26, // 34: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
-	15, // 35: reparto.v1.Saved.steps:type_name -> reparto.v1.Step
-	14, // 36: reparto.v1.Saved.signals:type_name -> reparto.v1.Signal
-	0,  // 37: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 38: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	38, // [38:39] is the sub-list for method output_type
-	37, // [37:38] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	24, // 18: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
+	26, // 19: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	27, // 20: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	16, // 21: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
+	15, // 22: reparto.v1.AssignTask.signals:type_name -> reparto.v1.Signal
+	28, // 23: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	19, // 24: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
+	13, // 25: reparto.v1.TaskResult.failed_steps:type_name -> reparto.v1.StepFailure
+	25, // 26: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	29, // 27: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
+	16, // 28: reparto.v1.Save.steps:type_name -> reparto.v1.Step
+	17, // 29: reparto.v1.Save.children:type_name -> reparto.v1.Child
+	19, // 30: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
+	14, // 31: reparto.v1.Save.receive:type_name -> reparto.v1.Receive
+	13, // 32: reparto.v1.Save.failed_steps:type_name -> reparto.v1.StepFailure
+	30, // 33: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
+	31, // 34: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
+	32, // 35: reparto.v1.Saved.error:type_name -> reparto.v1.Error
+	27, // 36: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
+	16, // 37: reparto.v1.Saved.steps:type_name -> reparto.v1.Step
+	15, // 38: reparto.v1.Saved.signals:type_name -> reparto.v1.Signal
+	0,  // 39: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 40: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	40, // [40:41] is the sub-list for method output_type
+	39, // [39:40] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -2485,7 +2637,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -100,6 +100,15 @@ type WorkerServiceClient interface {
 	//   - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
 	//     Keep what the records say about the time before the first removed name, replace them with that, and give
 	//     the task back.
+	//   - With `repeat_failed` or `repeat_steps`, do the same, but remove those failures from the records.
+	//
+	// FAILED STEPS. The balancer can't read the journal, so the worker reports the failures of steps for people to
+	// see. An older balancer ignores that.
+	//
+	//   - Report a failure once, after the step's last try: in `failed_steps` of the next save that has a record, or
+	//     else of the result, also if that is a success. Don't report a replayed one, a step that was only cancelled,
+	//     or one that is forgotten before it was reported.
+	//   - When a reported failure leaves the journal, name its step in `repeated_steps` of the result.
 	//
 	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
 	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep
@@ -320,6 +329,15 @@ type WorkerServiceServer interface {
 	//   - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
 	//     Keep what the records say about the time before the first removed name, replace them with that, and give
 	//     the task back.
+	//   - With `repeat_failed` or `repeat_steps`, do the same, but remove those failures from the records.
+	//
+	// FAILED STEPS. The balancer can't read the journal, so the worker reports the failures of steps for people to
+	// see. An older balancer ignores that.
+	//
+	//   - Report a failure once, after the step's last try: in `failed_steps` of the next save that has a record, or
+	//     else of the result, also if that is a success. Don't report a replayed one, a step that was only cancelled,
+	//     or one that is forgotten before it was reported.
+	//   - When a reported failure leaves the journal, name its step in `repeated_steps` of the result.
 	//
 	// TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
 	// NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep

@@ -39,6 +39,8 @@ const (
 	CleanUp
 	OmitResult
 	RetryFrom
+	FailedSteps
+	StepKeys
 
 	end
 )
@@ -89,6 +91,8 @@ var features = []Feature{
 	{"clean-up", "a clean-up (on_abort)"},
 	{"omit-result", "a child without its result (omit_result)"},
 	{"retry-from", "a retry from a name"},
+	{"failed-steps", "a retry that repeats failed steps"},
+	{"step-keys", "the key of a step"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,8 @@ import (
 type run struct {
 	s     *session
 	calls []script.Action
+	// action has the calls, and function is that of the task.
+	action, function string
 	// saved is the steps, inputs, signals and journal of the next assignment.
 	saved *pb.AssignTask
 	// inbox has the unread signals, oldest first.
@@ -24,6 +27,9 @@ type run struct {
 	sleeps   map[string]int64
 	children []*pb.Child
 	receives []*pb.Receive // all tries
+	// checkpoints has each write of one, as NAME=VALUE.
+	checkpoints []string
+	failedSteps []*pb.StepFailure
 	// warning is in the answer to each wait.
 	warning string
 	// last is the assignment of the last pass, and ran has the steps whose functions have begun in any.
@@ -46,12 +52,13 @@ func (x *scene) currentSession() *session {
 }
 
 func (s *session) newRun(calls ...script.Action) *run {
-	return &run{s: s, calls: calls, saved: &pb.AssignTask{}, sleeps: map[string]int64{}}
+	return &run{s: s, calls: calls, action: "run", function: function, saved: &pb.AssignTask{}, sleeps: map[string]int64{}}
 }
 
 // assign begins a pass.
 func (r *run) assign() *pb.AssignTask {
-	r.last = r.s.x.task(script.Action{Do: "run", Calls: r.calls})
+	r.last = r.s.x.task(script.Action{Do: r.action, Calls: r.calls})
+	r.last.Function = r.function
 	r.last.TakesSaves, r.last.TakesOutput = true, true
 	proto.Merge(r.last, r.saved)
 	r.s.assign(r.last)
@@ -74,24 +81,26 @@ func (r *run) finish() *pb.TaskResult {
 	}
 	result := s.result(t)
 	if result.GetReplacesJournal() {
-		r.saved.Journal = nil
+		r.saved.Journal, r.saved.RepeatFailed, r.saved.RepeatSteps = nil, false, nil
 	}
 	r.append(result.GetJournal())
-	if !t.GetJournalOutdated() {
+	r.failedSteps = append(r.failedSteps, result.GetFailedSteps()...)
+	if !t.GetJournalOutdated() && !t.GetRepeatFailed() && len(t.GetRepeatSteps()) == 0 {
 		s.x.ended(t)
 	}
 	r.ran = append(r.ran, s.x.driver.steps[t.GetTaskId()]...)
 	return result
 }
 
-// advance plays passes until the task has an outcome, asks for a retry, or waits for something that is not over.
+// advance plays passes until the task has an outcome, asks for a retry, snoozes, or waits for something that is not over.
 func (r *run) advance() *pb.TaskResult {
 	const mostPasses = 8
 	for range mostPasses {
 		r.assign()
 		result := r.finish()
 		givenBack := result.GetFailure().GetReason() == string(reason.Cancelled) && result.GetFailure().GetRetry()
-		if !givenBack || len(result.GetSuspend()) > 0 && !slices.ContainsFunc(result.GetSuspend(), r.over) {
+		snoozed := result.GetFailure().GetRetryAfterMs() >= 1000
+		if !givenBack || snoozed || len(result.GetSuspend()) > 0 && !slices.ContainsFunc(result.GetSuspend(), r.over) {
 			return result
 		}
 	}
@@ -107,7 +116,14 @@ func (r *run) append(record []byte) {
 func (r *run) apply(save *pb.Save) *pb.Saved {
 	answer := &pb.Saved{}
 	r.append(save.GetJournal())
-	r.saved.Steps = append(r.saved.Steps, save.GetSteps()...)
+	r.failedSteps = append(r.failedSteps, save.GetFailedSteps()...)
+	for _, s := range save.GetSteps() {
+		if s.GetReplace() {
+			r.checkpoints = append(r.checkpoints, s.GetName()+"="+strings.Trim(string(s.GetValue()), `"`))
+			r.saved.Steps = slices.DeleteFunc(r.saved.GetSteps(), func(old *pb.Step) bool { return old.GetName() == s.GetName() })
+		}
+		r.saved.Steps = append(r.saved.Steps, s)
+	}
 	for _, c := range save.GetChildren() {
 		r.children = append(r.children, c)
 		r.saved.Inputs = append(r.saved.Inputs, &pb.Input{Name: c.GetName(), TaskId: "id-" + c.GetName()})

@@ -28,6 +28,7 @@ type scene struct {
 	began    time.Time
 	notes    []note
 	dir      string
+	command  []string // of the driver
 
 	driver     driver
 	balancer   balancer
@@ -69,9 +70,17 @@ func (x *scene) play(command []string, row func(*scene)) (err error) {
 	x.dir, err = os.MkdirTemp("", "conform")
 	x.ok(err)
 	x.cleanup(func() { _ = os.RemoveAll(x.dir) }) // it does not affect the verdict
+	x.command = command
 	x.launch(command)
 	row(x)
 	return nil
+}
+
+// inNewProcess plays the rest of a row with another process of the driver, and another balancer.
+func (x *scene) inNewProcess(rest func(*scene)) {
+	if err := newScene(x.ctx, x.timeout, x.stretch).play(x.command, rest); err != nil {
+		panic(failure(err.Error() + "\nbefore, in the first process:"))
+	}
 }
 
 func (x *scene) cleanup(f func()) { x.cleanups = append(x.cleanups, f) }

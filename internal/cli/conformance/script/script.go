@@ -5,6 +5,12 @@ package script
 // MaxLine is the size limit of a message, in bytes.
 const MaxLine = 16 << 20
 
+// The functions that have a retry policy: for the error ExamBusy, and for every error.
+const (
+	RetryBusy = "exam.retry-busy"
+	RetryAll  = "exam.retry-all"
+)
+
 // Op is an operation, from the runner to the driver.
 type Op struct {
 	Op string `json:"op"`
@@ -53,6 +59,9 @@ type Call struct {
 	Signal      string            `json:"signal,omitempty"`
 	SignalID    string            `json:"signal_id,omitempty"`
 	From        string            `json:"from,omitempty"`
+
+	Repeat       []string `json:"repeat,omitempty"`
+	RepeatFailed bool     `json:"repeat_failed,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.
@@ -78,6 +87,14 @@ type Action struct {
 	OmitResult bool     `json:"omit_result,omitempty"`
 	Manual     bool     `json:"manual,omitempty"`
 	JSON       bool     `json:"json,omitempty"`
+	// Only the calls of the action handler have the fields below.
+	Else     []Action `json:"else,omitempty"`
+	Then     []Action `json:"then,omitempty"`
+	Collect  bool     `json:"collect,omitempty"`
+	Status   int      `json:"status,omitempty"`
+	Error    string   `json:"error,omitempty"`
+	Decision bool     `json:"decision,omitempty"`
+	Key      bool     `json:"key,omitempty"`
 }
 
 // Event is a report from the driver to the runner.

@@ -23,6 +23,7 @@ type driver struct {
 	done         map[int]*script.Event    // by call
 	emitted      map[string]int           // by task: how many calls of emit have returned
 	steps        map[string][]string      // by task: the steps whose functions have begun
+	rehearses    map[string]bool          // by task: it may save steps, so its SDK may call the handler again
 	items        []script.Event           // of all output calls
 	calls        int
 	slots        int
@@ -49,6 +50,7 @@ func (x *scene) launch(command []string) {
 	x.driver = driver{
 		process: cmd.Process, ops: make(chan []byte, queued), programs: map[string]*script.Event{}, steps: map[string][]string{},
 		begun: map[string]*script.Event{}, ended: map[string]*script.Event{}, done: map[int]*script.Event{}, emitted: map[string]int{},
+		rehearses: map[string]bool{},
 	}
 	x.cleanup(func() { close(x.driver.ops) })
 	x.running.Go(func() {
@@ -82,6 +84,10 @@ func (x *scene) handleEvent(line string) {
 	case "hello":
 		d.hello = e
 	case "begin":
+		if d.ended[e.Task] != nil && d.rehearses[e.Task] {
+			delete(d.ended, e.Task)
+			return
+		}
 		x.check(d.begun[e.Task] == nil, "task %s began twice", e.Task)
 		d.begun[e.Task], d.order = e, append(d.order, e.Task)
 		x.check(len(d.begun)-len(d.ended) <= d.slots, "more than %d handlers run at once", d.slots)

@@ -85,7 +85,7 @@ func failedStepsAreReported(x *scene) {
 		return names
 	}
 
-	act{declined: "charge", ran: "charge charge release", ends: waits}.play(r, handler)
+	act{declined: "charge", ran: "charge charge release", ends: suspends}.play(r, handler)
 	equal(x, "the reported steps", reported(), []string{"charge"})
 	f := r.failedSteps[0]
 	whole := strings.HasSuffix(f.GetErrorType(), "ExamDeclined") && strings.Contains(f.GetMessage(), "status 402")

@@ -16,7 +16,7 @@ var sagaRows = []Row{
 	}}.row("not-handled", "A failure after which nothing has begun is repeated, also that of a decision."),
 
 	story{handler: saga(step("charge"), step("release"), sleep("nap")), acts: []act{
-		{declined: "charge", ran: "charge release", ends: waits},
+		{declined: "charge", ran: "charge release", ends: suspends},
 		{ends: succeeds},
 	}}.row("saga-waits", "A saga that has released its stock does not charge after a wait."),
 
@@ -133,8 +133,8 @@ var pollerRows = []Row{
 	story{
 		handler: calls{orElse(step("poll"), sleep("nap/1"), orElse(step("poll"), sleep("nap/2"), step("poll")))},
 		acts: []act{
-			{busy: "poll", ran: "poll", ends: waits},
-			{busy: "poll", ran: "poll", ends: waits},
+			{busy: "poll", ran: "poll", ends: suspends},
+			{busy: "poll", ran: "poll", ends: suspends},
 			{ran: "poll", ends: succeeds},
 		},
 	}.row("poller-sleeps", "A loop that sleeps after a failed step calls it once after each sleep."),
@@ -153,7 +153,7 @@ var deployRows = []Row{
 	deployed("remind", step("remind"), sleep("nap")).row("deploy-replaces", "Nor if the deploy replaces that step."),
 
 	story{handler: onStatus(402, saga(step("charge"), step("release"), sleep("nap"))), acts: []act{
-		{declined: "charge", ran: "charge release", ends: waits},
+		{declined: "charge", ran: "charge release", ends: suspends},
 		{deploy: onStatus(402, saga(step("charge"), step("release"), sleep("nap"))), ends: succeeds},
 	}}.row("copy-has-status", "In a new process, the copy of an error has its class and `response.status`."),
 }
@@ -161,7 +161,7 @@ var deployRows = []Row{
 // deployed is a saga that has sent an invoice and waits, when a deploy changes that branch.
 func deployed(ran string, branch ...script.Action) story {
 	return story{handler: saga(step("charge"), step("invoice"), sleep("nap")), acts: []act{
-		{declined: "charge", ran: "charge invoice", ends: waits},
+		{declined: "charge", ran: "charge invoice", ends: suspends},
 		{deploy: saga(step("charge"), branch...), ran: ran, ends: succeeds},
 	}}
 }
@@ -173,14 +173,14 @@ var checkpointRows = []Row{
 			step("pack"), sleep("nap/2"), setStatus("sent"),
 		},
 		acts: []act{
-			{ran: "charge", writes: "status=new status=paid", ends: waits},
-			{ran: "pack", ends: waits},
+			{ran: "charge", writes: "status=new status=paid", ends: suspends},
+			{ran: "pack", ends: suspends},
 			{writes: "status=sent", ends: succeeds},
 		},
 	}.row("checkpoints-held", "A replay writes no checkpoint again, so a status never goes backwards."),
 
 	story{handler: calls{{Do: "count", Name: "total"}, step("charge"), sleep("nap")}, acts: []act{
-		{ran: "charge", writes: "total=1", ends: waits},
+		{ran: "charge", writes: "total=1", ends: suspends},
 		{writes: "total=2", warns: "total", ends: succeeds},
 	}}.row("counts-twice", "If a replay changes a checkpoint that it has read, the worker warns with its name."),
 }

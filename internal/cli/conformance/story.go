@@ -45,7 +45,7 @@ const (
 	fails    ending = "final failure"
 	retries  ending = "failure with a retry"
 	snoozes  ending = "snooze"
-	waits    ending = "wait"
+	suspends ending = "wait"
 )
 
 func endingOf(result *pb.TaskResult) ending {
@@ -53,7 +53,7 @@ func endingOf(result *pb.TaskResult) ending {
 	case f == nil:
 		return succeeds
 	case len(result.GetSuspend()) > 0:
-		return waits
+		return suspends
 	case f.GetReason() == string(reason.Cancelled):
 		return snoozes
 	case f.GetRetry():

@@ -171,6 +171,9 @@ func (s *session) acceptWith(f *pb.WorkResponse) *session {
 }
 
 func (s *session) assign(tasks ...*pb.AssignTask) {
+	for _, t := range tasks {
+		s.x.driver.rehearses[t.GetTaskId()] = t.GetTakesSaves() && s.ack.GetJournals()
+	}
 	for frame := range slices.Chunk(tasks, 256) {
 		s.send(&pb.WorkResponse{AssignTasks: frame})
 	}

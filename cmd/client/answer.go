@@ -50,5 +50,5 @@ func newAnswer() *cobra.Command {
 	cmd.Flags().StringVar(&reason, "fail", "", "the task fails with this `REASON`, such as REJECTED; RESULT is then the message")
 	cmd.Flags().Var(&payloadFlag{to: &body, inFile: true}, "file", "a file whose whole content is RESULT, - for standard input")
 	withoutVariables(cmd.Flags(), "fail", "file")
-	return cmd
+	return cli.GuardDryRun(cmd)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"reparto/internal/cli"
 )
 
 const blobsLong = `blobs shows and deletes large payloads and results in the balancer's blob store.
@@ -66,6 +68,7 @@ func newBlobsCollect() *cobra.Command {
 	cmd := &cobra.Command{Use: "gc [flags]", Short: "Delete the objects that belong to no task any more", Long: blobsCollectLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true}
 	c.addFlags(cmd.Flags())
 	dryRun := cmd.Flags().Bool("dry-run", false, "delete nothing, only say what would be deleted")
+	cli.OneValue(cmd.Flags(), "dry-run")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.with(cmd, func(ctx context.Context) error {
 			n, err := c.admin.CollectBlobs(ctx, *dryRun)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"strings"
@@ -91,6 +92,23 @@ func (f *filterFlags) check(flags *pflag.FlagSet) error {
 	return nil
 }
 
+// checkForChange refuses the values that filter would drop, such as that of a shell variable that is not set.
+func (f *filterFlags) checkForChange(flags *pflag.FlagSet) error {
+	for _, name := range filterNames {
+		if !flags.Changed(name) {
+			continue
+		}
+		source, value := cmp.Or(cli.SetByVariable(flags, name), "--"+name), flags.Lookup(name).Value.String()
+		switch {
+		case value == "":
+			return cli.Usagef("%s is empty, and would select all tasks: give a value, or remove it", source)
+		case name == "newer-than" && f.newer <= 0, name == "older-than" && f.older < 0:
+			return cli.Usagef("%s is %s, and would select tasks of any age: give more than 0", source, value)
+		}
+	}
+	return nil
+}
+
 // given returns the first flag of the filter that is set; "" if none is.
 func (f *filterFlags) given(flags *pflag.FlagSet) string {
 	for _, name := range filterNames {
@@ -123,6 +141,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 	for _, name := range filterNames {
 		cli.VariableNeeds(cmd.Flags(), name, "all")
 	}
+	cli.OneValue(cmd.Flags(), filterNames...)
+	cli.OneValue(cmd.Flags(), "dry-run")
 	some := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := f.check(cmd.Flags()); err != nil {
@@ -141,8 +161,14 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		return cobra.NoArgs(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !*all && o.DryRun { // variables are applied after Args
+			return cli.Usagef("REPARTO_DRY_RUN is set, and a dry run needs --all")
+		}
 		if !*all {
 			return some(cmd, args)
+		}
+		if err := f.checkForChange(cmd.Flags()); err != nil {
+			return err
 		}
 		noteVariables(cmd)
 		if os.Getenv("REPARTO_KEY") != "" && f.key == "" {
@@ -184,5 +210,5 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			return nil
 		})
 	}
-	return cmd
+	return cli.GuardDryRun(cmd)
 }

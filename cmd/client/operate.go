@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
+	"reparto/internal/cli"
 )
 
 func newWorkers() *cobra.Command {
@@ -139,7 +140,7 @@ func forNames(use, about, long string, offered names, do func(c *caller, ctx con
 			return err
 		})
 	}
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 const pauseLong = `pause makes the balancer assign no more tasks of a function. It still accepts

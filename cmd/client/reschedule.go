@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"reparto/client"
 	"reparto/internal/cli"
@@ -53,6 +52,7 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 	cmd := aboutTasksOf(c, use, about, taskIDsIn(client.Scheduled), one)
 	retriesOnly := cmd.Flags().Bool("retries-only", false, "with --all: only tasks that have failed before, not delayed ones")
 	withoutVariables(cmd.Flags(), "retries-only")
+	cli.OneValue(cmd.Flags(), "retries-only")
 	all := func(on *client.Client, ctx context.Context, f client.Filter, o client.BulkOptions) (client.BulkResult, error) {
 		return on.RescheduleTasks(ctx, f, *to, client.RescheduleOptions{DryRun: o.DryRun, RetriesOnly: *retriesOnly})
 	}
@@ -62,17 +62,7 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 		if isAll, _ := cmd.Flags().GetBool("all"); *retriesOnly && !isAll {
 			return cli.Usagef("--retries-only needs --all")
 		}
-		if name := emptyFilter(cmd.Flags()); name != "" { // as from a variable that is not set
-			return cli.Usagef("--%s is empty, and would select all tasks: give a value, or remove it", name)
-		}
 		return checkArgs(cmd, args)
-	}
-	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if dry, _ := cmd.Flags().GetBool("dry-run"); dry && len(args) > 0 { // variables are applied after Args
-			return cli.Usagef("REPARTO_DRY_RUN is set, and a dry run needs --all")
-		}
-		return run(cmd, args)
 	}
 	return cmd
 }
@@ -81,14 +71,4 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 func (c *caller) noteNotMoved(command string, tasks int64) {
 	c.notef("left out: %s with more to wait for, with an earlier deadline (see --ttl), or that you may not submit; "+
 		"client %s ID says why", count(int(tasks), "task", "tasks"), command)
-}
-
-// emptyFilter returns the name of a filter that is given without a value; "" if none is.
-func emptyFilter(flags *pflag.FlagSet) string {
-	for _, name := range filterNames {
-		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
-			return name
-		}
-	}
-	return ""
 }

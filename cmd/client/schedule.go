@@ -85,7 +85,7 @@ func newScheduleSwitch(name, short string, call func(*schedules.Client, context.
 		return c.printChanged(s)
 	})
 	cmd.Flags().StringVar(&note, "note", "", "replace the schedule's note, for example by the reason")
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 const triggerLong = `trigger adds a run to a schedule, also to a paused one, and prints the id of
@@ -114,7 +114,7 @@ func newScheduleTrigger() *cobra.Command {
 	})
 	cmd.Long = triggerLong
 	cmd.Flags().Var(overlap, "overlap", "the `POLICY` if an earlier run has no outcome: skip, queue-one, cancel-running or allow (default the schedule's)")
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 const backfillLong = `backfill adds a run for each tick of a past period, at most 1000, and does not
@@ -142,12 +142,13 @@ func newScheduleBackfill() *cobra.Command {
 	cmd.Flags().Var((*timeFlag)(&b.From), "from", "the start of the period, such as 2026-12-01T18:00:00Z, or 2026-12-01 for 00:00 UTC")
 	cli.PreferVariable(cmd.Flags(), "from", "REPARTO_SCHEDULE_FROM")
 	cmd.Flags().Var((*timeFlag)(&b.To), "to", "its last moment; a date means 00:00 UTC, not the end of that day (default now)")
+	cli.OneValue(cmd.Flags(), "from", "to")
 	cmd.Flags().Var(overlap, "overlap", "the `POLICY` allow enqueues all tasks at once, queue-one one after another (default the schedule's)")
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 func newScheduleDelete() *cobra.Command {
-	return scheduleCommand("delete", "Delete a schedule; its tasks continue", func(ctx context.Context, c *caller, id string) error {
+	cmd := scheduleCommand("delete", "Delete a schedule; its tasks continue", func(ctx context.Context, c *caller, id string) error {
 		err := c.schedules().Delete(ctx, id)
 		if err == nil && c.asJSON() {
 			return c.json(struct{}{})
@@ -157,4 +158,5 @@ func newScheduleDelete() *cobra.Command {
 		}
 		return err
 	})
+	return cli.GuardDryRun(cmd)
 }

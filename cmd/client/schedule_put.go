@@ -74,7 +74,7 @@ func newSchedulePut() *cobra.Command {
 	f.StringVar(&s.Note, "note", "", "a text for people")
 	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
 	task.addTemplate(f)
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 func addTimingFlags(f *pflag.FlagSet, s *schedules.Schedule) {

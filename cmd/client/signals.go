@@ -54,7 +54,7 @@ func newSend() *cobra.Command {
 		signal.Name, signal.Value = args[1], []byte(values[0])
 		return c.each(cmd, args[:1], func(ctx context.Context, id string) error { return c.send(ctx, id, signal) })
 	}
-	return cmd
+	return cli.GuardDryRun(cmd)
 }
 
 func (c *caller) send(ctx context.Context, taskID string, signal client.Signal) error {

@@ -76,6 +76,7 @@ func newRetry() *cobra.Command {
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
 	withoutVariables(cmd.Flags(), "from")
+	cli.OneValue(cmd.Flags(), "from")
 	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
 		r, err := to.RetryTasks(ctx, f, all)

@@ -209,5 +209,5 @@ func newChange(use, short, done string, change func(context.Context, *pgx.Conn, 
 	d.addFlag(c.Flags())
 	c.Flags().BoolVar(&all, "all", false, "all refused tasks and signals, in place of IDs")
 	cli.NoVariable(c.Flags(), "all")
-	return c
+	return cli.GuardDryRun(c)
 }

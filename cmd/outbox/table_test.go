@@ -115,6 +115,7 @@ func TestCommands_WrongUse_SayWhatToDo(t *testing.T) {
 	command(t, cli.Failed, "outbox install", "status", empty)
 	command(t, cli.Usage, "--from", "status")
 	command(t, cli.Usage, "--all", "discard", "--from", empty)
+	command(t, cli.Usage, "no dry run", "discard", "--from", empty, "--", "a", "--dry-run")
 	command(t, cli.Usage, "--poll", "--from", empty, "--poll", "0")
 	if out := command(t, cli.OK, "from", "--from", "postgres://u:secret@127.0.0.1/shop", "--print-config"); strings.Contains(out, "secret") {
 		t.Error(out)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -46,6 +47,14 @@ func readable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 func changeable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 	if proto.Size(f) == 0 {
 		return task.Query{}, Invalid("filter", "is empty and would select all tasks; set at least one of its fields")
+	}
+	if unknown := f.ProtoReflect().GetUnknown(); len(unknown) > 0 {
+		number, _, _ := protowire.ConsumeTag(unknown)
+		problem := fmt.Sprintf("has the field %d, which this balancer would ignore; update the balancer", number)
+		return task.Query{}, Invalid("filter", problem)
+	}
+	if f.GetEnqueuedBefore().AsTime().IsZero() { // a query takes Go's zero time for no limit
+		return task.Query{}, Invalid("filter", "has the year 1 as enqueued_before; give a time, or leave it out")
 	}
 	return owned(ctx, f, admission.From(ctx).MayChange("") == nil)
 }

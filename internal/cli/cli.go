@@ -104,6 +104,7 @@ func Run(ctx context.Context, root *cobra.Command, line []string, stdin io.Reade
 		completeFlags(c)
 		addHelpAll(c)
 		describeEnv(c)
+		enforceOneValue(c)
 		run := c.RunE
 		if run == nil {
 			return

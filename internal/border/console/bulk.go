@@ -122,6 +122,9 @@ type bulkCounts struct {
 
 // bulk is bulkCalls, and for a retry also retries the runs of the children that match.
 func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
+	if err := p.checkSelection(f); err != nil {
+		return n, "", err
+	}
 	if do != "retry" || f.NoParent != "" || !f.Any() || p.r.FormValue("page") != "" {
 		return p.bulkCalls(do, f, dry)
 	}

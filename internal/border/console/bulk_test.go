@@ -70,3 +70,25 @@ func TestBulk_TasksAreLeftOut_CountsThemBeforeAndAfter(t *testing.T) {
 	_, _, page = s.post("bulk", "do", "retry", "function", "f")
 	shows(t, page, "Tasks left out: 1.")
 }
+
+func TestBulk_Slips_AreRefusedByName(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.enqueue("", &pb.EnqueueTask{TaskId: "a", Function: "f"})
+	for _, c := range []struct{ path, name, value, want string }{
+		{"bulk", "key", "", "is empty"},
+		{"bulk", "to", " ", "is empty"},
+		{"bulk?function=g", "id", "a", "several values"},
+		{"bulk", "metadata", "a=1 a=2", "several values"},
+		{"bulk", "id_prefix", "b", "id_prefix"},
+		{"bulk?ownr=b", "id", "a", "ownr"},
+		{"bulk?dry_run=1", "id", "a", "dry run"},
+		{"tasks/a/cancel", "dryRun", "on", "dry run"},
+	} {
+		_, _, page := s.post(c.path, "do", "cancel", "function", "f", c.name, c.value)
+		shows(t, page, c.want)
+	}
+	_, _, page := s.get("bulk?do=cancel&function=f&key=")
+	shows(t, page, "is empty")
+	_, _, page = s.post("bulk?function=f", "do", "cancel", "function", "f")
+	shows(t, page, "cancelled: 1.")
+}

@@ -195,6 +195,9 @@ func parseMetadata(text string) (pairs map[string]string, err error) {
 		if !ok {
 			return nil, status.Errorf(codes.InvalidArgument, `%q is no metadata; give key=value, or "key"="value"`, short(pair, 50))
 		}
+		if before, twice := pairs[key]; twice && before != value {
+			return nil, badField(key, "has several values in the metadata; give one")
+		}
 		if pairs == nil {
 			pairs = map[string]string{}
 		}

@@ -184,6 +184,9 @@ func (c *Console) action(path string, do func(*page) (next string, err error)) {
 			err = r.ParseForm()
 			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in stream: a change may take long
 		}
+		if err == nil {
+			err = refuseDryRun(r)
+		}
 		var next string
 		if err == nil {
 			next, err = do(p)

@@ -78,6 +78,9 @@ func (text) Unmarshal(data []byte, m any) error {
 	if err := protojson.Unmarshal(data, inside(m)); err != nil {
 		return keep(m, badJSON(err, inside(m)))
 	}
+	if req, isBulk := inside(m).(bulkRequest); isBulk {
+		return keep(m, refuseEmptyCondition(data, req))
+	}
 	return nil
 }
 

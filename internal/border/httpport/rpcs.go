@@ -64,7 +64,11 @@ func (b *Border) addUnary(service protoreflect.FullName, name string, common con
 		m.(*message).Message = request.New().Interface()
 		return nil
 	}))
-	b.addHandler(procedure, checkCall(request.Descriptor()), handler)
+	check := checkCall(request.Descriptor())
+	if level != connect.IdempotencyNoSideEffects {
+		check = refusingDryRun(check)
+	}
+	b.addHandler(procedure, check, handler)
 }
 
 // addTrace puts the trace of a request into the metadata of its tasks, unless they have their

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -36,13 +37,13 @@ func (b *Border) plain() map[string]route {
 		"GET /v1/tasks/{id}/result":             {b.getResult, waits},
 		"GET /v1/tasks/{id}/events":             {handle: b.sendEvents},
 		"GET /v1/tasks/{id}/output":             {b.sendOutput, names{query: outputParameters}},
-		"POST /v1/tasks/{id}/cancel":            {handle: b.cancelTask},
+		"POST /v1/tasks/{id}/cancel":            {handle: bodiless(b.cancelTask)},
 		"POST /v1/tasks/{id}/answer":            {b.answerTask, answerNames},
-		"POST /v1/tasks/{id}/retry":             {b.retryTask, retryNames},
+		"POST /v1/tasks/{id}/retry":             {bodiless(b.retryTask), retryNames},
 		"POST /v1/tasks/{id}/signals/{name...}": {b.sendSignal, signalNames},
-		"POST /v1/tasks/{id}/run-now":           {b.runTaskNow, runNowNames},
-		"POST /v1/tasks/{id}/reschedule":        {b.rescheduleTask, rescheduleNames},
-		"POST /v1/tasks/{id}/delete":            {handle: b.deleteTask},
+		"POST /v1/tasks/{id}/run-now":           {bodiless(b.runTaskNow), runNowNames},
+		"POST /v1/tasks/{id}/reschedule":        {bodiless(b.rescheduleTask), rescheduleNames},
+		"POST /v1/tasks/{id}/delete":            {handle: bodiless(b.deleteTask)},
 		"GET /v1/openapi.yaml":                  {handle: describe},
 	}
 }
@@ -50,8 +51,12 @@ func (b *Border) plain() map[string]route {
 func (b *Border) addRoutes() {
 	for pattern, route := range b.plain() {
 		route.foreign = warnOnce(b.o.Log, pattern)
+		check := route.check
+		if strings.HasPrefix(pattern, http.MethodPost) {
+			check = refusingDryRun(check)
+		}
 		b.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			err := route.check(r)
+			err := check(r)
 			if err == nil {
 				err = route.handle(w, r)
 			}

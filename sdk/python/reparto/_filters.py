@@ -77,6 +77,14 @@ def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
     return pb.TaskFilter(**fields)
 
 
+def to_change(filter: TaskFilter, *others: str) -> pb.TaskFilter:
+    """Like `message`, for a call that changes the tasks."""
+    conditions = message(filter, *others)
+    if filter.get("metadata") is not None and not conditions.metadata:
+        raise ValueError("the condition metadata is empty: give a pair, or leave it out")
+    return conditions
+
+
 def list_request(filter: TaskFilter, order: Order, page_size: int) -> pb.ListTasksRequest:
     if order not in _ORDERS:
         raise ValueError(f'invalid order {quote(order)}: give "id", "enqueued" or "finished"')

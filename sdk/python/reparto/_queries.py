@@ -292,7 +292,8 @@ class _Queries(_Base):
             dry_run: Only count them.
             **filter: As in `list`; at least one condition.
         """
-        request = pb.CancelTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        conditions = _filters.to_change(filter, "dry_run")
+        request = pb.CancelTasksRequest(filter=conditions, dry_run=dry_run)
         return await self._bulk("CancelTasks", request, pb.CancelTasksResponse)
 
     async def retry_tasks(
@@ -304,7 +305,7 @@ class _Queries(_Base):
     ) -> BulkResult:
         """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`."""
         request = pb.RetryTasksRequest(
-            filter=_filters.message(filter, "dry_run", "include_dependents"),
+            filter=_filters.to_change(filter, "dry_run", "include_dependents"),
             dry_run=dry_run,
             include_dependents=include_dependents,
         )
@@ -328,7 +329,7 @@ class _Queries(_Base):
         """
         own = "delay", "run_at", "time_to_live", "retries_only", "dry_run"
         request = pb.RescheduleTasksRequest(
-            filter=_filters.message(filter, *own),
+            filter=_filters.to_change(filter, *own),
             retries_only=retries_only,
             dry_run=dry_run,
             **_options.new_time(delay, run_at, time_to_live),
@@ -339,7 +340,8 @@ class _Queries(_Base):
         self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
     ) -> BulkResult:
         """Delete all tasks that match and have their outcome; see `cancel_tasks`."""
-        request = pb.DeleteTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        conditions = _filters.to_change(filter, "dry_run")
+        request = pb.DeleteTasksRequest(filter=conditions, dry_run=dry_run)
         return await self._bulk("DeleteTasks", request, pb.DeleteTasksResponse)
 
     async def failure_reasons(self, **filter: Unpack[TaskFilter]) -> FailureReasons:

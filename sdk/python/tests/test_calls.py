@@ -369,6 +369,8 @@ async def test_bulk_calls_change_what_matches(client):
         await client.cancel_tasks()
     with pytest.raises(ValueError, match="key is empty"):
         await client.cancel_tasks(function="absent", key="")
+    with pytest.raises(ValueError, match="metadata is empty"):
+        await client.delete_tasks(function="absent", metadata={})
     with pytest.raises(TypeError, match="did you mean 'dry_run'"):
         await client.cancel_tasks(function="absent", dryrun=True)
 

@@ -228,6 +228,8 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
 
     await expect(c.deleteTasks({})).rejects.toMatchObject({ reason: "FILTER" });
     await expect(c.deleteTasks({ key: "", state: "failed" })).rejects.toThrow("would select all");
+    await expect(c.deleteTasks({ metadata: {}, state: "failed" })).rejects.toThrow("invalid metadata");
+    await expect(c.deleteTasks({ key: "k", state: 0 as never })).rejects.toThrow("invalid state");
     await expect(c.deleteTasks({ key: "k", dryRun: true } as Filter)).rejects.toThrow("second argument");
     expect(await c.deleteTasks({ key: "k" }, { dryRun: true })).toMatchObject({ matched: 1, changed: 0 });
     expect(await c.deleteTasks({ key: "k" })).toMatchObject({ matched: 1, changed: 1 });

@@ -53,9 +53,12 @@ export function filterToChange(given: Filter): ReturnType<typeof filterOf> {
   checkNames.filter(given ?? null);
   // On the wire an empty value is no condition, so it would change the tasks of all keys, for example.
   for (const [name, value] of Object.entries(given))
-    if (value === "" || value === null)
+    if (value === "" || value === null || (name === "state" && value !== undefined && !value))
       throw new TypeError(`invalid ${name} ${quote(value)}: it would select all tasks: leave it out`);
-  return filterOf(given);
+  const filter = filterOf(given);
+  if (given.metadata && Object.keys(filter.metadata).length === 0)
+    throw new TypeError("invalid metadata {}: it would select all tasks: leave it out");
+  return filter;
 }
 
 export async function changeAll(

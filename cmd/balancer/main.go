@@ -26,7 +26,12 @@ import (
 	"reparto/internal/server/trace"
 )
 
-func main() { os.Exit(cli.Main(run)) }
+func main() {
+	if inheritedByWorker(os.Args[1:]) {
+		os.Exit(becomeWorker())
+	}
+	os.Exit(cli.Main(run))
+}
 
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)

@@ -58,7 +58,7 @@ worker:
   enabled: true
   # Your own program. The default runs the built-in functions.
   image: ""
-  # Default: that of your image.
+  # Default: that of your image, or worker if it has inherited that of Reparto's.
   command: []
   # A Secret whose key token has the worker's token.
   tokenSecret: ""

@@ -112,8 +112,9 @@ capabilities: {drop: [ALL]}
 {{- end }}
 
 {{/*
-The command of the workers, as JSON; null: that of their image. Reparto's own image would start a balancer. So
-may an image that is derived from it, and a release that runs "worker" in such an image goes on doing so.
+The command of the workers, as JSON; null: that of their image. With REPARTO_WORKER_POD, the command of
+Reparto's image starts a worker. Before 0.6.0 it starts a balancer, so an image that is known to be Reparto's, or
+in which the release runs "worker", gets that command.
 */}}
 {{- define "reparto.workerCommand" -}}
 {{- $w := .Values.worker }}

@@ -11,6 +11,8 @@
 {{- $env = set $env "REPARTO_INSECURE" true }}
 {{- end }}
 {{- if $w.tokenSecret }}{{ $env = set $env "REPARTO_TOKEN_FILE" "/etc/reparto/token/token" }}{{ end }}
+{{- $command := include "reparto.workerCommand" . }}
+{{- if eq $command "null" }}{{ $env = set $env "REPARTO_WORKER_POD" true }}{{ end }}
 {{- $secrets := dict "token" $w.tokenSecret "ca" .Values.tlsSecret }}
 {{- $workload := dict "root" . "component" "worker" "env" $env "secrets" $secrets }}
 {{- $labels := include "reparto.labels" $workload }}
@@ -38,7 +40,7 @@ spec:
       containers:
         - name: worker
           image: {{ default .Values.image $w.image | quote }}
-          command: {{ include "reparto.workerCommand" . }}
+          command: {{ $command }}
           {{- include "reparto.container" $workload | nindent 10 }}
           volumeMounts: {{- include "reparto.mounts" $workload | nindent 12 }}
       volumes: {{- include "reparto.volumes" $workload | nindent 8 }}

@@ -34,8 +34,9 @@ def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
             yield checks.Warning(str(error), obj=where, id="reparto.W002")
         except (TypeError, ValueError, ImportError) as error:
             yield checks.Error(str(error), obj=where, id=id)
+    # Projects that work get the messages below too, so they must pass --fail-level WARNING.
     if warning := backend.config.warning():
-        yield checks.Warning(warning, obj=where, id="reparto.W003")
+        yield checks.Info(warning, obj=where, id="reparto.W003")
     yield from _unserved(backend, where)
 
 
@@ -46,19 +47,17 @@ def _unserved(backend: Configured, where: str) -> Iterator[checks.CheckMessage]:
             "QUEUES is empty, so enqueue accepts any queue, but a worker serves only the default "
             "and those that the modules tasks name: list all queues, or give the others to --queue"
         )
-        yield checks.Warning(message, obj=where, id="reparto.W004")
+        yield checks.Info(message, obj=where, id="reparto.W004")
     try:
         offers = _offers.of_queues(backend, _functions.discover(backend.config))
     except NameClash as error:
         yield checks.Error(str(error), obj=where, id="reparto.E006")
     except Exception as error:  # the machine of a web server may lack what only workers import
         message = f"a worker can't start here: {type(error).__name__}: {error}"
-        yield checks.Warning(message, obj=where, id="reparto.W005")
+        yield checks.Info(message, obj=where, id="reparto.W005")
     else:
         if excess := offers.excess():
-            yield checks.Warning(
-                f"no worker serves all queues: {excess}", obj=where, id="reparto.W006"
-            )
+            yield checks.Info(f"no worker serves all queues: {excess}", obj=where, id="reparto.W006")
 
 
 def _entry(backend: Configured) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import logging
 import os
 import runpy
 import sys
@@ -12,8 +13,15 @@ from typing import Any
 import django
 from django.core import checks
 
+from .. import _source
+
 #: The variable that passes a `Start` to the children.
 _VARIABLE = "_REPARTO_DJANGO_WORKER"
+
+_NOT_REPEATED = (
+    "%s stopped with %r in a child process, which runs tasks without the rest of it: "
+    'if it must run only once, set "rerun_manage_py": False in OPTIONS'
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,10 +57,21 @@ class Start:
 
     def repeat(self) -> None:
         """Load the project. If the main program reaches the command, that serves until the end."""
+        try:
+            self._run_main_program()
+        except (Exception, SystemExit) as error:
+            if _source.intercept_run is None:  # it has reached the command
+                raise
+            # The parent got further, and may hold a port or a lock that the program wants.
+            django.setup()
+            logging.getLogger("reparto").warning(_NOT_REPEATED, self.module or self.script, error)
+        else:
+            django.setup()
+        if self.checked:
+            checks.run_checks()
+
+    def _run_main_program(self) -> None:
         if self.module:
             runpy.run_module(self.module, run_name="__main__", alter_sys=True)
         elif self.script:
             runpy.run_path(self.script, run_name="__main__")
-        django.setup()
-        if self.checked:
-            checks.run_checks()

@@ -38,6 +38,7 @@ _TYPES: dict[str, type] = {
     "schedules": dict,
     "worker": dict,
     "configure_worker": str,
+    "rerun_manage_py": bool,
 }
 
 
@@ -58,6 +59,7 @@ class Config:
     schedules: Mapping[str, Any] | None = None
     worker: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     configure_worker: str = ""
+    rerun_manage_py: bool = True
 
     def in_namespace(self, name: str) -> str:
         """Return the balancer's name for one of the project's functions or schedules."""

@@ -113,7 +113,7 @@ def test_check_says_why_no_worker_would_serve_a_task(shop):
     assert "InvalidTask: workers can't find the task 'invoice'" in shop.run(*enqueue, status=1)
     shop.append("settings.py", "TASKS['default']['QUEUES'] = []\nOPTIONS['prefix'] = 'red'")
     shop.append("shop/tasks/bills.py", "import only_for_workers")
-    report = shop.run("manage.py", "check")
+    report = shop.run("manage.py", "check", "--fail-level", "WARNING")
     for expected in "W003.*namespace", "W004.*QUEUES", "W005.*only_for_workers":
         assert re.search(expected, report), report
     twice = INVOICE.format("name='invoice'") + "from shop.billing import invoice as other"
@@ -156,3 +156,31 @@ def test_task_sees_what_the_command_has_loaded(shop, sync, command, expected):
     shop.start(*command)
     assert sync.run("shop.tasks.probe.seen", returns=list[bool]) == expected
     assert shop.log().count("W003") == shop.log().count("WARNING reparto: the prefix 'red'") == 1
+
+
+OPENS_PORT = """
+import builtins, os, socket, sys
+if __name__ == "__main__":
+    print("manage.py runs")
+    builtins.patched = True
+    try:
+        server = socket.create_server(("127.0.0.1", int(os.environ.get("OWN_PORT", 0))))
+    except OSError:
+        {}
+    os.environ["OWN_PORT"] = str(server.getsockname()[1])
+"""
+
+
+@pytest.mark.parametrize(
+    ("if_taken", "rerun"), [("raise", True), ("sys.exit(0)", True), ("raise", False)]
+)
+def test_processes_run_tasks_if_manage_py_opens_a_port(shop, sync, if_taken, rerun):
+    shop.append("shop/tasks/probe.py", SEEN)
+    if not rerun:
+        shop.append("settings.py", "OPTIONS['rerun_manage_py'] = False")
+    manage = shop.root / "manage.py"
+    manage.write_text(OPENS_PORT.format(if_taken) + manage.read_text())
+    shop.start(*WORKER, "--processes=1")
+    _, patched = sync.run("shop.tasks.probe.seen", returns=list[bool])
+    assert patched == ("rerun_manage_py" in shop.log()) == rerun
+    assert shop.log().count("manage.py runs") == 1 + rerun

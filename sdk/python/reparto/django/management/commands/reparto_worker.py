@@ -84,7 +84,8 @@ class Command(BaseCommand):
         start = Start(backend.alias, queues, flags, checked=not options.get("skip_checks"))
         # Any other program may do what must not be done twice.
         named = sys.argv[1:2] == [type(self).__module__.rpartition(".")[2]]
-        return start.with_main_program() if self._called_from_command_line and named else start
+        reruns = self._called_from_command_line and named and backend.config.rerun_manage_py
+        return start.with_main_program() if reruns else start
 
     def _reloads(self, flag: bool | None) -> bool:
         if flag is not None:

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/method"
 	"reparto/worker/internal/output"
@@ -121,6 +123,12 @@ func answerBytes(a *pb.TaskResult) int {
 	}
 	if len(a.Journal) > 0 || a.ReplacesJournal {
 		n += 8
+	}
+	for _, failed := range a.FailedSteps {
+		n += proto.Size(failed) + steps.ReportOverhead
+	}
+	for _, name := range a.RepeatedSteps {
+		n += len(name) + steps.ReportOverhead
 	}
 	for _, wait := range a.Suspend {
 		n += steps.Weight(wait)

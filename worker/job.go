@@ -34,6 +34,7 @@ type job struct {
 	lastAttempt     bool
 	takesSaves      bool
 	priority        int32
+	keySeed         []byte
 	steps           atomic.Pointer[steps.Run] // nil until the task has saves
 	// traceparent is for Save.traceparent. It is set before the handler begins.
 	traceparent string
@@ -84,7 +85,7 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	j.key, j.priority, j.takesOutput, j.lastAttempt = t.GetKey(), t.GetPriority(), t.GetTakesOutput(), t.GetLastAttempt()
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
-	j.takesSaves = t.GetTakesSaves()
+	j.takesSaves, j.keySeed = t.GetTakesSaves(), t.GetKeySeed()
 	j.restore(t)
 	return j
 }
@@ -207,7 +208,7 @@ func (j *job) run() (abandon error) {
 	defer func() {
 		if !returned {
 			value := recover() // nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow
-			if suspended, step, _ = j.endSteps(steps.PanicError(value)); !suspended {
+			if suspended, step = j.endStepsAfterPanic(&t, value); !suspended {
 				err = j.recordPanic(value)
 			}
 		}
@@ -227,12 +228,13 @@ func (j *job) run() (abandon error) {
 	}()
 	var result []byte
 	steps.Handle(func() { result, err = j.handler(ctx, t) })
+	err = failure.Finite(err)
 	if errors.Is(err, errNotBegun) {
 		j.answer.Failure = givenBack(err.Error())
 		err, returned = nil, true
 		return nil
 	}
-	suspended, step, err = j.endSteps(err)
+	suspended, step, err = j.endSteps(&t, steps.Exit{Err: err})
 	if err == nil && !suspended {
 		err = j.checkResultSize(result)
 	}

@@ -45,6 +45,7 @@ func (j *job) host() steps.Host {
 	return steps.Host{
 		Attempt: j, Save: j.save, Contact: j.awaitContact, Warn: j.warn, Running: j.reportRunning,
 		Journals: j.pool.balancerJournals.Load(), Features: feature.Set(j.pool.balancerFeatures.Load()),
+		Function: j.function, TaskID: j.answer.GetTaskId(), KeySeed: j.keySeed, Originals: j.pool.originals,
 	}
 }
 
@@ -108,14 +109,21 @@ func (p *pool) saved(answers []*pb.Saved) {
 	}
 }
 
-// endSteps is called when the handler has returned err, or has panicked. If the task is suspended, it
+// endSteps is called when the handler has returned, or has panicked. If the task is suspended, it
 // stores that answer. It returns the error that counts, and the name of the call that has caused it.
-func (j *job) endSteps(err error) (suspended bool, step string, _ error) {
-	run := j.steps.Load()
+func (j *job) endSteps(t *Task, exit steps.Exit) (suspended bool, step string, _ error) {
+	run, err := j.steps.Load(), exit.Err
 	if run == nil {
 		return false, "", err
 	}
-	end := run.End(err)
+	task := *t // a copy, so that t stays on the stack of a task without steps
+	exit.Handler = func(ctx context.Context) error {
+		_, err := j.handler(ctx, task)
+		j.answer.ResultRef = "" // the result of a rehearsal does not count
+		return err
+	}
+	end := run.End(exit)
+	j.answer.FailedSteps, j.answer.RepeatedSteps = end.Failed, end.Repeated
 	j.answer.Journal, j.answer.ReplacesJournal = end.Journal, end.Replaces
 	if !end.GivesBack() && end.Err == nil {
 		return false, end.Step, err
@@ -130,4 +138,11 @@ func (j *job) endSteps(err error) (suspended bool, step string, _ error) {
 		j.answer.Suspend = end.Waits
 	}
 	return true, "", err
+}
+
+// endStepsAfterPanic is endSteps for a panic. If a method of its value panics too, the journal stays as it is.
+func (j *job) endStepsAfterPanic(t *Task, value any) (suspended bool, step string) {
+	defer func() { _ = recover() }()
+	suspended, step, _ = j.endSteps(t, steps.Exit{Err: steps.PanicError(value), Panicked: true})
+	return suspended, step
 }

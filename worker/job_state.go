@@ -11,7 +11,7 @@ import (
 
 // restore gives the job what its task has saved. If that is not ready for the handler, restore replaces the handler.
 func (j *job) restore(t *pb.AssignTask) {
-	if j.handler != nil && (len(t.GetNextPage()) > 0 || t.GetJournalOutdated()) {
+	if j.handler != nil && (len(t.GetNextPage()) > 0 || revisionOf(t).Pending()) {
 		j.handler = j.preparing(proto.CloneOf(t)) // the session reuses t
 		return
 	}
@@ -25,10 +25,19 @@ func stateOf(t *pb.AssignTask) steps.State {
 	return steps.State{Steps: t.GetSteps(), Children: children, Signals: t.GetSignals(), Records: t.GetJournal()}
 }
 
+func revisionOf(t *pb.AssignTask) steps.Revision {
+	return steps.Revision{
+		Outdated: t.GetJournalOutdated(), RepeatFailed: t.GetRepeatFailed(), RepeatSteps: t.GetRepeatSteps(),
+	}
+}
+
 // preparing returns a handler that fetches the pages of an assignment. Then it calls the task's own, unless the
-// journal is outdated.
+// journal must be revised.
 func (j *job) preparing(t *pb.AssignTask) Handler {
 	return func(ctx context.Context, task Task) ([]byte, error) {
+		if steps.RunIn(ctx).IsRehearsal() {
+			return j.pool.handlerOf(t)(ctx, task)
+		}
 		all := &pb.Saved{Steps: t.GetSteps(), Inputs: t.GetInputs(), Signals: t.GetSignals(), NextPage: t.GetNextPage()}
 		if err := steps.Saver(j.exchange).Complete(ctx, all); err != nil {
 			return nil, err
@@ -40,8 +49,8 @@ func (j *job) preparing(t *pb.AssignTask) Handler {
 			return nil, err
 		}
 		t.Steps, t.Inputs, t.Signals = all.GetSteps(), all.GetInputs(), all.GetSignals()
-		if t.GetJournalOutdated() {
-			j.steps.Store(steps.Outdated(stateOf(t)))
+		if revision := revisionOf(t); revision.Pending() {
+			j.steps.Store(steps.Revise(stateOf(t), revision))
 			return nil, nil
 		}
 		j.steps.Store(steps.NewRun(j.host(), stateOf(t)))

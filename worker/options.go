@@ -91,6 +91,9 @@ type Options struct {
 	// spans become its children. If the task fails, the span has an error status. nil: no
 	// spans, at no cost.
 	TracerProvider trace.TracerProvider
+	// Errors are sentinels that handlers compare with ==, such as redis.Nil. If a step has failed with one, each later
+	// pass gets that very value, and not a copy; see Step. They are told apart by type and text.
+	Errors []error
 }
 
 // Registration describes a session that the balancer has accepted.

@@ -57,7 +57,7 @@ func (g *generator) node(depth int, caught bool) *node {
 	n := &node{name: fmt.Sprint("n", g.names), errorForm: g.IntN(4)}
 	if depth == 0 || g.IntN(4) == 0 {
 		n.kind = g.pick("step step step step call call sleep approval loop timeout panic any list checkpoint " +
-			"tries tries patient hurried receive receive abort")
+			"tries tries patient hurried receive receive abort fallback fallback collect")
 		n.fails = []int{0, 0, 0, 1, 1, 2}[g.IntN(6)]
 		if caught && g.IntN(6) == 0 {
 			n.fails = always
@@ -124,7 +124,7 @@ func (p *pass) perform(ctx context.Context, n *node, seen choices) (choices, err
 		if !isDown(err) || errors.Is(err, worker.ErrSuspended) || ctx.Err() != nil {
 			return after.and(choices{n.name: "passed"}), err
 		}
-		return p.perform(ctx, n.parts[1], seen.and(choices{n.name: "caught"}))
+		return p.caught(ctx, n, seen.and(choices{n.name: "caught"}))
 	case "group", "context", "limit":
 		return p.group(ctx, n, seen)
 	case "waitgroup":
@@ -242,6 +242,10 @@ func (p *pass) leaf(ctx context.Context, n *node, seen choices) (string, error) 
 		return p.closeInbox(ctx, n)
 	case "abort":
 		return "", worker.OnAbort(ctx, n.name, worker.ChildTask{Function: "clean-up"})
+	case "fallback":
+		return "", p.fallBack(ctx, n, seen)
+	case "collect":
+		return "", p.collect(ctx, n, seen)
 	case "loop":
 		return p.loop(ctx, n, seen)
 	case "timeout":

@@ -28,7 +28,9 @@ var (
 
 // A trial runs one generated handler against a real balancer, kills it at random points, and judges it.
 type trial struct {
-	program    *node
+	program *node
+	// deployAt is the first attempt that runs the changed handler; 0: none does.
+	deployAt   int
 	goroutines sync.WaitGroup // the losers of races
 
 	mu   sync.Mutex
@@ -207,6 +209,9 @@ func (s mortalStream) RecvMsg(m any) error {
 		}
 		for _, task := range frame.GetAssignTasks() {
 			t.current = &pass{trial: t, number: int(task.GetAttempt()), token: task.GetToken(), saving: map[uint32]string{}}
+			if t.current.deployed() {
+				task.Function = deployedFunction
+			}
 		}
 	})
 	return nil
@@ -214,8 +219,8 @@ func (s mortalStream) RecvMsg(m any) error {
 
 func (t *trial) run(s *site) {
 	mortal := intercept(func(inner grpc.ClientStream) grpc.ClientStream { return mortalStream{inner, t} })
-	parent := s.work(worker.Handlers{"run": worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)},
-		worker.Options{}, mortal)
+	handler := worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)
+	parent := s.work(worker.Handlers{"run": handler, deployedFunction: handler}, worker.Options{}, mortal)
 	s.work(worker.Handlers{"child": t.child, "echo": t.child, "clean-up": t.cleanUp}, worker.Options{Slots: 4})
 	s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{
 		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: 30,
@@ -247,6 +252,9 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 			program: generate(seed), dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
 			decided: choices{}, tries: map[string]int{}, finished: map[string]*pass{}, stored: map[string]bool{},
 			taken: map[string]string{},
+		}
+		if !trial.program.has("panic") { // in a goroutine of a new process, that comes back as an error
+			trial.deployAt = int(seed % 5)
 		}
 		atSite(t, trial.run)
 		judged += trial.judged

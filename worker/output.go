@@ -55,7 +55,7 @@ func Logger(ctx context.Context) *slog.Logger {
 		return slog.Default()
 	}
 	own := j.pool.log.With("task_id", j.answer.TaskId, "function", j.function).Handler()
-	return slog.New(output.Handler{Next: own, Bound: true, StreamOf: func(context.Context) *output.Stream { return streamOf(j) }})
+	return slog.New(output.Handler{Next: own, Bound: true, StreamOf: func(context.Context) *output.Stream { return streamOf(ctx) }})
 }
 
 // LogHandler returns a slog.Handler that passes records to next. Those that were logged with a
@@ -73,7 +73,7 @@ func LogHandler(next slog.Handler) slog.Handler {
 // streamOf returns the output of the task that ctx belongs to; nil if it takes none.
 func streamOf(ctx context.Context) *output.Stream {
 	j, ok := ctx.Value(jobKey{}).(*job)
-	if !ok || !j.takesOutput {
+	if !ok || !j.takesOutput || steps.RunIn(ctx).IsRehearsal() {
 		return nil
 	}
 	j.pool.mu.Lock()

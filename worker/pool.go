@@ -15,6 +15,7 @@ import (
 	"reparto/internal/wire/table"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/standin"
 	"reparto/worker/internal/steps"
 )
 
@@ -45,7 +46,8 @@ type pool struct {
 	// balancerFeatures is Ack.features of the last session, as a feature.Set.
 	balancerFeatures atomic.Uint64
 	// warned has the warnings about steps that were logged; see job.warn.
-	warned sync.Map
+	warned    sync.Map
+	originals *standin.Originals
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
@@ -86,6 +88,7 @@ func newPool(values context.Context, h Handlers, o *Options, onAbandon func(erro
 		ready: make(chan struct{}, 1), runners: runners{exited: make(chan struct{}, 1)},
 	}
 	p.runners.work.L, p.output, p.errorLog = &p.mu, output.Queue{Mu: &p.mu, Wake: p.signal}, newErrorLog(o)
+	p.originals = standin.NewOriginals(o.Errors)
 	if !o.Text { // an adapter gives its own reason
 		p.blobs.refusesAbove = o.MaxPayload
 	}

@@ -8,6 +8,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/names"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/steps"
 )
 
 // maxProgressLen is the protocol's limit for the message, in bytes.
@@ -20,17 +21,19 @@ const maxProgressLen = 1024
 //
 // percent is limited to 0 to 100, and message is cut at 1024 bytes. The output gets at
 // most five reports a second, and always the last one. ReportProgress never blocks and may be
-// called often and from any goroutine.
+// called often and from any goroutine. While a handler replays saved steps, only its last report is sent.
 func ReportProgress(ctx context.Context, percent float64, message string) {
 	if math.IsNaN(percent) {
 		percent = 0
 	}
 	percent, message = min(max(percent, 0), 100), names.Text(message, maxProgressLen)
-	if j, ok := ctx.Value(jobKey{}).(*job); ok {
-		j.pool.setProgress(j, &pb.Progress{Token: j.answer.Token, Percent: percent, Message: message})
-	} else {
-		output.RecorderIn(ctx).Progress(percent, message)
-	}
+	steps.RunIn(ctx).Progress(func() {
+		if j, ok := ctx.Value(jobKey{}).(*job); ok {
+			j.pool.setProgress(j, &pb.Progress{Token: j.answer.Token, Percent: percent, Message: message})
+		} else {
+			output.RecorderIn(ctx).Progress(percent, message)
+		}
+	})
 }
 
 func (p *pool) setProgress(j *job, report *pb.Progress) {

@@ -45,6 +45,7 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 
 // Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.
 func (p RetryPolicy) Apply(t Task, err error) error {
+	err = failure.Finite(err)
 	if err == nil || steps.OnlySuspends(err) {
 		return err
 	}
@@ -61,5 +62,18 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 	if p.Jitter > 0 {
 		wait -= time.Duration(rand.Float64() * min(p.Jitter, 1) * float64(wait))
 	}
-	return &failure.Error{Err: err, Retry: failure.Yes, After: wait, ByPolicy: true}
+	names := func() bool { return p.names(err) }
+	return &failure.Error{Err: err, Retry: failure.Yes, After: wait, ByPolicy: true, PolicyNames: names}
+}
+
+// errUnknown is an error that no policy can know.
+var errUnknown = errors.New("")
+
+// names reports whether the policy has retried an error for what it is, and not as it would any other.
+func (p RetryPolicy) names(err error) (named bool) {
+	if slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) {
+		return true
+	}
+	defer func() { named = recover() != nil || named }() // If may assert a type
+	return p.If != nil && !p.If(errUnknown)
 }

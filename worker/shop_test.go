@@ -22,6 +22,8 @@ type shop struct {
 	log     strings.Builder
 	saves   []*pb.Save
 	records int // in saves and results
+	// sentinels is Options.Errors.
+	sentinels []error
 	// edit, if not nil, changes the balancer's frames.
 	edit func(*pb.WorkResponse)
 }
@@ -117,7 +119,8 @@ func (s shopStream) RecvMsg(m any) error {
 // open starts a worker that runs f as the function "run".
 func (s *shop) open(at *site, f func(context.Context) error) siteWorker {
 	log := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return at.work(runs(f), worker.Options{Log: log}, intercept(func(inner grpc.ClientStream) grpc.ClientStream {
+	o := worker.Options{Log: log, Errors: s.sentinels}
+	return at.work(runs(f), o, intercept(func(inner grpc.ClientStream) grpc.ClientStream {
 		return shopStream{inner, s}
 	}))
 }
@@ -137,6 +140,20 @@ func atShop(t *testing.T, handler func(context.Context, *shop) error, test func(
 		s := &shop{}
 		s.open(at, func(ctx context.Context) error { return handler(ctx, s) })
 		at.begin("")
+		test(at, s)
+	})
+}
+
+// atNewShop is atShop, but another worker, which has seen no error, takes over during the handler's first nap.
+func atNewShop(t *testing.T, handler func(context.Context, *shop) error, test func(*site, *shop)) {
+	atSite(t, func(at *site) {
+		s := &shop{}
+		run := func(ctx context.Context) error { return handler(ctx, s) }
+		first := s.open(at, run)
+		at.begin("")
+		time.Sleep(5 * time.Second)
+		first.stop()
+		s.open(at, run)
 		test(at, s)
 	})
 }

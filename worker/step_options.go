@@ -30,6 +30,9 @@ type StepOptions struct {
 	// Fail, Fatal or Snooze never is, nor is a panic.
 	RetryOn []error
 	RetryIf func(error) bool
+	// Decision marks the step's failure as one on which the handler decides, as a saga or a fallback does. Once the
+	// handler has begun something after it, only an operator repeats the step; see client.RetryOptions.
+	Decision bool
 }
 
 // StepWith is Step with options. Invalid ones are a *StepError with the reason INVALID_STEP.

@@ -28,7 +28,8 @@ func tracerOf(ctx context.Context) *taskTracer {
 func traceStep[T any](ctx context.Context, name string, f func(context.Context) (T, error)) (T, error) {
 	t := tracerOf(ctx)
 	if t == nil {
-		return f(ctx)
+		value, err := f(ctx)
+		return value, failure.Finite(err)
 	}
 	ctx, span := t.tracer.Start(ctx, "step", trace.WithAttributes(attribute.String("reparto.step", name)))
 	why := reasonPanic // unless f returns
@@ -39,6 +40,7 @@ func traceStep[T any](ctx context.Context, name string, f func(context.Context) 
 		span.End()
 	}()
 	value, err := f(ctx)
+	err = failure.Finite(err)
 	why = stepReason(ctx, err)
 	return value, err
 }

@@ -30,8 +30,9 @@ type StepError = steps.Error
 // warns once if that differs, as with an unexported field. f runs again if the worker dies before saving.
 //
 // An error of f is returned, and the name stays free. If the handler goes on to begin something, later
-// runs get a copy of the error, which satisfies errors.Is and errors.As, but not == or a type switch. If
-// the handler returns the error, a retry calls f again. A panic is treated like an error.
+// runs get that error again. In another process it is a copy, which satisfies errors.Is and errors.As, but
+// not == or a type switch; see Options.Errors. If the handler returns the error, a retry calls f again. A
+// panic is treated like an error. docs/guides/replay.md has the rules.
 //
 // If ctx is cancelled with the error of another call, as by an errgroup, f's context ends 10 s later, so
 // that f can finish.
@@ -44,7 +45,8 @@ func Step[T any](ctx context.Context, name string, f func(context.Context) (T, e
 }
 
 // Checkpoint saves a value, such as a cursor, as JSON. It replaces the earlier one of that name, and
-// returns when it is on disk. Saved reads it.
+// returns when it is on disk. Saved reads it. While the handler replays saved calls, a checkpoint that
+// it has not read is held back, so that a status never goes backwards.
 func Checkpoint[T any](ctx context.Context, name string, value T) error {
 	run, err := runOf(ctx, name)
 	if err != nil {

@@ -59,7 +59,7 @@ func TestStep_DeployChangesTheBranchOfAnyError_KeepsTheFailure(t *testing.T) {
 	}
 }
 
-func TestStep_CaughtFailure_CostsOnePassForAllWaits(t *testing.T) {
+func TestStep_CaughtFailure_CostsNoAttempt(t *testing.T) {
 	atShop(t, func(ctx context.Context, s *shop) (err error) {
 		_ = s.step(ctx, "optional", errDeclined)
 		for i := 0; i < 3 && err == nil; i++ {
@@ -67,8 +67,8 @@ func TestStep_CaughtFailure_CostsOnePassForAllWaits(t *testing.T) {
 		}
 		return err
 	}, func(at *site, s *shop) {
-		if o := at.wantResult("ok"); o.Attempt != 5 {
-			at.Errorf("the task ended in attempt %d, want 5", o.Attempt)
+		if o := at.wantResult("ok"); o.Attempt != 4 {
+			at.Errorf("the task ended in attempt %d, want 4", o.Attempt)
 		}
 		s.want(at, "optional 0 1 2")
 	})

@@ -36,7 +36,7 @@ func isDeclined(err error) bool { return errors.Is(err, errDeclined) }
 func equalsDeclined(err error) bool { return err == errDeclined } //nolint:errorlint // a copy can't satisfy this
 
 func TestStep_CaughtFailure_IsReplayed(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, func(ctx context.Context, s *shop) error {
 		return saga(ctx, s, isDeclined, fmt.Errorf("bank: %w", errDeclined))
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
@@ -46,7 +46,7 @@ func TestStep_CaughtFailure_IsReplayed(t *testing.T) {
 }
 
 func TestStep_CopyIsNotRecognized_RunsAgainWithoutAFailedAttempt(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, func(ctx context.Context, s *shop) error {
 		return saga(ctx, s, equalsDeclined, errDeclined, errDeclined)
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
@@ -56,7 +56,7 @@ func TestStep_CopyIsNotRecognized_RunsAgainWithoutAFailedAttempt(t *testing.T) {
 }
 
 func TestStep_CopyIsNotRecognizedAndItSucceeds_FailsAndKeepsItsValue(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, func(ctx context.Context, s *shop) error {
 		return saga(ctx, s, equalsDeclined, errDeclined)
 	}, func(at *site, s *shop) {
 		at.wantFailure("STEP_OUTCOME_CHANGED", `"charge"`)
@@ -68,7 +68,7 @@ func TestStep_CopyIsNotRecognizedAndItSucceeds_FailsAndKeepsItsValue(t *testing.
 }
 
 func TestStep_TwoCopiesAreNotRecognized_TheRunEnds(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, func(ctx context.Context, s *shop) error {
 		for _, name := range []string{"a", "b"} {
 			if err := s.step(ctx, name, slices.Repeat([]error{errDeclined}, 9)...); !equalsDeclined(err) {
 				return err
@@ -80,7 +80,7 @@ func TestStep_TwoCopiesAreNotRecognized_TheRunEnds(t *testing.T) {
 		return nap(ctx)
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
-		s.want(at, "a undo-a b undo-b a a b")
+		s.want(at, "a undo-a b undo-b a")
 	})
 }
 
@@ -100,7 +100,7 @@ func TestStep_SiblingsCallComesEarlierInTheReplay_KeepsTheFailure(t *testing.T) 
 		})
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")
-		s.want(at, "pass optional pass")
+		s.want(at, "pass optional pass pass") // the second is a rehearsal
 	})
 }
 
@@ -363,7 +363,7 @@ func TestStep_TimesOut_IsNotTriedAgainAfterAWait(t *testing.T) {
 }
 
 func TestStep_RecoveredPanic_IsReplayed(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) (err error) {
+	atNewShop(t, func(ctx context.Context, s *shop) (err error) {
 		defer func() {
 			if value := recover(); value == "no card" {
 				err = errors.Join(s.step(ctx, "release"), nap(ctx))

@@ -67,9 +67,9 @@ func TestStep_CopyChangesALaterCall_RunsAgain(t *testing.T) {
 			s.want(at, c.effects)
 			s.wantWarnings(at, "errors.Is or errors.As", 1)
 		}
-		t.Run(name, func(t *testing.T) { atShop(t, handler, check) })
+		t.Run(name, func(t *testing.T) { atNewShop(t, handler, check) })
 		t.Run(name+" in a branch", func(t *testing.T) {
-			atShop(t, func(ctx context.Context, s *shop) error {
+			atNewShop(t, func(ctx context.Context, s *shop) error {
 				return together(ctx, func(context.Context) error { return handler(ctx, s) },
 					func(ctx context.Context) error { return save(ctx, "beside", 1) })
 			}, check)
@@ -86,7 +86,7 @@ func TestStep_PayloadAfterAFailureHasTheTime_KeepsTheFailure(t *testing.T) {
 		"any error": {func(err error) bool { return err != nil }, "charge clock clock clock clock"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atShop(t, func(ctx context.Context, s *shop) error {
+			atNewShop(t, func(ctx context.Context, s *shop) error {
 				if !c.failed(s.step(ctx, "charge", errDeclined)) {
 					return errors.New("the failure is lost")
 				}
@@ -101,7 +101,7 @@ func TestStep_PayloadAfterAFailureHasTheTime_KeepsTheFailure(t *testing.T) {
 }
 
 func TestStep_StandardSentinel_ComesBackAsItself(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, func(ctx context.Context, s *shop) error {
 		return findThen(ctx, s, sql.ErrNoRows, func(bool) error { return nil })
 	}, func(at *site, s *shop) {
 		at.wantResult("ok")

@@ -102,8 +102,17 @@ func (r *Run) RetryFrom(name string) error {
 		}
 	}
 	l.remove(removed)
-	l.finished, l.cleanedUp = false, false
+	l.finished, l.cleanedUp, l.keySeed = false, false, nil
 	return nil
+}
+
+// RepeatFailed makes the next Call repeat the failed steps with these names, or without names all of them, although
+// the handler has dealt with their errors. An operator does that with client.RetryOptions.
+func (r *Run) RepeatFailed(names ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	revision := steps.Revision{RepeatFailed: len(names) == 0, RepeatSteps: names}
+	r.ledger.finishAttempt(steps.Revise(r.ledger.State, revision).End(steps.Exit{}))
 }
 
 // remove takes names out of the ledger, and cuts its journal.
@@ -128,7 +137,7 @@ func (l *ledger) remove(removed map[string]bool) {
 	if removed[l.inbox.closedBy] {
 		l.inbox.closedBy = ""
 	}
-	l.finishAttempt(steps.Outdated(l.State).End(nil))
+	l.finishAttempt(steps.Revise(l.State, steps.Revision{Outdated: true}).End(steps.Exit{}))
 }
 
 // without returns a copy of a list that lacks the entries with removed names.

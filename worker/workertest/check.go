@@ -11,6 +11,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
 	"reparto/worker"
+	"reparto/worker/internal/standin"
 	"reparto/worker/internal/steps"
 )
 
@@ -22,6 +23,8 @@ const longestReplay = 30 * time.Second
 type check struct {
 	handler worker.Handler
 	task    worker.Task
+	// declared has only the declared sentinels, as in a new process.
+	declared *standin.Originals
 
 	mu     sync.Mutex
 	points []point
@@ -45,9 +48,11 @@ type point struct {
 	begun   []callName
 }
 
-func newCheck(h worker.Handler, t worker.Task) *check {
+func newCheck(h worker.Handler, t worker.Task, sentinels []error) *check {
 	t.Payload = slices.Clone(t.Payload)
-	return &check{handler: h, task: t, contents: map[callName]map[uint64]bool{}}
+	return &check{
+		handler: h, task: t, declared: standin.NewOriginals(sentinels), contents: map[callName]map[uint64]bool{},
+	}
 }
 
 func (c *check) beginPass(attempt int, s steps.State) {
@@ -136,16 +141,20 @@ func (c *check) replay(ctx context.Context, p point) replayed {
 		f()
 	}
 	out.run = steps.NewRun(steps.Host{
-		Attempt: ctx, Hurries: true, Dry: true, Features: feature.All,
-		Save:    func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
-		Warn:    func(w steps.Warning) { locked(func() { out.warning = &w }) },
+		Attempt: ctx, Hurries: true, Dry: true, Features: feature.All, Originals: c.declared,
+		Save: func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
+		Warn: func(w steps.Warning) {
+			if !w.Always && !w.Unproven {
+				locked(func() { out.warning = &w })
+			}
+		},
 		Observe: func(o steps.Observed) { locked(func() { out.calls = append(out.calls, o) }) },
 	}, p.state)
 	done := make(chan struct{})
 	go func() { // it outlives the check only if the handler is stuck for good
 		defer close(done)
 		result, err := c.callHandler(out.run.In(ctx), p.attempt+1)
-		end := out.run.End(err)
+		end := out.run.End(steps.Exit{Err: err})
 		locked(func() { out.ended, out.result, out.err = !end.GivesBack(), result, err })
 	}()
 	select {
@@ -159,18 +168,14 @@ func (c *check) replay(ctx context.Context, p point) replayed {
 }
 
 func (c *check) callHandler(ctx context.Context, attempt int) (result []byte, err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = fmt.Errorf("panic: %w", steps.PanicError(value))
-		}
-	}()
 	t := c.task
 	t.Attempt, t.Payload = attempt, slices.Clone(t.Payload)
-	steps.Handle(func() { result, err = c.handler(ctx, t) })
+	err = steps.Recovering(func() (err error) {
+		result, err = c.handler(ctx, t)
+		return err
+	})
 	return result, err
 }
-
-const remedy = ": put effects and values that may change inside steps"
 
 // compare returns how a replay from a point differs from the real passes, which had this outcome, or "".
 func (c *check) compare(p point, got replayed, result []byte, err error) string {
@@ -178,6 +183,10 @@ func (c *check) compare(p point, got replayed, result []byte, err error) string 
 	defer c.mu.Unlock()
 	if w := got.warning; w != nil {
 		return fmt.Sprintf("%q: %s", w.Name, w.Message)
+	}
+	remedy := ": put effects and values that may change inside steps"
+	if len(p.state.Records) > 0 {
+		remedy += "; " + steps.CopyAdvice
 	}
 	// Goroutines may differ in what nothing has been begun on yet.
 	exact := !got.run.Parallel() && !c.refused

@@ -71,7 +71,7 @@ func TestCheckReplay_FaultyHandler_FailsWithTheNameOfTheCall(t *testing.T) {
 		`"receipt": a value changes`: asHandler(func(ctx context.Context) error {
 			return step(ctx, "receipt", struct{ id int }{1}, nil)
 		}),
-		`"charge": after the saved error`: asHandler(func(ctx context.Context) error {
+		`skips the step "release"`: asHandler(func(ctx context.Context) error {
 			if err := step(ctx, "charge", 1, errDeclined); err != errDeclined { //nolint:errorlint // the fault
 				return err
 			}

@@ -1,6 +1,7 @@
 package workertest
 
 import (
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"time"
@@ -44,6 +45,8 @@ type ledger struct {
 	finished, cleanedUp bool
 	// failedStep is Failure.step of the last attempt.
 	failedStep string
+	// keySeed is AssignTask.key_seed.
+	keySeed []byte
 }
 
 type child struct {
@@ -64,6 +67,9 @@ func (c *child) ended() bool { return c.outcome.GetState() != pb.TaskState_TASK_
 func (l *ledger) beginAttempt(t worker.Task, maxPayload int) {
 	if l.sizes == nil {
 		l.sizes, l.children, l.sleeps = map[string]int{}, map[string]*child{}, map[string]time.Duration{}
+	}
+	if l.keySeed == nil {
+		l.keySeed = []byte(rand.Text())
 	}
 	l.taskID, l.maxPayload = t.ID, maxPayload
 }

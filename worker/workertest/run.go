@@ -9,6 +9,8 @@ import (
 
 	"reparto/internal/wire/feature"
 	"reparto/worker"
+	"reparto/worker/internal/output"
+	"reparto/worker/internal/standin"
 	"reparto/worker/internal/steps"
 )
 
@@ -31,8 +33,11 @@ type Run struct {
 	CheckReplay Reporter
 	// MaxPayload is the balancer's --max-payload, in bytes. 0: its default.
 	MaxPayload int
+	// Errors is worker.Options.Errors. The replays of CheckReplay get copies of all others, as a new process does.
+	Errors []error
 
-	attempts int
+	originals *standin.Originals
+	attempts  int
 	// playing is held while children run.
 	playing sync.Mutex
 	mu      sync.Mutex
@@ -65,7 +70,7 @@ func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 		return result, r.conclude(ctx, err)
 	}
 	r.CheckReplay.Helper()
-	c := newCheck(h, t)
+	c := newCheck(h, t, r.Errors)
 	r.locked(func() { r.check = c })
 	result, err := r.call(ctx, h, t)
 	r.locked(func() { r.check = nil })
@@ -83,7 +88,11 @@ func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 		var result []byte
 		var err error
 		steps.Handle(func() { result, err = h(run.In(ctx), t) })
-		end := run.End(err)
+		end := run.End(steps.Exit{Err: err, Handler: func(ctx context.Context) error {
+			t.Payload = slices.Clone(payload)
+			_, err := h(new(output.Recorder).In(ctx), t)
+			return err
+		}})
 		r.locked(func() { r.ledger.finishAttempt(end) })
 		switch {
 		case end.Err != nil:
@@ -138,10 +147,11 @@ func (r *Run) begin(ctx context.Context, t worker.Task) *steps.Run {
 	host := steps.Host{Attempt: ctx, Save: p.save, Warn: r.warn, Journals: true, Hurries: true, Features: feature.All}
 	r.mu.Lock()
 	if r.warned == nil {
-		r.warned = map[string]bool{}
+		r.warned, r.originals = map[string]bool{}, standin.NewOriginals(r.Errors)
 	}
 	r.ledger.beginAttempt(t, r.maxPayload())
 	s := r.ledger.State
+	host.Originals, host.KeySeed = r.originals, r.ledger.keySeed
 	if c := r.check; c != nil {
 		c.beginPass(t.Attempt, s)
 		host.Observe = c.observe
@@ -153,7 +163,7 @@ func (r *Run) begin(ctx context.Context, t worker.Task) *steps.Run {
 func (r *Run) warn(w steps.Warning) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.check != nil && !w.Always {
+	if r.check != nil && !w.Always && !w.Unproven {
 		r.check.warn(w)
 		return
 	}

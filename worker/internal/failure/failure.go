@@ -34,8 +34,10 @@ type Error struct {
 	Type *string
 	// Snooze gives the task back for the time in After.
 	Snooze bool
-	// ByPolicy means that a RetryPolicy has added this wrapper, and not the handler.
-	ByPolicy bool
+	// ByPolicy means that a RetryPolicy has added this wrapper, and not the handler. PolicyNames, if not nil, reports
+	// whether that policy names the error.
+	ByPolicy    bool
+	PolicyNames func() bool
 }
 
 // Choice is whether a handler asks for another attempt.
@@ -79,14 +81,15 @@ func Combine(err error) Error {
 	}
 }
 
-// Chosen reports whether the handler itself has given err a reason, or has decided about a retry.
+// Chosen reports whether the handler itself has given err a reason, or has decided about a retry. A policy that
+// names the error counts as that.
 func Chosen(err error) bool {
 	for {
 		e, ok := errors.AsType[*Error](err)
 		if !ok {
 			return false
 		}
-		if !e.ByPolicy && (e.Reason != "" || e.Retry != Unset) {
+		if !e.ByPolicy && (e.Reason != "" || e.Retry != Unset) || e.PolicyNames != nil && e.PolicyNames() {
 			return true
 		}
 		err = e.Err

@@ -41,6 +41,7 @@ func (id ID) Try(n int) ID {
 
 // Failure is the outcome of a call that has failed.
 type Failure struct {
+	Note
 	// Error is a result of standin.Save.
 	Error []byte
 	// Panicked means that the step's function has panicked with the error, or with its text.
@@ -52,23 +53,29 @@ type Failure struct {
 	Then ID
 	// Acted means that the handler went on to another step or child.
 	Acted bool
-	// Rehearsed means that a copy of the error has led to Then, too. If that changes later, the code has changed.
+	// Rehearsed means that a copy of the error has led to the same calls. If they change later, the code has changed.
 	Rehearsed bool
-	// Postponed, until the failure is first replayed, is an encoded TaskResult with the waits of the pass before.
-	Postponed []byte
-	// Trail, for as long, has the calls that have followed the failure in that pass.
-	Trail []Call
-	Mode  Mode
-	// Eclipsed says whether an attempt has since ended with the error of an independent call.
-	Eclipsed Eclipse
-	// Decision means that the error is the timeout of a wait. With Acted, only Cut removes it.
-	Decision bool
+	Mode      Mode
+	Age       Age
+	// WaitTimeout means that the error is the timeout of a wait.
+	WaitTimeout bool
 	// Next is set if the step is tried again, so that the handler does not get the error.
 	Next *NextTry
 
 	marks  int  // how many precede it
 	stored bool // a record may have it
 	queued bool // the next record will have it
+}
+
+// Stored reports whether a record may have the failure.
+func (f *Failure) Stored() bool { return f.stored }
+
+// Note is the part of a failure that 0.5.0 does not write.
+type Note struct {
+	// Name is that of the call.
+	Name string `json:"name"`
+	// Outlived means that the handler has since changed a checkpoint that it had read before the call.
+	Outlived bool `json:"outlived,omitempty"`
 }
 
 // NextTry is the pause between a failed try of a step and the next one.
@@ -81,14 +88,6 @@ type NextTry struct {
 
 // LongestPause limits NextTry.Pause.
 const LongestPause = 10 * 365 * 24 * time.Hour
-
-// Call is a call with the digest of the children that it starts, or 0.
-type Call struct {
-	ID      ID
-	Content uint64
-	// Differed means that Content is from a rehearsal, and that the pass before had another.
-	Differed bool
-}
 
 // LongestTook limits Failure.Took.
 const LongestTook = 24 * time.Hour
@@ -110,17 +109,18 @@ type Mode byte
 const (
 	Replay       Mode = iota // return a copy of the error
 	AwaitTimeout             // first wait until the context has timed out again, however long that takes
-	RunAgain                 // call the step's function
+	RunAgain                 // call the step's function, unless the process has the original
 )
 
-// Eclipse says how such an attempt has ended.
-type Eclipse byte
+// Age says whether a failure is from before the last retry.
+type Age byte
 
-// The values of Eclipse.
+// The ages.
 const (
-	NotEclipsed Eclipse = iota
-	ByRetry             // the handler has asked for another attempt
-	ByFailure           // the task has failed, and runs again only if it is retried by hand
+	Fresh Age = iota
+	Old
+	// Behind is Old, where the retry is an operator's, and repeats a call that was made before this failure.
+	Behind
 )
 
 // Journal is the journal of a task, as one pass knows and changes it.
@@ -271,15 +271,12 @@ func (j *Journal) Changed(call ID) {
 		return
 	}
 	f.queued = true
-	j.outdated = j.outdated || f.stored && (f.Mode != Replay || f.Eclipsed != NotEclipsed)
 	j.unconfirmed = append(j.unconfirmed, item{op: opFailed, call: call, failure: f})
 	j.needAll()
 }
 
-// DropRehearsal removes Postponed and Trail from the failure of a call, also if this pass fails.
-func (j *Journal) DropRehearsal(call ID) {
-	f := j.failures[call]
-	f.Postponed, f.Trail = nil, nil
+// Revised is Changed for a change that must be stored also if this pass fails.
+func (j *Journal) Revised(call ID) {
 	j.outdated = true
 	j.Changed(call)
 }
@@ -336,8 +333,7 @@ func (j *Journal) Full() bool { return j.full }
 // has begun nothing after them.
 func (j *Journal) Last(suspended bool) (_ []byte, replaces bool) {
 	if j.outdated || j.unreadable {
-		all, _ := j.whole()
-		return all, true
+		return j.Whole(), true
 	}
 	if !suspended || j.Confirmed(j.needed) {
 		return nil, false
@@ -352,8 +348,13 @@ func (j *Journal) Last(suspended bool) (_ []byte, replaces bool) {
 	return nil, false
 }
 
-// whole returns a record that replaces all others. If there is too much, it leaves out marks, then the order, and
-// then failures.
+// Whole returns a record that replaces all others.
+func (j *Journal) Whole() []byte {
+	all, _ := j.whole()
+	return all
+}
+
+// whole is Whole. If there is too much, it leaves out marks, then the order, and then failures.
 func (j *Journal) whole() (_ []byte, fits bool) {
 	var all record
 	room := MaxBytes - RecordOverhead

@@ -9,9 +9,9 @@ import (
 
 func TestLoad_EachItem_ComesBack(t *testing.T) {
 	f := &Failure{
-		Error: []byte("e"), Panicked: true, Cancel: TimedOut, Took: time.Minute, Then: 3, Acted: true, Mode: RunAgain,
-		Eclipsed: ByFailure, Rehearsed: true, Postponed: []byte("w"), Trail: []Call{{4, 5, true}, {6, 0, false}},
-		Decision: true, Next: &NextTry{Pause: time.Hour, Sleep: 2}, marks: 3, stored: true,
+		Error: []byte(`{"m":"e"}`), Panicked: true, Cancel: TimedOut, Took: time.Minute, Then: 3, Acted: true,
+		Mode: RunAgain, Age: Behind, Rehearsed: true, Note: Note{Name: `a "<name>"`, Outlived: true},
+		WaitTimeout: true, Next: &NextTry{Pause: time.Hour, Sleep: 2}, marks: 3, stored: true,
 	}
 	items := []item{
 		{op: opCalled, call: 1, inside: []ID{7, 8}, marks: 2}, {op: opReceived, call: 1}, {op: opVoided, call: 1},
@@ -71,5 +71,27 @@ func TestLast_AfterManyRetries_KeepsOnlyWhatRemains(t *testing.T) {
 	}
 	if j := Load(records); j.bytes > 200 || j.Failure(1) == nil || j.Failure(2) != nil {
 		t.Errorf("got %d bytes with %v", j.bytes, j.failures)
+	}
+}
+
+func TestLoad_FailureWithWaitsAndATrail_IsRead(t *testing.T) {
+	b := appendID(append([]byte(header), 0, byte(opFailed)), 1)
+	b = appendID(append(b, flagActed|flagPostponed|flagTrail, 0, 0, 0, 0, 0), 2)
+	b = appendSized(appendSized(b, []byte(`{"m":"e"}`)), []byte("waits"))
+	b = append(appendID(appendID(append(b, 1), 2), 0), 0)
+	want := &Failure{Error: []byte(`{"m":"e"}`), Acted: true, Then: 2, stored: true}
+	if got := Load([][]byte{b}).Failure(1); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestRepeat_FailuresWithoutNames_AreFoundWithTheirTries(t *testing.T) {
+	j, charge, mail := Load(nil), ID(0).Inner(StepKind, "charge"), ID(0).Inner(StepKind, "mail")
+	for _, call := range []ID{charge, charge.Try(1), mail} {
+		j.Fail(call, call, &Failure{})
+	}
+	j.Repeat(false, []string{"charge"}, nil)
+	if len(j.failures) != 1 || j.Failure(mail) == nil {
+		t.Errorf("got %v", j.failures)
 	}
 }

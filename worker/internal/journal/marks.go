@@ -57,10 +57,10 @@ func (j *Journal) Saved(name string) {
 	}
 }
 
-// Cut returns the record that replaces all others after a retry has left the task only these names. It has the
-// decisions that precede the beginning of one of them.
-func Cut(records [][]byte, names []string) []byte {
-	j, kept := Load(records), 0
+// Cut is called after a retry has left the task only these names. It keeps the decisions that precede the beginning of
+// one of them.
+func (j *Journal) Cut(names []string) {
+	kept := 0
 	for _, name := range names {
 		if at, marked := j.marks.last[digestOf(name)]; marked {
 			kept = max(kept, at+1)
@@ -68,10 +68,5 @@ func Cut(records [][]byte, names []string) []byte {
 	}
 	j.marks.names = j.marks.names[:kept]
 	maps.DeleteFunc(j.failures, func(_ ID, f *Failure) bool { return f.marks >= kept })
-	for _, f := range j.failures {
-		f.Postponed, f.Trail = nil, nil // they are about calls that may be removed
-	}
 	j.events = slices.DeleteFunc(j.events, func(event item) bool { return event.marks >= kept })
-	record, _ := j.whole()
-	return record
 }

@@ -21,7 +21,9 @@ func TestCut_NamesAreRemoved_KeepsWhatPrecedesTheLastOther(t *testing.T) {
 	}
 	record, _ := j.Take()
 	for want, names := range [][]string{{"unmarked"}, {"inner"}, {"inner", "second"}, {"third"}} {
-		cut := Load([][]byte{Cut([][]byte{record}, names)})
+		whole := Load([][]byte{record})
+		whole.Cut(names)
+		cut := Load([][]byte{whole.Whole()})
 		got := slices.Sorted(maps.Keys(cut.failures))
 		if !slices.Equal(got, []ID{0, 1, 2}[:want]) || len(cut.events) != want {
 			t.Errorf("with %q: got the failures %v and the events %v; want %d of each", names, got, cut.events, want)

@@ -3,6 +3,7 @@ package journal
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"time"
 )
 
@@ -13,7 +14,7 @@ import (
 //	item    = op call rest
 //	call    = the 8 bytes of an ID, big-endian
 //	rest    = for opCalled and opReceived: marks count call...     the steps around the call
-//	          for opFailed: flags mode cancel eclipsed marks took then size error
+//	          for opFailed: flags mode cancel age marks took then size error
 //	              and with flagPostponed: size postponed
 //	              and with flagTrail: count (call content differed)...     content has 8 bytes; differed is 0 or 1
 //	              and with flagNext: pause sleep
@@ -21,7 +22,9 @@ import (
 //
 // first is how many items precede the record, so that one which is sent twice changes nothing. A record whose first
 // is 0 begins the journal. flags has the constants below; took and pause are in milliseconds; then is a
-// call; marks is how many opBegun precede the event or the failure.
+// call; marks is how many opBegun precede the event or the failure. error is a JSON object, which may begin with the
+// fields of a Note: a worker of 0.5.0 ignores those, where a new flag would make it ignore the journal. Only 0.5.0
+// writes postponed and a trail.
 type record struct {
 	first int
 	items []item
@@ -50,7 +53,7 @@ const (
 	flagRehearsed = 1 << 2
 	flagPostponed = 1 << 3
 	flagTrail     = 1 << 4
-	flagDecision  = 1 << 5
+	flagTimeout   = 1 << 5
 	flagNext      = 1 << 6
 )
 
@@ -95,29 +98,17 @@ func appendFailure(b []byte, f *Failure) []byte {
 	if f.Rehearsed {
 		flags |= flagRehearsed
 	}
-	if f.Postponed != nil {
-		flags |= flagPostponed
-	}
-	if f.Trail != nil {
-		flags |= flagTrail
-	}
-	if f.Decision {
-		flags |= flagDecision
+	if f.WaitTimeout {
+		flags |= flagTimeout
 	}
 	if f.Next != nil {
 		flags |= flagNext
 	}
-	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Eclipsed))
+	b = append(b, flags, byte(f.Mode), byte(f.Cancel), byte(f.Age))
 	b = binary.AppendUvarint(b, uint64(f.marks))
 	b = binary.AppendUvarint(b, uint64(f.Took.Milliseconds()))
 	b = appendID(b, f.Then)
-	b = appendSized(b, f.Error)
-	if f.Postponed != nil {
-		b = appendSized(b, f.Postponed)
-	}
-	if f.Trail != nil {
-		b = appendTrail(b, f.Trail)
-	}
+	b = appendSized(b, f.Note.join(f.Error))
 	if f.Next != nil {
 		b = binary.AppendUvarint(b, uint64(f.Next.Pause.Milliseconds()))
 		b = binary.AppendUvarint(b, uint64(f.Next.Sleep))
@@ -125,16 +116,25 @@ func appendFailure(b []byte, f *Failure) []byte {
 	return b
 }
 
-func appendTrail(b []byte, trail []Call) []byte {
-	b = binary.AppendUvarint(b, uint64(len(trail)))
-	for _, c := range trail {
-		var differed byte
-		if c.Differed {
-			differed = 1
-		}
-		b = append(binary.BigEndian.AppendUint64(appendID(b, c.ID), c.Content), differed)
+// opening returns the beginning of a JSON object that has the note and further fields.
+func (n Note) opening() []byte {
+	object, _ := json.Marshal(n) // it has nothing that JSON refuses
+	object[len(object)-1] = ','
+	return object
+}
+
+func (n Note) join(savedError []byte) []byte {
+	if n.Name == "" {
+		return savedError
 	}
-	return b
+	return append(n.opening(), savedError[1:]...)
+}
+
+func splitNote(joined []byte) (n Note, savedError []byte) {
+	if json.Unmarshal(joined, &n) != nil || !bytes.HasPrefix(joined, n.opening()) {
+		return Note{}, joined
+	}
+	return n, append([]byte("{"), joined[len(n.opening()):]...)
 }
 
 func appendSized(b, content []byte) []byte {
@@ -218,22 +218,22 @@ func (in *reader) item() item {
 }
 
 func (in *reader) failure() *Failure {
-	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed | flagTrail | flagDecision | flagNext)
+	flags := in.number(flagActed | flagPanicked | flagRehearsed | flagPostponed | flagTrail | flagTimeout | flagNext)
 	f := &Failure{Acted: flags&flagActed != 0, Panicked: flags&flagPanicked != 0, Rehearsed: flags&flagRehearsed != 0}
-	f.Decision = flags&flagDecision != 0
+	f.WaitTimeout = flags&flagTimeout != 0
 	f.Mode = Mode(in.number(int(RunAgain)))
 	f.Cancel = Cancel(in.number(int(TimedOut)))
-	f.Eclipsed = Eclipse(in.number(int(ByFailure)))
+	f.Age = Age(in.number(int(Behind)))
 	f.marks = in.marks()
 	f.Took = in.duration(LongestTook)
 	f.Then = in.id()
-	f.Error = in.sized()
+	f.Note, f.Error = splitNote(in.sized())
 	if flags&flagPostponed != 0 {
-		f.Postponed = in.sized()
+		in.sized()
 	}
 	if flags&flagTrail != 0 {
 		for range in.number(len(in.rest)) {
-			f.Trail = append(f.Trail, Call{in.id(), binary.BigEndian.Uint64(in.bytes(8)), in.number(1) == 1})
+			in.bytes(8 + 8 + 1)
 		}
 	}
 	if flags&flagNext != 0 {

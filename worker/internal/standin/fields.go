@@ -3,8 +3,11 @@ package standin
 import (
 	"encoding/json"
 	"reflect"
+	"regexp"
 	"strings"
 	"unsafe"
+
+	"reparto/worker/internal/failure"
 )
 
 var errorType = reflect.TypeFor[error]()
@@ -13,6 +16,15 @@ var errorType = reflect.TypeFor[error]()
 // and its own package reads them.
 func writable(field reflect.Value) reflect.Value {
 	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem()
+}
+
+// secrets matches the names and types of fields that may have credentials or the body of a request.
+var secrets = regexp.MustCompile(`(?i)header|trailer|cookie|passw|secret|token$|api_?key|authorization|credential|` +
+	`conn_?string|^dsn$|^req(uest)?_?(body|data|payload)?$|^\*?http\.Request$|^metadata\.MD$`)
+
+// secret reports whether a field must not be stored. A number, such as a code, is no secret.
+func secret(name string, t reflect.Type) bool {
+	return t.Kind() > reflect.Float64 && (secrets.MatchString(name) || secrets.MatchString(t.String()))
 }
 
 // plain reports whether a type has only texts, numbers and truth values, without pointers to follow.
@@ -26,7 +38,7 @@ func plain(t reflect.Type, depth int) bool {
 		return t.Elem().Kind() != reflect.Struct && plain(t.Elem(), depth+1)
 	case kind == reflect.Struct:
 		for field := range t.Fields() {
-			if !field.IsExported() || !plain(field.Type, depth+1) {
+			if !field.IsExported() || secret(field.Name, field.Type) || !plain(field.Type, depth+1) {
 				return t.PkgPath() == "time"
 			}
 		}
@@ -58,39 +70,90 @@ func fieldsOf(err error) (fields map[string]json.RawMessage, partial bool) {
 	v.Set(original)
 	fields = map[string]json.RawMessage{}
 	room := maxFieldsLen
+	keep := func(key string, value reflect.Value) {
+		encoded, err := json.Marshal(value.Interface())
+		if err != nil || len(key)+len(encoded) > room {
+			partial = true
+			return
+		}
+		room -= len(key) + len(encoded)
+		fields[key] = encoded
+	}
 	keys, values := parts(v)
+	var structs []int // their fields get the room that is left
 	for i, value := range values {
 		switch {
 		case value.IsZero():
-		case value.Type() == errorType && len(Causes(err)) == 1:
+		case value.Type() == errorType && len(failure.Causes(err)) == 1:
 			fields[keys[i]] = json.RawMessage("null")
-		case !plain(value.Type(), 0):
+		case keys[i] != "" && secret(keys[i], value.Type()):
 			partial = true
+		case plain(value.Type(), 0):
+			keep(keys[i], value)
 		default:
-			encoded, err := json.Marshal(value.Interface())
-			if err != nil || len(keys[i])+len(encoded) > room {
-				partial = true
-				continue
-			}
-			room -= len(keys[i]) + len(encoded)
-			fields[keys[i]] = encoded
+			partial, structs = true, append(structs, i)
 		}
 	}
+	for _, i := range structs {
+		innerFields(keys[i], values[i], keep)
+	}
 	return fields, partial
+}
+
+// innerFields passes the exported plain fields of a struct to keep, such as the status of a response.
+func innerFields(path string, v reflect.Value, keep func(string, reflect.Value)) {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct {
+		return
+	}
+	for _, field := range reflect.VisibleFields(v.Type()) {
+		if !field.IsExported() || field.Anonymous || secret(field.Name, field.Type) || !plain(field.Type, 0) {
+			continue
+		}
+		if value, err := v.FieldByIndexErr(field.Index); err == nil && !value.IsZero() {
+			keep(path+"."+field.Name, value)
+		}
+	}
+}
+
+// fieldAt returns the field of a struct at a path, and makes the structs on the way. It is invalid if there is none.
+func fieldAt(v reflect.Value, path string) reflect.Value {
+	for name := range strings.SplitSeq(path, ".") {
+		v = pointee(v)
+		if v.Kind() != reflect.Struct {
+			return reflect.Value{}
+		}
+		field, exists := v.Type().FieldByName(name)
+		if !exists {
+			return reflect.Value{}
+		}
+		for _, index := range field.Index {
+			v = writable(pointee(v).Field(index))
+		}
+	}
+	return v
+}
+
+// pointee is reflect.Indirect, but first makes the value of a nil pointer.
+func pointee(v reflect.Value) reflect.Value {
+	if v.Kind() == reflect.Pointer && v.IsNil() {
+		v.Set(reflect.New(v.Type().Elem()))
+	}
+	return reflect.Indirect(v)
 }
 
 // build returns an error of type t with the saved fields, and whether it has all that the original had.
 func (n *node) build(t reflect.Type, causes []error) (_ reflect.Value, whole bool) {
 	built := reflect.New(t).Elem()
-	if t.Kind() == reflect.Pointer {
-		built.Set(reflect.New(t.Elem()))
-	}
+	content := pointee(built)
 	whole = !n.Partial
-	keys, values := parts(reflect.Indirect(built))
-	for i, value := range values {
-		encoded, saved := n.Fields[keys[i]]
+	for path, encoded := range n.Fields {
+		value := content
+		if path != "" {
+			value = fieldAt(content, path)
+		}
 		switch {
-		case !saved:
+		case !value.IsValid():
 		case value.Type() == errorType && len(causes) == 1:
 			value.Set(reflect.ValueOf(causes[0]))
 		case json.Unmarshal(encoded, value.Addr().Interface()) != nil:

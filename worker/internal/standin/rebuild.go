@@ -3,6 +3,7 @@ package standin
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"sync/atomic"
@@ -16,22 +17,42 @@ import (
 
 // Copy is a rebuilt error.
 type Copy struct {
-	Err        error
-	recognized atomic.Bool
+	Err                   error
+	originals             *Originals
+	recognized, gaveAPart atomic.Bool
 }
 
 // Recognized reports whether Err is the original, or has matched a target of errors.Is or errors.As as that would.
 func (c *Copy) Recognized() bool { return c.recognized.Load() }
 
-// Rebuild returns the error for a result of Save. It calls no constructor of the application.
-func Rebuild(saved []byte) *Copy {
+// GaveAPart reports whether errors.As has got a value that lacks fields of the original. It accepts nil.
+func (c *Copy) GaveAPart() bool { return c != nil && c.gaveAPart.Load() }
+
+// Bare reports whether the original may satisfy == or a type switch, unlike a wrapper that is new each time.
+func (c *Copy) Bare() bool {
+	e, single := c.Err.(*Error) //nolint:errorlint // this is about the outermost error
+	return single && e.node.Type != "*fmt.wrapError"
+}
+
+// Rebuild returns the error for a result of Save, with declared sentinels as themselves. It calls no constructor of the
+// application.
+func Rebuild(saved []byte, o *Originals) *Copy {
 	var n node
 	if json.Unmarshal(saved, &n) != nil {
 		n = node{Text: "the saved error of the step can't be read"}
 	}
-	c := &Copy{}
+	c := &Copy{originals: o}
 	c.Err = c.rebuild(&n)
-	c.recognized.Store(n.Known > 0 || n.isStepError())
+	c.recognized.Store(n.Known > 0 || n.isStepError() || o.sentinel(&n) != nil)
+	return c
+}
+
+// Distinct is Rebuild, but the error equals no other.
+func Distinct(saved []byte, o *Originals) *Copy {
+	c := Rebuild(saved, o)
+	if c.Recognized() {
+		c.Err = fmt.Errorf("%w", c.Err)
+	}
 	return c
 }
 
@@ -44,6 +65,9 @@ func (n *node) isStepError() bool {
 func (c *Copy) rebuild(n *node) error {
 	if 0 < n.Known && n.Known <= len(wellKnown) {
 		return wellKnown[n.Known-1]
+	}
+	if sentinel := c.originals.sentinel(n); sentinel != nil {
+		return sentinel
 	}
 	e := standIn{node: n, copy: c}
 	for _, cause := range n.Causes {
@@ -134,6 +158,8 @@ func (e *standIn) As(target any) bool {
 	to.Set(built)
 	if whole {
 		e.copy.recognized.Store(true)
+	} else {
+		e.copy.gaveAPart.Store(true)
 	}
 	return true
 }

@@ -1,7 +1,8 @@
 // Package standin saves the error of a step, and rebuilds it for a later pass, perhaps in another process.
 //
 // Go can't find a type or a variable by its name. So the copy is a stand-in with the same text and the same tree of
-// causes, which answers errors.Is and errors.As from the target that they bring. It can't satisfy == or a type switch.
+// causes, which answers errors.Is and errors.As from the target that they bring. It can't satisfy == or a type switch,
+// so a replay prefers the original where the process has it.
 package standin
 
 import (
@@ -49,7 +50,8 @@ type node struct {
 	// Known is the position in wellKnown, from 1. Is has those that the error's method Is accepts.
 	Known int   `json:"k,omitempty"`
 	Is    []int `json:"is,omitempty"`
-	// Fields has those of a struct, or under "" the value of another type. Partial means that some are missing.
+	// Fields has those of a struct, or under "" the value of another type. A name with dots is the path of a field
+	// further down. Partial means that some part of the error is missing.
 	Fields  map[string]json.RawMessage `json:"f,omitempty"`
 	Partial bool                       `json:"p,omitempty"`
 	// Timeout and Temporary are the results of these methods, if the error has them.
@@ -96,26 +98,15 @@ func Text(err error) (text string) {
 
 func cutText(err error) string { return names.Text(Text(err), maxTextLen) }
 
-// Causes returns the errors that err wraps or joins.
-func Causes(err error) (causes []error) {
-	defer func() { _ = recover() }() // the method of a nil pointer
-
-	switch e := err.(type) { //nolint:errorlint // this walks the tree
-	case interface{ Unwrap() error }:
-		causes = []error{e.Unwrap()}
-	case interface{ Unwrap() []error }:
-		causes = slices.Clone(e.Unwrap())
-	}
-	return slices.DeleteFunc(causes, func(cause error) bool { return cause == nil })
-}
-
 // describe returns the tree of err, with at most so many nodes.
 func describe(err error, left *int) *node {
 	*left--
 	n := describeOne(err)
-	for _, cause := range Causes(err) {
+	for _, cause := range failure.Causes(err) {
 		if *left > 0 {
 			n.Causes = append(n.Causes, describe(cause, left))
+		} else {
+			n.Partial = true
 		}
 	}
 	if n.Verdict != nil && n.Causes == nil {
@@ -141,6 +132,7 @@ func describeOne(err error) (n *node) {
 	defer func() { _ = recover() }() // a method of err may panic
 	_, n.Joined = err.(interface{ Unwrap() []error })
 	n.Fields, n.Partial = fieldsOf(err)
+	n.Partial = n.Partial || n.Text != Text(err)
 	if e, ok := err.(interface{ Is(error) bool }); ok {
 		for i, known := range wellKnown {
 			if e.Is(known) {

@@ -86,8 +86,8 @@ func TestRebuild_AnswersLikeTheOriginal(t *testing.T) {
 		"status":     fmt.Errorf("pay: %w", status.Error(codes.NotFound, "no such card")),
 		"verdict":    failure.Wrap(quota(3), failure.Error{Reason: "QUOTA", Retry: failure.Yes, After: time.Second}),
 	} {
-		once := Rebuild(Save(err)).Err
-		twice := Rebuild(Save(once)).Err
+		once := Rebuild(Save(err), nil).Err
+		twice := Rebuild(Save(once), nil).Err
 		if want := answers(err); answers(once) != want || answers(twice) != want {
 			t.Errorf("%s:\n got %s\nthen %s\nwant %s", name, answers(once), answers(twice), want)
 		}
@@ -96,7 +96,7 @@ func TestRebuild_AnswersLikeTheOriginal(t *testing.T) {
 
 func TestCopy_Recognized_NeedsAMatchOfAllFields(t *testing.T) {
 	for _, response := range []*http.Response{nil, {}} {
-		c := Rebuild(Save(&apiError{Code: 402, Response: response}))
+		c := Rebuild(Save(&apiError{Code: 402, Response: response}), nil)
 		if errors.Is(c.Err, errDeclined) || c.Recognized() {
 			t.Error("the copy is recognized without a match")
 		}
@@ -109,7 +109,7 @@ func TestCopy_Recognized_NeedsAMatchOfAllFields(t *testing.T) {
 func TestSave_OddErrors_AreCutToASmallSize(t *testing.T) {
 	for _, err := range []error{loop{}, (*apiError)(nil), &apiError{hint: strings.Repeat("\xff", 1<<20)}} {
 		saved := Save(err)
-		if got := Rebuild(saved).Err.Error(); len(saved) > maxLen || got == "" || got != cutText(err) {
+		if got := Rebuild(saved, nil).Err.Error(); len(saved) > maxLen || got == "" || got != cutText(err) {
 			t.Errorf("%T: %d bytes with the text %.40q", err, len(saved), got)
 		}
 	}

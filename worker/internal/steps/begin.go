@@ -20,7 +20,12 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 	if err := r.refused(ctx, c); err != nil {
 		return err
 	}
-	if c.kind != checkpoint && (!c.whole().known && r.diverges(ctx, c) || r.host.Dry) {
+	if c.kind != checkpoint && !c.whole().known && !r.IsRehearsal() {
+		r.checkNewCall(ctx, c)
+	}
+	r.guardDecision(c)
+	r.endReplay(c)
+	if r.stopped || r.host.Dry && c.kind != checkpoint {
 		r.order.Void(c.whole().id)
 		r.expectOutcome(c) // nothing must wait for the calls inside it
 		return r.block(ctx, c, &wait{})
@@ -66,12 +71,11 @@ const shortestPause = 5 * time.Millisecond
 // triesAgainLater reports whether a loop repeats a failed step after a pause. Those failures are stored only when
 // the loop ends: to replay its pauses could use up each later attempt.
 func (r *Run) triesAgainLater(c *call) bool {
-	if c.kind != step || c.first != nil || len(r.failures.all) == 0 {
+	if c.kind != step || c.first != nil || len(r.failures.all) == 0 || c.decides() {
 		return false
 	}
 	last := r.failures.all[len(r.failures.all)-1]
-	return last.call != nil && last.call.group == c.group && last.call.origin == c.origin &&
-		c.began.Sub(last.call.ended) >= shortestPause
+	return last.call != nil && last.call.group == c.group && c.began.Sub(last.call.ended) >= shortestPause
 }
 
 // commit blocks until the journal has what is Needed. Calls that come while a record is on its way share the next.
@@ -80,7 +84,7 @@ func (r *Run) commit(c *call, except journal.ID) error {
 		if err := r.closed(c); err != nil && !c.saving {
 			return err
 		}
-		if r.recorded != nil {
+		if r.recording != nil {
 			r.awaitRecord()
 		} else if err := r.record(c.name); err != nil {
 			return err
@@ -90,7 +94,7 @@ func (r *Run) commit(c *call, except journal.ID) error {
 }
 
 func (r *Run) awaitRecord() {
-	recorded := r.recorded
+	recorded := r.recording
 	r.mu.Unlock()
 	<-recorded
 	r.mu.Lock()
@@ -99,12 +103,13 @@ func (r *Run) awaitRecord() {
 // record sends the next record, and releases r.mu meanwhile. name is for an error.
 func (r *Run) record(name string) error {
 	record, mark := r.journal.Take()
+	save := &pb.Save{Journal: record, FailedSteps: r.takeFailed()}
 	recorded := make(chan struct{})
-	r.recorded = recorded
+	r.recording = recorded
 	r.mu.Unlock()
-	answer, err := r.sendRecord(name, record)
+	answer, err := r.sendRecord(name, save)
 	r.mu.Lock()
-	r.recorded = nil
+	r.recording = nil
 	close(recorded)
 	switch {
 	case answer.GetError().GetReason() == string(reason.JournalFull):
@@ -119,9 +124,9 @@ func (r *Run) record(name string) error {
 	return nil
 }
 
-func (r *Run) sendRecord(name string, record []byte) (*pb.Saved, error) {
-	if len(record)+journal.RecordOverhead > journal.MaxBytes { // it may not even fit into a frame
+func (r *Run) sendRecord(name string, s *pb.Save) (*pb.Saved, error) {
+	if len(s.GetJournal())+journal.RecordOverhead > journal.MaxBytes { // it may not even fit into a frame
 		return &pb.Saved{Error: &pb.Error{Reason: string(reason.JournalFull)}}, nil
 	}
-	return r.send(r.host.Attempt, name, &pb.Save{Journal: record})
+	return r.send(r.host.Attempt, name, s)
 }

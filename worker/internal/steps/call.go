@@ -68,7 +68,9 @@ type call struct {
 }
 
 // letters are a part of each journal.ID, and so are stored.
-var letters = map[kind]byte{step: 's', sleep: 'z', child: 'c', waitFor: 'w', checkpoint: 'k', receive: 'r'}
+var letters = map[kind]byte{
+	step: journal.StepKind, sleep: 'z', child: 'c', waitFor: 'w', checkpoint: 'k', receive: 'r',
+}
 
 type callKey struct{}
 
@@ -82,6 +84,9 @@ func newCall(ctx context.Context, k kind, name string) *call {
 
 // whole returns the call that the handler has made.
 func (c *call) whole() *call { return cmp.Or(c.first, c) }
+
+// decides reports whether the call is a step whose failure is a decision.
+func (c *call) decides() bool { return c.try != nil && c.try.options.Decision }
 
 // continues reports whether the handler does not get this outcome of the call, because a try of its step follows.
 func (c *call) continues(failed bool) bool {
@@ -115,7 +120,7 @@ func (c *call) depth() (n int) {
 
 // do makes a call. done reports under the mutex whether the task has its outcome; otherwise work gets it.
 func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() error) (err error) {
-	c.origin = r.origins.ofCaller()
+	c.origin = originOfCaller()
 	replayed, saved, err := r.enter(ctx, c, done)
 	if err != nil {
 		return err
@@ -131,7 +136,7 @@ func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() err
 		earlier = r.replay(ctx, c, replayed)
 	}
 	if earlier != nil {
-		err = earlier.copy.Err
+		err = earlier.err
 		if c.try != nil {
 			c.try.next = replayed.Next
 		}
@@ -140,8 +145,11 @@ func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() err
 	}
 	finished = true
 	r.receive(ctx, c, outcome{err: err, replay: earlier})
+	if r.IsRehearsal() && r.host.Attempt.Err() != nil {
+		return context.Cause(r.host.Attempt)
+	}
 	if earlier != nil && replayed.Panicked {
-		panic(earlier.panicValue())
+		earlier.panicAgain(c)
 	}
 	return err
 }
@@ -186,8 +194,8 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 		return nil, false, nil
 	}
 	failure := r.journal.Failure(c.id)
-	if failure != nil && failure.Mode == journal.RunAgain {
-		failure = nil
+	if saved || failure != nil {
+		r.noteReplayed(c)
 	}
 	if saved && failure == nil && !c.continues(false) {
 		r.expectOutcome(c)
@@ -197,9 +205,17 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 
 // announce notes that the handler has made a call.
 func (r *Run) announce(ctx context.Context, c *call) {
-	r.follow(c, ctx.Err() == nil)
-	if r.trail.add(c) {
-		r.signalChange()
+	if len(r.failures.all) > 0 {
+		if ctx.Err() == nil && c.kind != waitFor {
+			r.handle(c)
+		}
+		if c.kind != checkpoint {
+			r.follow(c)
+			r.trail = append(r.trail, c)
+		}
+	}
+	if r.sight != nil {
+		r.sight(c)
 	}
 	if c.id != 0 {
 		c.known = r.order.Call(c.id, c.inside, c.origin.own())
@@ -222,7 +238,7 @@ func (r *Run) identify(c *call) {
 		outer = c.outer.id
 	}
 	group := outer.Inner(letters[c.kind], c.name)
-	if c.kind == checkpoint && (r.resumed || r.tries[group] == orderedCheckpoints) {
+	if c.kind == checkpoint && (r.checkpoints.resumed || r.tries[group] == orderedCheckpoints) {
 		return
 	}
 	c.repeats = r.tries[group]
@@ -317,8 +333,14 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 		r.passTries(c)
 		r.order.Receive(c.whole().id, c.inside, c.origin.own())
 	}
-	if o.err != nil && counts() {
+	if !counts() {
+		return
+	}
+	if o.err != nil && !r.stopped {
 		r.fail(ctx, c, o, savedError)
+	}
+	for _, inner := range c.failures {
+		inner.enclosed = true
 	}
 }
 

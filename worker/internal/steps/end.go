@@ -5,10 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/failure"
-	"reparto/worker/internal/journal"
 	"reparto/worker/internal/names"
 )
 
@@ -22,27 +21,41 @@ type Ending struct {
 	Err error
 	// Step is for the attempt's failure, if it has one: the name of the call whose error has escaped, or "".
 	Step string
-	// Journal and Replaces are for the TaskResult.
+	// The other fields are for the TaskResult.
 	Journal  []byte
 	Replaces bool
+	Failed   []*pb.StepFailure
+	Repeated []string
+}
+
+// Exit is how a handler has ended.
+type Exit struct {
+	// Err is its error, or with Panicked, a result of PanicError.
+	Err      error
+	Panicked bool
+	// Handler calls it once more, for a rehearsal. nil: there are none.
+	Handler func(context.Context) error
 }
 
 // GivesBack reports whether the task is returned to the balancer without a failure.
 func (e *Ending) GivesBack() bool { return e.Again || len(e.Waits) > 0 }
 
-// End is called once, when the handler has returned err or has panicked with it. It may block for the calls of other
-// goroutines: without a limit if the handler is unwound, and for at most grace after the failure of a call.
-func (r *Run) End(err error) Ending {
-	if r.outdated != nil {
-		return Ending{Again: true, Journal: r.outdated.CutJournal(), Replaces: true}
+// End is called once, when the handler has ended. It may block for the calls of other goroutines: without a limit if
+// the handler is unwound, and for at most grace after the failure of a call.
+func (r *Run) End(exit Exit) Ending {
+	if r.revision != nil {
+		return *r.revision
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.running.timer != nil {
-		r.running.timer.Stop()
+	r.handler = exit.Handler
+	end := r.end(exit)
+	for _, timer := range []*time.Timer{r.running.timer, r.checkpoints.timer} {
+		if timer != nil {
+			timer.Stop()
+		}
 	}
-	end := r.end(err)
-	if err = cmp.Or(end.Err, err); err != nil && !end.GivesBack() {
+	if err := cmp.Or(end.Err, exit.Err); err != nil && !end.GivesBack() {
 		end.Step = names.Text(r.culprit(err), maxNameLen)
 	}
 	return end
@@ -51,7 +64,7 @@ func (r *Run) End(err error) Ending {
 // culprit returns the name of the call whose error this is, or "".
 func (r *Run) culprit(err error) string {
 	refusal, refused := errors.AsType[*Error](err)
-	for _, f := range r.failures.named(err, r.failures.all) {
+	for _, f := range slices.Backward(namedBy(err, r.failures.all).possible()) {
 		switch {
 		case f.echo:
 		case refused && f.call != nil && f.call.kind != step: // of several children, it names one
@@ -66,44 +79,46 @@ func (r *Run) culprit(err error) string {
 	return r.cutOff
 }
 
-func (r *Run) end(err error) Ending {
-	wasUnwound := r.phase == unwound
+func (r *Run) end(exit Exit) (end Ending) {
+	err, wasUnwound := exit.Err, r.phase == unwound
 	r.enterPhase(returned)
-	escaped := r.failures.named(err, r.failures.all)
-	r.awaitCalls(err, wasUnwound, len(escaped) > 0)
-	if r.interrupted != nil {
-		if err == nil || errors.Is(err, ErrSuspended) {
-			return Ending{Err: r.interrupted}
-		}
-		return Ending{}
-	}
+	escaped := namedBy(err, r.failures.all)
+	r.awaitCalls(err, wasUnwound, len(escaped.possible()) > 0)
+	suspends := wasUnwound && !r.beatsSuspension(escaped.possible())
 	if r.host.Attempt.Err() == nil {
-		r.judgeRehearsal()
+		if !suspends && !r.stopped {
+			r.checkEnd(err, exit.Panicked, r.failures.all)
+		}
+		r.flush()
 	}
-	var end Ending
 	switch {
+	case r.interrupted != nil && (err == nil || errors.Is(err, ErrSuspended)):
+		return Ending{Err: r.interrupted}
+	case r.interrupted != nil:
+		return end
 	case r.verdict != nil:
 		end.Err = r.verdict
-		r.forget(r.verdict, r.failures.all)
-	case r.failures.diverged:
-		end = r.misunderstood()
-	case wasUnwound && !r.beatsSuspension(escaped):
+	case r.stopped:
+		end.Again = true
+	case suspends:
 		end = r.suspension()
+		r.tryCopies()
 	case r.host.Attempt.Err() != nil:
 		return end
-	case r.endsEarly(err, r.failures.all):
-		end = r.misunderstood()
 	case err == nil:
-		return end
+		return Ending{Failed: r.takeFailed()}
 	default:
-		end.Again = allEclipsed(escaped, err)
-		r.forget(err, r.failures.all)
+		end.Again = r.prepareRetry(err, r.tellAlikeApart(escaped))
 	}
 	if r.host.Journals {
 		end.Journal, end.Replaces = r.journal.Last(end.GivesBack())
+		end.Failed, end.Repeated = r.takeFailed(), r.takeRepeated()
 	}
 	return end
 }
+
+// stop lets no further call begin, and fails the attempt whatever the handler returns.
+func (r *Run) stop(verdict error) { r.stopped, r.verdict = true, verdict }
 
 // awaitCalls lets the open calls finish if another pass may follow.
 func (r *Run) awaitCalls(err error, wasUnwound, escaped bool) {
@@ -140,102 +155,7 @@ func (r *Run) suspension() (end Ending) {
 	}
 	// The waits may depend on what a goroutine that was cut off does next, and a replay reaches that sooner.
 	if len(end.Waits) == 0 || r.waits.turnedAway && r.advanced && r.journal.Parallel() {
-		r.postpone(nil)
-		return Ending{Again: true}
-	}
-	if r.postpone(end.Waits) {
 		return Ending{Again: true}
 	}
 	return end
-}
-
-// allEclipsed reports whether the handler only reports failures that its last attempt would have reported next.
-// Their steps then get the try that the retry was for.
-func allEclipsed(escaped []*received, err error) bool {
-	retries := failure.Combine(err).Retry == failure.Yes
-	return len(escaped) > 0 && !slices.ContainsFunc(escaped, func(f *received) bool {
-		return f.replay == nil || !(f.entry.Eclipsed == journal.ByFailure || f.entry.Eclipsed == journal.ByRetry && retries)
-	})
-}
-
-// forget drops failures from the journal, so that a retry repeats their calls. The handler or the function of a step
-// has received these failures, and has ended with err.
-func (r *Run) forget(err error, among []*received) {
-	escaped := r.failures.named(err, among)
-	_, refused := errors.AsType[*Error](err)
-	all := len(escaped) == 0 && !refused && failure.Chosen(err)
-	eclipse := journal.ByFailure
-	if failure.Combine(err).Retry == failure.Yes {
-		eclipse = journal.ByRetry
-	}
-	cause := newCause(escaped)
-	forgotten := false // an earlier failure
-	for _, f := range among {
-		switch {
-		case f.entry == nil || r.journal.Failure(f.call.id) != f.entry:
-		case f.entry.Decision && f.entry.Acted:
-		case all || r.goesWith(f, cause) || f.echo && forgotten:
-			r.forgetCall(f.call)
-			forgotten = true
-		case cause.independentOf(f):
-			f.entry.Eclipsed = eclipse
-			f.entry.Then = 0 // the retry may lead to another call
-			r.journal.Changed(f.call.id)
-		}
-	}
-}
-
-// cause describes the failures with which a function has ended.
-type cause struct {
-	failures map[*received]bool
-	groups   map[journal.ID]bool
-	// places has their places, each with the innermost texts of its failures.
-	places map[uint64]map[string]bool
-	// eclipsed means that one of them is from before a retry.
-	eclipsed bool
-	// firstMade is the Run.clock of their first call; 0 if there is none.
-	firstMade int
-}
-
-func newCause(escaped []*received) cause {
-	c := cause{failures: map[*received]bool{}, groups: map[journal.ID]bool{}, places: map[uint64]map[string]bool{}}
-	for _, f := range escaped {
-		if f.call == nil {
-			continue
-		}
-		c.failures[f], c.groups[f.call.group] = true, true
-		place := f.call.origin.place
-		if c.places[place] == nil {
-			c.places[place] = map[string]bool{}
-		}
-		c.places[place][f.root] = true
-		c.eclipsed = c.eclipsed || f.replay != nil && f.entry.Eclipsed != journal.NotEclipsed
-		if made := f.call.whole().made; c.firstMade == 0 || made < c.firstMade {
-			c.firstMade = made
-		}
-	}
-	return c
-}
-
-// independentOf reports whether the cause is no reaction to f: its call was made before, or by the same loop.
-func (c cause) independentOf(f *received) bool {
-	return c.firstMade != 0 && (c.firstMade < f.at || c.places[f.call.origin.place] != nil)
-}
-
-// goesWith reports whether a failure is forgotten together with a cause.
-func (r *Run) goesWith(f *received, c cause) bool {
-	fs, place := &r.failures, f.call.origin.place
-	if c.failures[f] || !f.entry.Acted && (fs.calledAt < f.at || c.groups[f.call.group]) {
-		return true
-	}
-	roots, sameLoop := c.places[place]
-	if !sameLoop {
-		return false
-	}
-	// A loop that collects failures has only gone on. The stack of another goroutine does not show which loop it is in.
-	onlyWentOn := fs.placeAt < f.at || fs.place == place && fs.elsewhereAt < f.at
-	if c.eclipsed && f.entry.Eclipsed != journal.NotEclipsed {
-		return onlyWentOn || roots[f.root]
-	}
-	return onlyWentOn && roots[f.root] && f.call.origin.own()
 }

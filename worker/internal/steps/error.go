@@ -11,7 +11,6 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
 	"reparto/worker/internal/failure"
-	"reparto/worker/internal/standin"
 )
 
 // Error is worker.StepError.
@@ -37,7 +36,7 @@ func OnlySuspends(err error) bool {
 	if !errors.Is(err, ErrSuspended) {
 		return false
 	}
-	return !slices.ContainsFunc(standin.Causes(err), func(cause error) bool { return !OnlySuspends(cause) })
+	return !slices.ContainsFunc(failure.Causes(err), func(cause error) bool { return !OnlySuspends(cause) })
 }
 
 // Misuse returns an error that fails the task without a retry.

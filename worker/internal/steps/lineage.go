@@ -47,3 +47,11 @@ func (known lineages) around(outer *call) *call {
 	}
 	return starter
 }
+
+// stepAround returns the innermost step around the calling goroutine, which has this context, or nil.
+func (r *Run) stepAround(ctx context.Context) *call {
+	outer, _ := ctx.Value(callKey{}).(*call)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lineages.around(outer)
+}

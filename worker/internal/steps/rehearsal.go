@@ -1,98 +1,242 @@
 package steps
 
+// The SDK can't see == or a type switch, and the copy of an error satisfies neither. This file has all that keeps such
+// handlers working in a process that lacks the original.
+//
+// After a wait, nothing tells a handler that a copy has misled from one that a deploy has changed. So the process that
+// has the original finds out before: it calls the handler once more, in a rehearsal that begins nothing. If a call is
+// missing with the copy and not with the original, that proves that the handler needs the original. A process that
+// lacks it then calls the step again.
+
 import (
+	"context"
+	"maps"
 	"slices"
+	"time"
 
-	"google.golang.org/protobuf/proto"
-
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
 
-// After a wait, nothing tells a handler that does not understand the copy of an error from one that a deploy has
-// changed. So a handler that has acted on a failure gets the copy before it is suspended, in a pass of its own: a
-// rehearsal. If it makes the same calls with the copy (trail.go), later passes trust that. If not, the task is
-// suspended as it would have been.
+// CopyAdvice is the remedy for a handler that a copy misleads.
+const CopyAdvice = "test errors with errors.Is or errors.As, or list sentinels in Options.Errors"
 
-// maxPostponedLen limits journal.Failure.Postponed. Without it, a failed rehearsal repeats the step at once.
-const maxPostponedLen = 4 << 10
-
-// postpone reports whether a rehearsal comes before these waits, and then keeps them and the calls for it.
-func (r *Run) postpone(waits []*pb.Suspend) bool {
-	if !r.advanced { // the journal may be full, so that a failure is new in each pass
-		return false
-	}
-	first := slices.IndexFunc(r.failures.all, r.needsRehearsal)
-	if first < 0 {
-		return false
-	}
-	f := r.failures.all[first]
-	r.keepForRehearsal(f, r.callsAfter(f), waits)
-	return true
+// rehearsal is what the handler has done in one.
+type rehearsal struct {
+	// given has the errors that it has got, and escaped the keys of those with which it has ended.
+	given   map[journal.ID]*replay
+	escaped map[any]int
+	// missing has the calls that have followed the first failure in the real pass, and that it has not made.
+	missing map[sighting]bool
 }
 
-func (r *Run) keepForRehearsal(f *received, calls []journal.Call, waits []*pb.Suspend) {
-	f.entry.Trail = calls
-	encoded, err := proto.Marshal(&pb.TaskResult{Suspend: waits})
-	if err == nil && len(encoded) <= maxPostponedLen {
-		f.entry.Postponed = encoded
-	}
-	r.journal.Changed(f.call.id)
+type sighting struct {
+	call    journal.ID
+	content uint64
 }
 
-// needsRehearsal reports whether the handler has acted on a new failure, of which later passes get a mere copy.
-func (r *Run) needsRehearsal(f *received) bool {
-	if f.entry == nil || f.replay != nil || f.echo || f.resumed || r.journal.Failure(f.call.id) != f.entry {
-		return false
+// rehearse calls the handler with what the task has now. Its failures are those of this pass, with copies in place of
+// some. Unless toEnd is set, it is unwound at the last expected call. rehearse releases r.mu meanwhile. It returns nil
+// if the attempt has no time for that.
+func (r *Run) rehearse(copied []*received, toEnd bool) *rehearsal {
+	deadline, limited := r.host.Attempt.Deadline()
+	if r.handler == nil || limited && time.Until(deadline) < time.Since(r.began) {
+		return nil
 	}
-	if !f.entry.Acted || f.entry.Mode != journal.Replay || r.insideEnded(f.call) {
-		return false
+	ctx, unwind := context.WithCancelCause(r.host.Attempt)
+	defer unwind(nil)
+	missing := map[sighting]bool{}
+	for _, c := range r.trail {
+		if !r.insideEnded(c) {
+			missing[sighting{c.id, c.content}] = true
+		}
 	}
-	return !standin.Rebuild(f.entry.Error).Recognized()
+	dry := r.dryCopy(ctx, copied)
+	dry.sight = func(c *call) {
+		delete(missing, sighting{c.id, c.content})
+		if len(missing) == 0 && !toEnd {
+			unwind(ErrSuspended)
+		}
+	}
+	r.mu.Unlock()
+	defer r.mu.Lock()
+	err := Recovering(func() error { return r.handler(dry.In(ctx)) })
+	dry.mu.Lock()
+	defer dry.mu.Unlock()
+	dry.enterPhase(returned)
+	if r.host.Attempt.Err() != nil {
+		return nil
+	}
+	return &rehearsal{dry.given, wrapped(err, dry.failures.all), missing}
 }
+
+func (r *Run) dryCopy(ctx context.Context, copied []*received) *Run {
+	dry := NewRun(Host{
+		Attempt: ctx, Hurries: true, Dry: true, Features: r.host.Features, Warn: func(Warning) {},
+		Save: func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
+	}, State{Records: [][]byte{r.journal.Whole()}})
+	dry.saved, dry.signals = r.checkpoints.rewound(r.saved), maps.Clone(r.signals)
+	maps.Copy(dry.contents.digests, r.contents.digests)
+	dry.given = map[journal.ID]*replay{}
+	for _, f := range r.failures.all {
+		if f.replay != nil {
+			dry.given[f.call.id] = &replay{err: f.err, copy: f.replay.copy}
+		} else if f.call != nil {
+			dry.given[f.call.id] = &replay{err: f.err}
+		}
+	}
+	for _, f := range copied {
+		dry.given[f.call.id] = copyOf(standin.Distinct(f.entry.Error, r.host.Originals))
+	}
+	return dry
+}
+
+// IsRehearsal reports whether a run is one, so that its output must be dropped. It accepts nil.
+func (r *Run) IsRehearsal() bool { return r != nil && r.given != nil }
 
 // insideEnded reports whether a step around the call is saved or has failed, so that a replay does not make the call.
 func (r *Run) insideEnded(c *call) bool {
 	for parent := c.parent; parent != nil; parent = parent.parent {
-		if _, saved := r.saved[parent.name]; saved {
-			return true
-		}
-		if f := r.journal.Failure(parent.id); f != nil && f.Mode != journal.RunAgain {
+		if _, saved := r.saved[parent.name]; saved || r.journal.Failure(parent.id) != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// takePostponed moves the waits and the trail of a failure to this pass, the only one for which they hold.
-func (r *Run) takePostponed(f *received) {
-	if f.entry.Postponed == nil && f.entry.Trail == nil {
+// tryCopies finds out which of the failures that later passes get need their originals.
+func (r *Run) tryCopies() {
+	untried := slices.DeleteFunc(slices.Clone(r.failures.all), func(f *received) bool {
+		hasOriginal := f.replay == nil || f.replay.copy == nil
+		return !r.recorded(f) || !hasOriginal || f.echo || f.enclosed || f.entry.Then == 0 || f.entry.Rehearsed ||
+			f.entry.Mode != journal.Replay || standin.Rebuild(f.entry.Error, r.host.Originals).Recognized()
+	})
+	if len(untried) == 0 || r.journal.Full() {
 		return
 	}
-	r.trail.expect(f, f.entry.Trail)
-	var kept pb.TaskResult
-	if proto.Unmarshal(f.entry.Postponed, &kept) == nil {
-		r.failures.postponed = kept.GetSuspend()
+	all := r.rehearse(untried, false)
+	if all == nil {
+		return
 	}
-	r.journal.DropRehearsal(f.call.id)
+	// Failures with one saved error are tried together, so that a loop needs one rehearsal.
+	suspects := map[string][]*received{}
+	for _, f := range untried {
+		if len(all.missing) == 0 || all.given[f.call.id].copy.Recognized() {
+			r.trust(f)
+		} else {
+			suspects[string(f.entry.Error)] = append(suspects[string(f.entry.Error)], f)
+		}
+	}
+	if len(suspects) > 0 {
+		r.blame(suspects, all)
+	}
 }
 
-// setRehearsed notes that the copy of a failure has led to the same call as the original.
-func (r *Run) setRehearsed(f *received) {
-	if f.entry.Rehearsed {
+// blame finds the suspects that have made a rehearsal miss calls. It may be none: a payload may have the time in it.
+func (r *Run) blame(suspects map[string][]*received, all *rehearsal) {
+	control := r.rehearse(nil, false)
+	if control == nil {
 		return
 	}
-	f.entry.Rehearsed = true
-	if f.entry.Acted { // otherwise it is stored together with that
+	for _, same := range suspects {
+		alone := all
+		if len(suspects) > 1 && len(all.missing) > len(control.missing) {
+			alone = r.rehearse(same, false)
+		}
+		if alone == nil {
+			return
+		}
+		for _, f := range same {
+			if len(alone.missing) > len(control.missing) {
+				r.needOriginal(f)
+			} else {
+				r.trust(f)
+			}
+		}
+	}
+}
+
+// tellAlikeApart finds out which of several steps that have failed with one sentinel the handler's error names. In a
+// rehearsal, each has a copy of its own.
+func (r *Run) tellAlikeApart(n naming) naming {
+	copied := slices.DeleteFunc(slices.Clone(n.alike), func(f *received) bool { return !r.recorded(f) })
+	if len(copied) < 2 || copied[0].key != copied[1].key {
+		return n
+	}
+	seen := r.rehearse(copied, true)
+	if seen == nil || len(seen.missing) > 0 {
+		return n
+	}
+	told := naming{among: n.among, named: n.named}
+	for _, f := range copied {
+		if seen.escaped[keyOf(seen.given[f.call.id].err)] > 0 {
+			told.named = append(told.named, f)
+		}
+	}
+	if len(told.named) == len(n.named) {
+		return n
+	}
+	return told
+}
+
+// trust notes that the copy of a failure will do. If the handler's calls change later, its code has changed.
+func (r *Run) trust(f *received) {
+	if !f.entry.Rehearsed {
+		f.entry.Rehearsed = true
 		r.journal.Changed(f.call.id)
 	}
 }
 
-// misunderstood ends a pass in which the handler has not understood a copy.
-func (r *Run) misunderstood() Ending {
-	if len(r.failures.postponed) == 0 || r.advanced {
-		return Ending{Again: true}
+func (r *Run) needOriginal(f *received) {
+	f.entry.Mode = journal.RunAgain
+	r.journal.Revised(f.call.id)
+	r.host.Warn(Warning{Name: f.name, Message: "the handler treats the copy of a step's error differently from the " +
+		"original, so another process must call the step again: " + CopyAdvice})
+}
+
+// remedyForCopy is remedy for a copy that had no rehearsal, as when its worker was killed.
+func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
+	switch c := f.replay.copy; {
+	case c == nil || c.Recognized() || f.entry.Rehearsed || r.host.Dry:
+		return nil
+	case t.passesOn && f.entry.Panicked: // the panic has ended that worker, so the handler has not handled it
+		return r.drop
+	case t.passesOn:
+		return r.needOriginal
+	case c.Bare() && !c.GaveAPart() && !r.checkpoints.resumed:
+		return r.askOperator
 	}
-	return Ending{Waits: r.failures.postponed}
+	return nil
+}
+
+// askOperator fails the task, since both to go on and to call the step could take a second branch.
+func (r *Run) askOperator(f *received) {
+	f.entry.Rehearsed = true
+	r.journal.Revised(f.call.id)
+	r.verdict = Misuse(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of this "+
+		"step's error: if a deploy has changed that, retry the task; otherwise first "+CopyAdvice)
+}
+
+// guardDecision stops the pass if a decision would be repeated for the sake of its original.
+func (r *Run) guardDecision(c *call) {
+	if earlier := r.journal.Failure(c.id); earlier != nil && earlier.Mode == journal.RunAgain && c.decides() {
+		r.stop(Misuse(c.name, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
+			"a decision is not repeated: list the error in Options.Errors, and retry the task"))
+	}
+}
+
+// checkOutcome fails the attempt if a step has succeeded after the handler had acted on its failure.
+func (r *Run) checkOutcome(c *call) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	earlier := r.journal.Failure(c.id)
+	r.journal.Forget(c.id)
+	if earlier == nil || earlier.Mode != journal.RunAgain || !earlier.Acted {
+		return nil
+	}
+	r.stop(Misuse(c.name, reason.StepOutcomeChanged, "the handler had acted on this step's error, but did not "+
+		"recognize its copy, so the step ran again and has succeeded: check what both branches have done, and "+CopyAdvice))
+	return r.verdict
 }

@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
 
 // replay is the failure of an earlier pass, as this one gets it.
 type replay struct {
+	err error
+	// copy is nil if err is the original.
 	copy   *standin.Copy
 	cancel journal.Cancel
+	age    journal.Age
 	// early means that the call's context had timed out then, and has not yet now.
 	early bool
 }
@@ -27,28 +30,80 @@ func (p panicText) Error() string { return fmt.Sprint(p.value) }
 // PanicError returns the error that stands for the value of a panic.
 func PanicError(value any) error {
 	if err, ok := value.(error); ok {
-		return err
+		return failure.Finite(err)
 	}
 	return panicText{value}
 }
 
-func (p *replay) panicValue() any {
-	if _, isText := errors.AsType[panicText](p.copy.Err); isText {
-		return p.copy.Err.Error()
-	}
-	return p.copy.Err
+// Recovering calls a handler like Handle, and returns its error or its panic.
+func Recovering(handler func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %w", PanicError(value))
+		}
+	}()
+	Handle(func() { err = handler() })
+	return err
 }
 
-// replay returns the recorded failure of a call. If a cancellation had ended the call, it first waits for that, and
-// returns nil if none comes: the call must then do its work.
+// panicAgain repeats the panic of a step where that is safe: the worker recovers one in the handler's goroutine, and a
+// process that has the original has survived it. Otherwise the step returns it as an error.
+func (p *replay) panicAgain(c *call) {
+	if !c.origin.own() && p.copy != nil {
+		return
+	}
+	text, isText := errors.AsType[panicText](p.err)
+	switch {
+	case !isText:
+		panic(p.err)
+	case p.copy == nil:
+		panic(text.value)
+	}
+	panic(p.err.Error())
+}
+
+func copyOf(c *standin.Copy) *replay { return &replay{err: c.Err, copy: c} }
+
+func (r *Run) place(c *call) standin.Place {
+	return standin.Place{Function: r.host.Function, Task: r.host.TaskID + string(r.host.KeySeed), Step: c.name}
+}
+
+// recall returns the error of a recorded failure, the original if this process has it. It returns nil if the step
+// must run again, since a copy won't do.
+func (r *Run) recall(c *call, f *journal.Failure) *replay {
+	if given := r.given[c.id]; given != nil {
+		return new(*given)
+	}
+	place := r.place(c)
+	original := r.host.Originals.Find(place, f.Error)
+	if original == nil && f.Mode == journal.RunAgain && !f.Panicked {
+		place.Step = ""
+		original = r.host.Originals.Find(place, f.Error)
+	}
+	if original != nil {
+		return &replay{err: original}
+	}
+	rebuilt := standin.Rebuild(f.Error, r.host.Originals)
+	if f.Mode == journal.RunAgain && !rebuilt.Recognized() {
+		return nil
+	}
+	return copyOf(rebuilt)
+}
+
+// replay returns the recorded failure of a call, or nil if the call must do its work. If a cancellation had ended the
+// call, it first waits for that, and returns nil if none comes.
 func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 	r.mu.Lock()
 	entry := *f
-	if entry.Next == nil {
+	p := r.recall(c, f)
+	if p != nil && entry.Next == nil {
 		r.expectOutcome(c)
 	}
 	r.mu.Unlock()
-	p := &replay{copy: standin.Rebuild(entry.Error), cancel: entry.Cancel}
+	if p == nil {
+		return nil
+	}
+	p.cancel, p.age = entry.Cancel, entry.Age
 	if entry.Cancel == journal.NotCancelled {
 		return p
 	}
@@ -70,113 +125,8 @@ func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 		r.order.Void(c.whole().id)
 		return nil
 	}
-	if cause := context.Cause(ctx); cause != nil && standin.Text(cause) == p.copy.Err.Error() {
-		p.copy.Err = cause
+	if cause := context.Cause(ctx); cause != nil && standin.Text(cause) == standin.Text(p.err) {
+		p.err, p.copy = cause, nil
 	}
 	return p
-}
-
-// A copy of an error can't be exact, and a handler may treat it differently from the original. So a failure stays in
-// doubt until the handler makes the call that came next in the earlier pass.
-
-// doubt puts a replayed failure in doubt, unless this pass or an earlier one has shown that its copy will do.
-func (r *Run) doubt(f *received) {
-	then := f.entry.Then
-	switch {
-	case r.order.MadeAgain(then):
-		r.setRehearsed(f)
-	case !f.entry.Rehearsed || !f.entry.Acted || f.resumed:
-		r.failures.doubts[then] = append(r.failures.doubts[then], f)
-	}
-}
-
-// inDoubt returns those of some failures that are still in doubt.
-func (r *Run) inDoubt(among []*received) (doubts []*received) {
-	if len(r.failures.doubts) == 0 {
-		return nil
-	}
-	for _, f := range among {
-		if f.replay != nil && !f.echo && r.failures.doubts[f.entry.Then] != nil {
-			doubts = append(doubts, f)
-		}
-	}
-	return doubts
-}
-
-// trusted reports whether the handler's next call has changed for a reason other than the copy: it has read a
-// checkpoint since, or has understood the copy, so that there must have been a deploy. A handler that only sleeps after
-// a failure, or has read a checkpoint before, may be polling under new names instead.
-func (r *Run) trusted(f *received) bool {
-	if f.resumed {
-		return false
-	}
-	return r.resumed || f.replay.copy.Recognized() && !f.replay.early && f.entry.Acted
-}
-
-// diverges reports whether a new call must not begin, because a failure is in doubt. Beside other goroutines, it
-// first gives those time to make their next calls.
-func (r *Run) diverges(ctx context.Context, c *call) bool {
-	fs := &r.failures
-	if len(fs.doubts) == 0 && len(r.misleading()) == 0 {
-		return fs.diverged
-	}
-	suspects := func() []*received { return slices.DeleteFunc(r.inDoubt(fs.all), r.trusted) }
-	leavesTrail := func() bool { return !r.trail.expects(c) && len(r.trail.missing) > 0 && len(r.misleading()) > 0 }
-	if r.journal.Parallel() || !c.origin.own() { // the calls of a group's goroutines may not have overlapped yet
-		patience, cancel := context.WithTimeout(ctx, grace)
-		defer cancel()
-		for r.phase == live && (len(suspects()) > 0 || leavesTrail()) && r.awaitChange(patience) {
-		}
-	}
-	if r.phase != live || ctx.Err() != nil {
-		return false
-	}
-	r.distrust(suspects())
-	if !r.trail.expects(c) {
-		r.judgeRehearsal()
-	}
-	if !r.journal.Parallel() {
-		for _, f := range r.inDoubt(fs.all) {
-			delete(fs.doubts, f.entry.Then)
-			f.entry.Then = c.id
-			r.journal.Changed(f.call.id)
-		}
-	}
-	return fs.diverged
-}
-
-// endsEarly reports whether a function that has returned err has not understood one of the failures that it got.
-func (r *Run) endsEarly(err error, among []*received) bool {
-	doubts := r.inDoubt(among)
-	if len(doubts) == 0 {
-		return false
-	}
-	escaped := r.failures.named(err, among)
-	doubts = slices.DeleteFunc(doubts, func(f *received) bool {
-		return !slices.Contains(escaped, f) && (r.trusted(f) || r.journal.Parallel())
-	})
-	r.distrust(doubts)
-	return len(doubts) > 0
-}
-
-// distrust makes later passes replay these failures more exactly, and ends this one.
-func (r *Run) distrust(doubts []*received) {
-	for _, f := range doubts {
-		r.failures.diverged = true
-		delete(r.failures.doubts, f.entry.Then)
-		switch {
-		case f.replay.early:
-			f.entry.Mode = journal.AwaitTimeout
-		case f.resumed:
-			f.entry.Mode, f.entry.Acted = journal.RunAgain, false
-			r.host.Warn(Warning{Name: f.call.name, Message: "the call after a failed step has changed with a checkpoint, so " +
-				"the step runs again: if it must not, read the checkpoint after it"})
-		default:
-			f.entry.Mode = journal.RunAgain
-			r.host.Warn(Warning{Name: f.call.name, Message: "after the saved error of a step, the handler did not do what " +
-				"it did after the original, so the step runs again: test errors with errors.Is or errors.As, and not with " +
-				"== or a type switch"})
-		}
-		r.journal.Changed(f.call.id)
-	}
 }

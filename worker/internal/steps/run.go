@@ -3,7 +3,8 @@
 //
 // A call enters, replays its outcome or does its work, and receives the outcome in its turn (call.go). Before the
 // work begins something, the journal has all that has led to it (begin.go). A wait that is not over blocks until
-// nothing else runs, and then unwinds the handler (waits.go). End decides what the next pass forgets (end.go).
+// nothing else runs, and then unwinds the handler (waits.go). End decides how the pass ends (end.go), and what a
+// retry repeats (retry.go).
 package steps
 
 import (
@@ -12,11 +13,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/standin"
 )
 
 // The contract's limits.
@@ -48,8 +51,13 @@ type Host struct {
 	Features feature.Set
 	// Running, if not nil, gets each change of the step that the handler is in. It must not block.
 	Running func(*pb.RunningStep)
+	// Function, TaskID and KeySeed are as in the assignment.
+	Function, TaskID string
+	KeySeed          []byte
+	// Originals are those of the process, or nil.
+	Originals *standin.Originals
 
-	// The other fields are for a fake.
+	// The other fields are for a fake or a rehearsal.
 
 	// Hurries means that a wait lingers for long only if the run is Parallel, and that a short pause takes no time.
 	Hurries bool
@@ -65,6 +73,8 @@ type Warning struct {
 	Message, Name, Detail string
 	// Always means that it is about this task alone, so that an earlier one does not replace it.
 	Always bool
+	// Unproven means that a correct handler can get it too, so that it must fail no test.
+	Unproven bool
 }
 
 // Observed is a call, when it is made, and again when it begins something.
@@ -107,10 +117,13 @@ const (
 
 // Run is one pass: one call of a handler. Its methods may be called concurrently.
 type Run struct {
-	host    Host
-	origins origins
-	// outdated is set by Outdated, and no other field is then.
-	outdated *State
+	host  Host
+	began time.Time
+	// revision is set by Revise, and no other field is then.
+	revision *Ending
+	// given has the errors of a rehearsal's failed calls, and sight gets each of its calls. Otherwise they are nil.
+	given map[journal.ID]*replay
+	sight func(*call)
 
 	mu    sync.Mutex
 	phase phase
@@ -134,15 +147,17 @@ type Run struct {
 
 	journal *journal.Journal
 	order   *journal.Order
-	// recorded is closed when the record that is on its way is answered. nil: there is none.
-	recorded chan struct{}
+	// recording is closed when the record that is on its way is answered. nil: there is none.
+	recording chan struct{}
 
-	lineages lineages
-	contents contents
-	failures failures
-	trail    trail
-	waits    waits
-	running  running
+	lineages    lineages
+	contents    contents
+	failures    failures
+	sequels     sequels
+	reports     reports
+	checkpoints checkpoints
+	waits       waits
+	running     running
 
 	// interrupted is why a call was ended by the end of the assignment.
 	interrupted error
@@ -152,8 +167,11 @@ type Run struct {
 	verdict error
 	// advanced means that this pass has saved a step or a child, or has got a child's outcome.
 	advanced bool
-	// resumed means that the handler has read a checkpoint, so that it may make other calls than earlier passes did.
-	resumed bool
+	// stopped means that no further call begins. Without a verdict, the handler then runs again at once.
+	stopped bool
+	// trail has the calls since the first failure, and handler is Exit.Handler. Both are for rehearsals.
+	trail   []*call
+	handler func(context.Context) error
 }
 
 // State is what an assignment carries of earlier passes. Of two steps or children with one name, the later counts.
@@ -164,21 +182,34 @@ type State struct {
 	Records  [][]byte
 }
 
-// CutJournal returns the record that replaces Records after a retry has removed names.
-func (s State) CutJournal() []byte {
-	names := make([]string, 0, len(s.Steps)+len(s.Children))
+// Revision is what an operator's retry changes in a journal; see JOURNAL in worker.proto.
+type Revision struct {
+	// Outdated means that the retry has removed names.
+	Outdated     bool
+	RepeatFailed bool
+	RepeatSteps  []string
+}
+
+// Pending reports whether there is anything to change.
+func (v Revision) Pending() bool { return v.Outdated || v.RepeatFailed || len(v.RepeatSteps) > 0 }
+
+// Revise returns the run of an assignment with a pending revision. Its handler must not be called: End replaces the
+// journal, and gives the task back.
+func Revise(s State, v Revision) *Run {
+	var names []string
 	for _, step := range s.Steps {
 		names = append(names, step.GetName())
 	}
 	for _, c := range s.Children {
 		names = append(names, c.GetName())
 	}
-	return journal.Cut(s.Records, names)
+	j := journal.Load(s.Records)
+	if v.Outdated {
+		j.Cut(names)
+	}
+	j.Repeat(v.RepeatFailed, v.RepeatSteps, names)
+	return &Run{revision: &Ending{Again: true, Journal: j.Whole(), Replaces: true}}
 }
-
-// Outdated returns the run of an assignment whose journal is outdated. Its handler must not be called: End cuts the
-// journal, and gives the task back.
-func Outdated(s State) *Run { return &Run{outdated: &s} }
 
 // NewRun returns the run of an assignment.
 func NewRun(host Host, s State) *Run {
@@ -187,7 +218,10 @@ func NewRun(host Host, s State) *Run {
 		tries: map[journal.ID]int{}, journal: journal.Load(s.Records), lineages: lineages{}, contents: newContents(),
 		signals: map[string][]*pb.Signal{}, timeouts: map[string]int{},
 	}
-	r.origins.byPlace = map[uint64]origin{}
+	r.began = time.Now()
+	r.checkpoints.holdUntil = r.began.Add(longestHold)
+	r.checkpoints.replays = len(s.Children)+len(s.Records) > 0 ||
+		slices.ContainsFunc(s.Steps, func(s *pb.Step) bool { return !s.GetReplace() })
 	r.order = journal.NewOrder(&r.mu, r.journal)
 	for _, step := range s.Steps {
 		r.keepStep(step)

@@ -92,10 +92,7 @@ func (r *Run) Source(ctx context.Context) *output.Source {
 	if r == nil {
 		return nil
 	}
-	outer, _ := ctx.Value(callKey{}).(*call)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if step := r.lineages.around(outer); step != nil {
+	if step := r.stepAround(ctx); step != nil {
 		return &step.source
 	}
 	return nil

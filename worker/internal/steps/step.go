@@ -3,12 +3,9 @@ package steps
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"time"
 
-	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
 
@@ -95,7 +92,7 @@ func (r *Run) callFunction(ctx context.Context, c *call, f Function) (value []by
 	}
 	if isLate {
 		r.mu.Lock()
-		r.forget(err, c.failures) // the timeout does not name them
+		r.forget(err, namedBy(err, c.failures)) // the timeout does not name them
 		r.mu.Unlock()
 		verdict = late
 	}
@@ -123,12 +120,12 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 	defer r.mu.Unlock()
 	c.cancelled = ctx.Err() != nil
 	if r.waits.over.Load() { // a value would come from a wait that is not over
-		if len(r.failures.named(err, c.failures)) > 0 {
+		if len(namedBy(err, c.failures).possible()) > 0 {
 			return err // it may beat the suspension
 		}
 		return ErrSuspended
 	}
-	if r.phase == live && r.endsEarly(err, c.failures) {
+	if r.phase == live && r.checkEnd(err, false, c.failures) {
 		return r.block(r.host.Attempt, c, &wait{})
 	}
 	if err != nil {
@@ -141,54 +138,4 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 		return r.commit(c, 0)
 	}
 	return nil
-}
-
-// checkOutcome fails the attempt if a step has succeeded after the handler had acted on its failure.
-func (r *Run) checkOutcome(c *call) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	earlier := r.journal.Failure(c.id)
-	r.journal.Forget(c.id)
-	if earlier == nil || earlier.Mode != journal.RunAgain || !earlier.Acted {
-		return nil
-	}
-	r.verdict = Misuse(c.name, reason.StepOutcomeChanged, "the handler had acted on this step's error, but did not "+
-		"recognize its copy, so the step ran again and has succeeded: check what both branches have done, and test "+
-		"errors with errors.Is or errors.As")
-	return r.verdict
-}
-
-var contentSeed = maphash.MakeSeed()
-
-// Checkpoint replaces the value of a checkpoint.
-func (r *Run) Checkpoint(ctx context.Context, name string, value []byte) error {
-	c := newCall(ctx, checkpoint, name)
-	c.names = []string{name}
-	if r.host.Observe != nil {
-		c.content = maphash.Bytes(contentSeed, value)
-	}
-	return r.do(ctx, c, func() bool { return false }, func() error {
-		if err := r.begin(ctx, c); err != nil {
-			return err
-		}
-		_, err := r.send(ctx, name, &pb.Save{Steps: []*pb.Step{{Name: name, Value: value, Replace: true}}})
-		return err
-	})
-}
-
-// Saved returns the value of a checkpoint or a step.
-func (r *Run) Saved(name string) (value []byte, ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e := r.saved[name]
-	ok = e.kind == checkpoint || e.kind == step
-	r.resumed = r.resumed || ok
-	return e.value, ok
-}
-
-// Resumed reports whether Saved has returned a value.
-func (r *Run) Resumed() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.resumed
 }

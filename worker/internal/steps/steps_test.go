@@ -43,7 +43,7 @@ func TestRun_StoredRecord_IsReplayed(t *testing.T) {
 	if _, err := r.Step(t.Context(), "release", Options{}, never); err != nil || string(<-values) != "2" {
 		t.Errorf("got %v", err)
 	}
-	if end := r.End(nil); end.Again || r.order.Replaying() || !r.Parallel() {
+	if end := r.End(Exit{}); end.Again || r.order.Replaying() || !r.Parallel() {
 		t.Errorf("the calls have not matched the record: %+v", end)
 	}
 }

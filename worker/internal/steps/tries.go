@@ -27,6 +27,7 @@ type Options struct {
 	Timeout             time.Duration
 	RetryOn             []error
 	RetryIf             func(error) bool
+	Decision            bool
 }
 
 func (o *Options) validate(name string) error {
@@ -189,7 +190,7 @@ func (t *try) limit(ctx context.Context, name string) (_ context.Context, cancel
 func (r *Run) keepTry(c *call, savedError []byte) {
 	if savedError != nil {
 		r.journal.Forget(c.id) // a deploy may have added tries to a step that runs again
-		r.journal.Fail(c.id, c.group, &journal.Failure{Error: savedError, Next: c.try.next})
+		r.journal.Fail(c.id, c.group, &journal.Failure{Note: journal.Note{Name: c.name}, Error: savedError, Next: c.try.next})
 	}
 }
 
@@ -201,13 +202,5 @@ func (r *Run) passTries(c *call) {
 	}
 	for n := 1; n < first.try.options.Attempts; n++ {
 		r.order.PassInside(first.group.Try(first.repeats + n))
-	}
-}
-
-// forgetCall drops the failure of a call from the journal, with those of the tries before it.
-func (r *Run) forgetCall(c *call) {
-	r.journal.Forget(c.id)
-	for t := c.try; t != nil && t.before != nil; t = t.before {
-		r.journal.Forget(t.before.call.id)
 	}
 }

@@ -29,6 +29,9 @@ func (d *driver) start(ctx context.Context, op script.Op) error {
 	handlers := worker.Handlers{}
 	for _, name := range op.Functions {
 		handlers[name] = d.handle
+		if policy, has := policies[name]; has {
+			handlers[name] = policy.Wrap(d.handle)
+		}
 	}
 	go func() {
 		exit := script.Event{Ev: "exit"}
@@ -98,6 +101,10 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 		return hang(ctx, a, released)
 	case "run":
 		return d.newRun(t.ID, released).calls(ctx, a.Calls)
+	case "handler":
+		return (&handler{driver: d, task: t.ID}).run(ctx, a.Calls)
+	case "unprintable":
+		return nil, unprintableError{}
 	case "program":
 		return nil, d.runProgram(ctx, t.ID)
 	case "ignore_cancel":

@@ -1,0 +1,90 @@
+package standin
+
+import (
+	"bytes"
+	"sync"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+)
+
+// maxOriginals is how many entries an Originals has at most.
+const maxOriginals = 4096
+
+// Originals has errors that a replay can return as themselves, so that they satisfy == and a type switch: those that
+// the application has declared, and the last ones that its steps have returned. A nil Originals has none. Its methods
+// may be called concurrently.
+type Originals struct {
+	// declared has sentinels by their type and text. It has nil for two that these don't tell apart.
+	declared map[[2]string]error
+
+	mu   sync.Mutex
+	seen *simplelru.LRU[seenKey, error]
+}
+
+// Place is where an error has occurred. Two sentinels may look alike, so an original serves only its own step.
+type Place struct{ Function, Task, Step string }
+
+type seenKey struct {
+	Place
+	saved string
+}
+
+// NewOriginals returns one that has these sentinels.
+func NewOriginals(declared []error) *Originals {
+	o := &Originals{declared: map[[2]string]error{}}
+	o.seen, _ = simplelru.NewLRU[seenKey, error](maxOriginals, nil) // the size is valid
+	for _, err := range declared {
+		n := describeOne(err)
+		key := [2]string{n.Type, n.Text}
+		if other, twice := o.declared[key]; twice && !same(other, err) {
+			err = nil
+		}
+		o.declared[key] = err
+	}
+	return o
+}
+
+func same(a, b error) bool {
+	defer func() { _ = recover() }() // their type may have no ==
+
+	return a == b //nolint:errorlint // this is about identity
+}
+
+// sentinel returns the declared error that a node describes, or nil.
+func (o *Originals) sentinel(n *node) error {
+	if o == nil || n.Type == "" {
+		return nil
+	}
+	return o.declared[[2]string{n.Type, n.Text}]
+}
+
+// keyOf lets all tasks share an error whose saved form has all of it. Any other may have data of its own task.
+func keyOf(p Place, saved []byte) seenKey {
+	if !bytes.Contains(saved, []byte(`"p":true`)) { // node.Partial
+		p.Task = ""
+	}
+	return seenKey{p, string(saved)}
+}
+
+// Keep remembers an error. saved is the result of Save.
+func (o *Originals) Keep(p Place, saved []byte, err error) {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.seen.Add(keyOf(p, saved), err)
+	p.Step = ""
+	o.seen.Add(keyOf(p, saved), err)
+}
+
+// Find returns the original of a saved error, or nil. Without a step in the place, that of any step will do.
+func (o *Originals) Find(p Place, saved []byte) error {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	err, _ := o.seen.Get(keyOf(p, saved))
+	return err
+}

@@ -150,6 +150,14 @@ need() {
   export REPARTO_TEST_NEED=${REPARTO_TEST_NEED:+$REPARTO_TEST_NEED,}$*
 }
 
+# install_agents installs a Python with the OpenAI Agents SDK.
+install_agents() {
+  have micromamba || die 'openai-agents comes from conda-forge: install micromamba (https://mamba.readthedocs.io)'
+  cached "agents-$(digest "$pinned/agents.txt")" conda_create --file "$pinned/agents.txt"
+  export REPARTO_TEST_AGENTS_PYTHON=$dir/bin/python
+  need openai-agents
+}
+
 # install_peers installs the servers, proxies and tools that the Go tests talk to.
 install_peers() {
   debian netcat-openbsd curl haproxy nginx caddy prometheus pgbouncer postgresql rabbitmq-server systemd \
@@ -172,16 +180,17 @@ install_peers() {
   fi
 }
 
-# install_all also installs the releases, Traefik and oauth2-proxy.
+# install_all also installs the releases, Traefik, oauth2-proxy and the OpenAI Agents SDK.
 install_all() {
   install_peers
   build_releases
   need releases
-  if have micromamba; then # Debian has neither
+  if have micromamba; then # Debian has none of them
     conda_program traefik
     conda_program oauth2-proxy
     need traefik oauth2-proxy
+    install_agents
   else
-    echo 'SKIPPED: tests with Traefik and oauth2-proxy, unless they are on the PATH: micromamba would install them'
+    echo 'SKIPPED: tests with openai-agents, and with Traefik and oauth2-proxy unless on the PATH: micromamba would install them'
   fi
 }

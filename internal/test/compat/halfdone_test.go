@@ -5,6 +5,7 @@ package compat
 import (
 	"archive/zip"
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -19,7 +20,7 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// The programs in testdata/halfdone have the same handler on each SDK. It saves values of many types and
+// The program "worker" in testdata/halfdone has the same handler on each SDK. It saves values of many types and
 // a checkpoint, catches the failure of a child, and waits for all and for one of its children. In the phase
 // "begin" it then halts where its payload says. In the phase "finish" it goes on, and would sleep for decades
 // if its sleep began again. It prints a line for each effect.
@@ -39,17 +40,17 @@ func sdksIn(source string) []sdk { return []sdk{{"go", source}, {"python", sourc
 
 func todaysSource(t *testing.T) string { return must(filepath.Abs("../../.."))(t) }
 
-// start starts the program in a phase. It skips the test if this machine can't run it.
-func (s sdk) start(t *testing.T, b *balancer, phase string) *testkit.Process {
+// start starts a program in a phase. It skips the test if this machine can't run it.
+func (s sdk) start(t *testing.T, b *balancer, name, phase string) *testkit.Process {
 	t.Helper()
-	program := must(filepath.Abs("testdata/halfdone/worker"))(t)
+	program := must(filepath.Abs("testdata/halfdone/" + name))(t)
 	var c *exec.Cmd
 	switch s.language {
 	case "go":
 		c = exec.CommandContext(t.Context(), "go", "run", program+".go", b.address, phase)
 		c.Dir = s.source
 	case "python":
-		c = exec.CommandContext(t.Context(), python(t), "-B", program+".py", b.address, phase)
+		c = exec.CommandContext(t.Context(), python(t, name), "-B", program+".py", b.address, phase)
 		c.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(s.source, "sdk/python"))
 	case "node":
 		c = exec.CommandContext(t.Context(), testkit.Program(t, "node"), program+".mjs", b.address, phase)
@@ -61,8 +62,16 @@ func (s sdk) start(t *testing.T, b *balancer, phase string) *testkit.Process {
 	return testkit.Start(t, c)
 }
 
-func python(t *testing.T) string {
+// python returns an interpreter that has the libraries of a program.
+func python(t *testing.T, program string) string {
 	t.Helper()
+	if program == "agent" {
+		path := os.Getenv("REPARTO_TEST_AGENTS_PYTHON")
+		if path == "" {
+			testkit.Missing(t, "openai-agents", errors.New("REPARTO_TEST_AGENTS_PYTHON is not set: run .ci/compat"))
+		}
+		return path
+	}
 	var err error
 	for _, name := range []string{"/usr/bin/python3", "python3"} {
 		probe := exec.CommandContext(t.Context(), name, "-c", "import grpc, google.protobuf.internal.builder")
@@ -79,7 +88,7 @@ func (s sdk) runID(halt string) string { return s.language + "." + halt }
 // begin leaves a run at each halt.
 func (s sdk) begin(t *testing.T, b *balancer) {
 	t.Helper()
-	w := s.start(t, b, "begin")
+	w := s.start(t, b, "worker", "begin")
 	for _, halt := range halts {
 		run := &pb.EnqueueTask{TaskId: s.runID(halt), Function: s.language + ".order", Payload: []byte(halt)}
 		if refusal := b.enqueue(shop, run).GetError(); refusal != nil {
@@ -118,13 +127,9 @@ func (s sdk) finish(t *testing.T, shared *balancer) {
 	for range halts {
 		want = append(want, "effect "+s.language+".late")
 	}
-	w := s.start(t, b, "finish")
+	w := s.start(t, b, "worker", "finish")
 	for _, halt := range ending {
-		var run *pb.Task
-		testkit.Eventually(t, s.runID(halt)+" has ended", func() bool {
-			run = b.get(s.runID(halt))
-			return run.GetFinishTime() != nil
-		})
+		run := b.awaitEnd(s.runID(halt))
 		if string(run.GetResult()) != "NO_STOCK part/0 [2 4 6 yes]" {
 			t.Errorf("%s has the result %q and the failure %v", run.GetTaskId(), run.GetResult(), run.GetFailure())
 		}
@@ -141,6 +146,15 @@ func (s sdk) finish(t *testing.T, shared *balancer) {
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
 		t.Errorf("the effects are %q, want %q", got, want)
+	}
+}
+
+// finishAll finishes the runs that the programs of this language have begun at a commit.
+func (s sdk) finishAll(t *testing.T, b *balancer, commit string) {
+	t.Helper()
+	t.Run("worker", func(t *testing.T) { s.finish(t, b) })
+	for _, program := range s.storyPrograms(commit) {
+		t.Run(program, func(t *testing.T) { s.finishStories(t, b, program) })
 	}
 }
 
@@ -166,10 +180,13 @@ func TestFixtures_EachReleaseWithSteps_HasRuns(t *testing.T) {
 	})
 }
 
+// firstWithSteps is the release 0.4.0, whose runs have no journals, signals or clean-ups.
+const firstWithSteps = "57b4b32f"
+
 func releasesWithSteps(t *testing.T) []string {
 	t.Helper()
 	all := releases(t)
-	return all[slices.Index(all, "57b4b32f"):]
+	return all[slices.Index(all, firstWithSteps):]
 }
 
 func writeRuns(t *testing.T, by programs, source string) {
@@ -180,6 +197,11 @@ func writeRuns(t *testing.T, by programs, source string) {
 		check(t, os.Mkdir(dir, 0o700))
 		location := k.create(t, dir)
 		b := by.openForRuns(t, location, dir)
+		for _, s := range sdksIn(source) {
+			for _, program := range s.storyPrograms(filepath.Base(string(by))) {
+				s.beginStories(t, b, program)
+			}
+		}
 		for _, s := range sdksIn(source) {
 			s.begin(t, b)
 		}
@@ -198,6 +220,7 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	for _, path := range fixtures(t, "runs-*") {
+		commit := strings.TrimSuffix(path[strings.LastIndex(path, "-")+1:], ".zip")
 		for _, name := range testkit.Scale([]string{"file"}, []string{"postgres", "archive"}) {
 			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -206,7 +229,7 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 				for _, s := range sdksIn(todaysSource(t)) {
 					t.Run(s.language, func(t *testing.T) {
 						t.Parallel()
-						s.finish(t, b)
+						s.finishAll(t, b, commit)
 					})
 				}
 			})
@@ -230,7 +253,7 @@ func TestRuns_OlderWorkerWithTodaysBalancer_FinishWithoutRepeats(t *testing.T) {
 			check(t, os.CopyFS(old.source, must(zip.NewReader(bytes.NewReader(packed), int64(len(packed))))(t)))
 
 			dir := filepath.Join(unpack(t, fixtures(t, "runs-*-"+commit)[0]), "file")
-			old.finish(t, today(t).openForRuns(t, fileIn(t, dir), dir))
+			old.finishAll(t, today(t).openForRuns(t, fileIn(t, dir), dir), commit)
 		})
 	}
 }

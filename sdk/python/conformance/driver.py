@@ -10,24 +10,32 @@ import sys
 import threading
 import time
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any, Callable, NoReturn
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from calls import Calls, TryError
+from handlers import POLICIES, Handler
 
 import reparto
 
 Op = dict[str, Any]
 
 FEATURES = ["steps", "journal", "manual", "reschedule", "timeouts", "tries", "step-names"]
-FEATURES += ["pages", "clean-up", "signals", "questions"]
+FEATURES += ["pages", "clean-up", "signals", "questions", "replay"]
 
 releases: dict[str, Callable[[], object]] = {}
 
 
 class ExamError(Exception):
     pass
+
+
+class Unprintable(Exception):
+    def _refuse(self, *args: object) -> NoReturn:
+        raise RuntimeError("this error can't be read")
+
+    __getattribute__ = __str__ = __repr__ = _refuse
 
 
 def emit(event: str, **fields: object) -> None:
@@ -85,6 +93,11 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
         case "run":
             calls = Calls(ctx, released, lambda name: emit("step", task=ctx.task_id, text=name))
             return await calls.make_all(order["calls"])
+        case "handler":
+            handler = Handler(ctx, lambda name: emit("step", task=ctx.task_id, text=name))
+            return await handler.run(order["calls"])
+        case "unprintable":
+            raise Unprintable
         case "caused":
             raise RuntimeError(message) from OSError(order["value"])
         case "fail":
@@ -126,7 +139,7 @@ def run_worker(start: Op) -> None:
     settings = options(start, "id", "slots", "prefetch", "drain_timeout", "stall_timeout")
     worker = reparto.Worker(start["balancer"], **settings, **credentials(start))
     for function in start["functions"]:
-        worker.task(function, retry_on=TryError)(handle)
+        worker.task(function, retry_on=POLICIES.get(function, TryError))(handle)
 
     def apply(op: Op) -> None:
         if op["op"] == "stop":
@@ -167,7 +180,8 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         await client.send(op["id"], op["signal"], op.get("payload"), id=op.get("signal_id", ""))
         return {}
     if op["op"] == "retry":
-        await client.retry(op["id"], from_name=op.get("from"))
+        repeats = options(op, "repeat", "repeat_failed")
+        await client.retry(op["id"], from_name=op.get("from"), **repeats)
         return {}
     if op["op"] == "reschedule":
         await client.reschedule(op["id"], **options(op, "delay"))

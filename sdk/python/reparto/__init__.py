@@ -48,6 +48,7 @@ from ._graphs import Step
 from ._hooks import Next, PlainNext
 from ._info import (
     Attempt,
+    FailedStep,
     NoRetry,
     Progress,
     RetriedDependents,
@@ -107,6 +108,7 @@ __all__ = [
     "EnqueueOptions",
     "Explanation",
     "Fail",
+    "FailedStep",
     "FailureGroup",
     "FailureReasons",
     "Function",

@@ -20,13 +20,16 @@ def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, **field
 def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
     """Encode a frame with a handler's result, the reference to its upload, or its failure."""
     task, metadata = ctx._assignment, ctx._result_metadata
-    if isinstance(outcome, str):
-        return encode(task, None, result_ref=outcome, result_metadata=metadata)
-    if not isinstance(outcome, bytes):
-        journal = ctx._last_record()._asdict()
-        return encode(task, outcome, result_metadata=metadata, suspend=ctx._suspension(), **journal)
+    last = ctx._last_record()
+    fields = {field.name: value for field, value in last.ListFields()} if last else {}
     if metadata:
-        return encode(task, None, result=outcome, result_metadata=metadata)
+        fields["result_metadata"] = metadata
+    if isinstance(outcome, str):
+        return encode(task, None, result_ref=outcome, **fields)
+    if not isinstance(outcome, bytes):
+        return encode(task, outcome, suspend=ctx._suspension(), **fields)
+    if fields:
+        return encode(task, None, result=outcome, **fields)
     return result_frame(task.task_id, task.attempt, task.token, outcome)
 
 

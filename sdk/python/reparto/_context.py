@@ -20,11 +20,12 @@ from ._errors import Fail
 from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
+from ._retry_policy import RetryPolicy
 from ._standing import Standing
 from ._steps import pages
+from ._steps.branches import Branches
 from ._steps.calls import _Steps
 from ._steps.host import Host, Observer
-from ._steps.journal import LastRecord
 from ._steps.run import Run
 from ._steps.saves import TOO_OLD, Answer
 from ._sync import SyncClient
@@ -84,6 +85,11 @@ def _formatted(message: object, args: tuple[object, ...]) -> str:
         return " ".join([text, *map(quote, args)])
 
 
+def needs_revision(task: pb.AssignTask) -> bool:
+    """Report whether an operator's retry asks for a change of the journal."""
+    return bool(task.journal_outdated or task.repeat_failed or task.repeat_steps)
+
+
 def current_context() -> Context | None:
     """Return the context of the running handler, for a log filter for example; None outside."""
     return current.get(None)
@@ -119,6 +125,7 @@ class Context(_Steps):
         "_input_files",
         "_standing",
         "_run",
+        "_policy",
         "_observer",
         "_uploaded",
         "_traceparent",
@@ -142,6 +149,7 @@ class Context(_Steps):
         self._input_files: dict[int, Path] | None = None  # by position
         self._standing: Standing | None = None  # of its session, until the handler begins
         self._run: Run | None = None
+        self._policy: RetryPolicy | None = None  # of its handler
         self._observer: Observer | None = None  # of a fake
         # Why the handler should stop. The SDK reads this, since `cancelled` would set `_noticed`.
         self._reason: str | None = None
@@ -162,7 +170,7 @@ class Context(_Steps):
 
     @property
     def task_id(self) -> str:
-        """The task's ID. It is the same in all attempts, so it suits as an idempotency key."""
+        """The task's ID. It is the same in all attempts. In a step, see `step_key`."""
         return self._assignment.task_id
 
     @property
@@ -236,6 +244,25 @@ class Context(_Steps):
             parent = f"{parent[:31]}-{hashlib.sha256(self.task_id.encode()).hexdigest()[:32]}"
         return f"{parent}:{name}"
 
+    def step_key(self) -> str:
+        """Return an idempotency key, of 32 hex digits, for the step whose function calls this.
+
+        It stays the same across crashes, tries and retries. It changes with a retry from a name,
+        and for a new task with an old ID.
+
+        Raises:
+            Fail: With INVALID_STEP outside a step, which includes a thread that lacks the step's
+                context variables. With FEATURE_MISSING if the balancer is too old.
+        """
+        if not (steps := self._run and self._run.course.enclosing()):
+            raise Fail(
+                "step_key needs a step: call it in the step's function", reason="INVALID_STEP"
+            )
+        if not (seed := self._assignment.key_seed):
+            message = 'the balancer is too old for step_key (feature "step-keys"): update it'
+            raise Fail(message, reason="FEATURE_MISSING")
+        return hashlib.sha256(seed + steps[-1].name.encode()).hexdigest()[:32]
+
     @property
     def time_remaining(self) -> float:
         """Seconds until the task or this attempt times out; never negative."""
@@ -272,8 +299,9 @@ class Context(_Steps):
         """
         if reason := self.cancel_reason:
             raise asyncio.CancelledError(reason)
-        if self._run:
-            self._run.tries.raise_if_abandoned()
+        for step in self._run.course.enclosing() if self._run else ():
+            if step.attempt and step.attempt.abandoned:
+                raise asyncio.CancelledError("STEP_TIMEOUT")
 
     def sleep(self, seconds: float) -> None:
         """Block like `time.sleep`, but raise `asyncio.CancelledError` once the task is cancelled.
@@ -297,7 +325,12 @@ class Context(_Steps):
         except TypeError:
             raise TypeError(f"invalid percent {quote(percent)}: give a number") from None
         text = "" if message is None else clip(str(message), 1024)
-        self._report(pb.Progress(token=self._assignment.token, percent=percent, message=text))
+        task = self._assignment
+        report = pb.Progress(token=task.token, percent=percent, message=text)
+        if task.takes_saves and (task.steps or task.inputs or task.journal):  # it may be a replay
+            self._own_run().course.checkpoints.progress(report)
+        else:
+            self._report(report)
 
     def emit(self, value: object) -> Awaitable[None]:
         """Add a partial result to the task's output: `await` it, except in a plain `def`.
@@ -320,7 +353,8 @@ class Context(_Steps):
             )
         self.raise_if_cancelled()
         item = OutputItem(data=data)
-        if step := self._run and self._run.tries.innermost():
+        steps = self._run.course.enclosing() if self._run else ()
+        if step := steps[-1].attempt if steps else None:
             item.step, item.begins = step.name, not step.has_output
             step.has_output = True
         if self._sink and (taken := self._sink.emit(self, item)):
@@ -352,6 +386,12 @@ class Context(_Steps):
         return self._clients
 
     def _durable(self) -> Run:
+        run = self._run or self._own_run()
+        self.raise_if_cancelled()
+        run.course.note_handling()
+        return run
+
+    def _own_run(self) -> Run:
         if not self._run:
             if not self._sink or not self._assignment.takes_saves:
                 if self._sink and not self._sink.knows_saves:
@@ -361,20 +401,21 @@ class Context(_Steps):
             run = Run(self._assignment, self._input_files or {}, self._host(self._sink))
             with _lazy_lock:
                 self._run = self._run or run
-        self.raise_if_cancelled()
-        self._run.course.note_handling()
         return self._run
 
     def _host(self, sink: Sink) -> Host:
         return Host(
             function=self.function,
+            label=f"task {self.task_id} of {self.function}",
+            policy=self._policy or RetryPolicy(),
+            report=self._report,
             send=functools.partial(self._save, sink),
             contact=functools.partial(sink.contact, self),
             knows_journals=sink.knows_journals,
             features=sink.features,
             skips_pauses=sink.skips_pauses,
             main=self._task,
-            owns=lambda variables: variables.get(current) is self,
+            branches=Branches(lambda variables: variables.get(current) is self),
             began=self._received,
             remaining=lambda: self.time_remaining,
             tracing=self._clients.tracing if self._clients else None,
@@ -390,11 +431,11 @@ class Context(_Steps):
         """Fetch the pages of the assignment. Raise Snooze if the handler must not run."""
         assert self._sink
         await pages.complete(self._assignment, functools.partial(self._sink.save, self))
-        if self._assignment.journal_outdated:
+        if needs_revision(self._assignment):
             self._durable().course.revise()
 
     def _running_step(self) -> pb.RunningStep | None:
-        return self._run.tries.report() if self._run else self._relayed_step
+        return self._run.running_step() if self._run else self._relayed_step
 
     def _failed_step(self, error: BaseException) -> str:
         return clip(self._run.course.blame(error), 128) if self._run else ""
@@ -418,8 +459,8 @@ class Context(_Steps):
         if self._run:
             await self._run.course.finish(error, lambda: bool(self._reason))
 
-    def _last_record(self) -> LastRecord:
-        return self._run.course.last_record if self._run else LastRecord()
+    def _last_record(self) -> pb.TaskResult | None:
+        return self._run.course.last_record if self._run else None
 
     def _tries(self) -> int:
         """Return the number of this attempt, without those that may have ended in a wait."""
@@ -431,7 +472,7 @@ class Context(_Steps):
     def _cancel(self, reason: str) -> None:
         self._reason = reason
         if self._run:
-            self._run.course.cancel()
+            self._run.cancel()
         if self._wakeup:
             self._wakeup.set()
         if on_cancel := self._on_cancel:

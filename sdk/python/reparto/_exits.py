@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._context import Context, current
+from ._raised import attribute, is_a
 
 #: Gets an exit of code that belongs to a context, and reports whether that context is its own.
 Catcher = Callable[[Context, BaseException], bool]
@@ -56,7 +57,9 @@ def caught(catcher: Catcher) -> Iterator[None]:
 
 def from_signal(error: BaseException) -> bool:
     """Report whether a signal has raised an exit. That is for the program, wherever it arrives."""
-    if not isinstance(error, (SystemExit, KeyboardInterrupt)) or not (last := error.__traceback__):
+    if not is_a(error, SystemExit, KeyboardInterrupt):
+        return False
+    if not (last := attribute(error, "__traceback__")):
         return False
     handlers = [_code(signal.getsignal(number)) for number in signal.valid_signals()]
     if any(frame.f_code in handlers for frame, _ in traceback.walk_tb(last)):

@@ -9,9 +9,9 @@ from ._context import Context
 from ._errors import Fail, ProcessDied, Retry, Snooze, StepTimeout, Suspended
 from ._exits import from_signal
 from ._handler import Handler
+from ._raised import attribute, is_a, leaves_of, members_of, text_of, type_of
 from ._stack import stack_of, user_frames
 from ._steps.children import ChildFailed
-from ._steps.copies import members_of
 from ._text import clip, shorten
 from ._time import milliseconds
 from .v1.task_pb2 import Failure
@@ -40,9 +40,25 @@ def failure_of(
     error: BaseException, ctx: Context, handler: Handler | None = None, *, quiet: bool = False
 ) -> Failure:
     """Return the answer for a handler that raised `error`. Unless `quiet`, log the unintended."""
+    try:
+        return _failure_of(error, ctx, handler, quiet)
+    except BaseException:  # the error's own code has failed
+        kind = clip(type_of(error), 128)
+    if not quiet:
+        log.error(f"{FAILED}: %s", ctx.task_id, ctx.function, kind)
+    retry = bool(handler and handler.policy.retries(error))
+    message = clip(f"{kind}: {text_of(error)}", _MESSAGE_BYTES)
+    own = is_a(error, Fail, Retry) and attribute(error, "reason")
+    reason = clip(text_of(own or ("HANDLER_ERROR" if retry else "PANIC")), 128)
+    return Failure(reason=reason, message=message, error_type=kind, retry=retry)
+
+
+def _failure_of(
+    error: BaseException, ctx: Context, handler: Handler | None, quiet: bool
+) -> Failure:
     if ctx._exit is not None:
         message, stack = describe(ctx._exit), stack_of(ctx._exit)
-        return Failure(reason="PANIC", message=message, stack=stack, error_type=_name(ctx._exit))
+        return Failure(reason="PANIC", message=message, stack=stack, error_type=type_of(ctx._exit))
     if ctx._suspension():
         return Failure(reason="CANCELLED", retry=True, message="suspended")
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
@@ -55,7 +71,7 @@ def failure_of(
             )
         return _death(error, ctx, handler)
     # A group may have the suspension of a wait beside the failure that has prevailed over it.
-    leaves = [each for each in _leaves(error) if not isinstance(each, Suspended)] or [error]
+    leaves = [each for each in leaves_of(error) if not isinstance(each, Suspended)] or [error]
     if not (errors := [each for each in leaves if not isinstance(each, Snooze)]):
         after = max(each.after for each in leaves if isinstance(each, Snooze))
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
@@ -81,7 +97,7 @@ def failure_of(
         log_error(error, FAILED + outlook, ctx.task_id, ctx.function)
     failure.message, failure.step = describe(error), ctx._failed_step(error)
     if causes := unexpected or [each.__cause__ for each in errors if each.__cause__ is not None]:
-        failure.error_type = clip(_name(causes[0]), 128)
+        failure.error_type = clip(type_of(causes[0]), 128)
     if not isinstance(error, StatusFailure):
         failure.stack = stack_of(error)
     return failure
@@ -116,15 +132,15 @@ def describe(error: BaseException) -> str:
 def log_error(error: BaseException, message: str, *args: object) -> None:
     """Log an exception with its traceback. Its text may quote a payload of any size."""
     seen: dict[int, str] = {}
-    frames = user_frames(error) or error.__traceback__
     try:
+        frames = user_frames(error) or error.__traceback__
         list(_parts(error, "", seen, implicit=True))
         if sum(map(len, seen.values())) <= _MESSAGE_BYTES and len(seen) < _MOST_ERRORS:
             log.error(message, *args, exc_info=(type(error), error, frames))
             return
         lines = "".join(map(shorten, traceback.format_exception(type(error), error, frames)))
         log.error(f"{message}\n%s", *args, shorten(lines, 4 * _MESSAGE_BYTES).rstrip())
-    except Exception:  # the exception's own code has failed
+    except BaseException:  # the exception's own code has failed
         log.error(f"{message}: %s", *args, type(error).__name__)
 
 
@@ -151,13 +167,6 @@ def _intended(errors: list[BaseException]) -> Failure:
     return failure
 
 
-def _leaves(error: BaseException) -> Iterator[BaseException]:
-    if not (members := members_of(error)):
-        yield error
-    for member in members:
-        yield from _leaves(member)
-
-
 def _parts(
     error: BaseException, before: str, seen: dict[int, str], implicit: bool = False
 ) -> Iterator[str]:
@@ -168,8 +177,8 @@ def _parts(
     repeats = before == ": " and text and any(text in other for other in seen.values())
     seen[id(error)] = text
     if members := members_of(error):
-        if not all(isinstance(each, _INTENDED) for each in _leaves(error)):
-            yield f"{before}{_name(error)}: {text}"
+        if not all(isinstance(each, _INTENDED) for each in leaves_of(error)):
+            yield f"{before}{type_of(error)}: {text}"
             before = ": "
         for member in members:
             yield from _parts(member, before, seen, implicit)
@@ -178,7 +187,7 @@ def _parts(
     if intended:
         yield before + text
     elif not repeats:
-        yield before + _name(error) + (text and f": {text}")
+        yield before + type_of(error) + (text and f": {text}")
     cause = error.__cause__
     if cause is None and not error.__suppress_context__ and (implicit or not intended):
         cause = error.__context__
@@ -186,14 +195,6 @@ def _parts(
         yield from _parts(cause, ": " if text or before or not intended else "", seen, implicit)
 
 
-def _name(error: BaseException) -> str:
-    kind = type(error)
-    own = kind.__module__ in ("builtins", "__main__", "__mp_main__")
-    return kind.__qualname__ if own else f"{kind.__module__}.{kind.__qualname__}"
-
-
 def _text(value: object) -> str:
-    try:
-        return "\n".join([str(value), *getattr(value, "__notes__", ())])
-    except BaseException:
-        return f"<{type(value).__name__} without a text>"
+    notes = attribute(value, "__notes__")
+    return "\n".join(map(text_of, [value, *(notes if type(notes) in (list, tuple) else ())]))

@@ -18,6 +18,7 @@ _OPTIONS = {
     "dependents": "the condition after, or the option include_dependents",
     "error-types": "the condition error_type",
     "failed-retention": "the option failed_retention",
+    "failed-steps": "the options repeat and repeat_failed",
     "function-defaults": "defaults among the limits",
     "keep-first": "the limit keep-first",
     "keep-paused": "the option keep_paused",
@@ -56,7 +57,9 @@ def needed_by_request(request: object) -> tuple[str, ...]:
     used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}
     used["reschedule"] = isinstance(request, (pb.RescheduleTaskRequest, pb.RescheduleTasksRequest))
     used["signals"] = isinstance(request, pb.SendSignalRequest)
-    used["retry-from"] = isinstance(request, pb.RetryTaskRequest) and request.from_name
+    if isinstance(request, pb.RetryTaskRequest):
+        used["retry-from"] = request.from_name
+        used["failed-steps"] = request.repeat_failed or request.repeat_steps
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
         used["error-types"] = conditions.error_type

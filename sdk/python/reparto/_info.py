@@ -121,6 +121,25 @@ class SignalInfo:
 
 
 @dataclass(frozen=True)
+class FailedStep:
+    """A step whose error the handler has caught.
+
+    Attributes:
+        tries: How many calls of its function have failed.
+        failed_at, attempt: When the balancer learned of it, and in which attempt.
+        kept: Later attempts get the same error, and don't call the step.
+    """
+
+    name: str
+    error_type: str
+    message: str
+    tries: int
+    failed_at: datetime | None
+    attempt: int
+    kept: bool
+
+
+@dataclass(frozen=True)
 class RunningStep:
     """A step that has not ended, with the number of its try, and the error of the try before."""
 
@@ -180,6 +199,8 @@ class TaskInfo:
         clean_up: It comes from `Context.on_abort`.
         running_step: The step that its handler has been in for a while. Only from `Client.get`.
         failed_step: The name of the step or other call whose error has failed it, if any.
+        failed_steps: Those whose errors its handler has caught, oldest first. Only from
+            `Client.get` with `steps=True`, and from `Client.retry`.
     """
 
     id: str
@@ -223,6 +244,7 @@ class TaskInfo:
     clean_up: bool = False
     running_step: RunningStep | None = None
     failed_step: str = ""
+    failed_steps: tuple[FailedStep, ...] = ()
 
     @property
     def done(self) -> bool:
@@ -281,6 +303,7 @@ def info_of(task: pb.Task) -> TaskInfo:
         clean_up=task.clean_up,
         running_step=running_step_of(task.running_step),
         failed_step=task.failure.step,
+        failed_steps=tuple(map(_failed_step, task.failed_steps)),
     )
 
 
@@ -330,6 +353,11 @@ def _step(step: pb.TaskStep) -> StepInfo:
     kind: Any = _STEP_KINDS.get(step.kind, "unknown")
     times = time_of(step.start_time), time_of(step.end_time)
     return StepInfo(step.name, kind, step.attempt, *times, step.value_bytes, step.value)
+
+
+def _failed_step(step: pb.FailedStep) -> FailedStep:
+    when = time_of(step.fail_time), step.attempt
+    return FailedStep(step.name, step.error_type, step.message, step.tries, *when, step.kept)
 
 
 def _signal(signal: pb.TaskSignal) -> SignalInfo:

@@ -10,7 +10,7 @@ from collections import OrderedDict
 from typing import ClassVar, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers, _capture, _exits
-from ._context import Context, current
+from ._context import Context, current, needs_revision
 from ._errors import Fail, ProcessDied
 from ._executor import Executor, current_executor
 from ._exits import from_signal
@@ -22,6 +22,7 @@ from ._isolation import reuse_check
 from ._output import Outputs
 from ._processes.pool import Processes
 from ._programs import Stopping
+from ._raised import is_a
 from ._settings import Settings
 from ._standing import Standing
 from ._threads import Threads, resolve
@@ -279,8 +280,9 @@ class Pool:
             current.set(ctx)
             ctx._task, ctx._interruptible = this, True
             handler = self.handlers.get(task.function)
-            returned = False
-            unready = task.takes_saves and (task.next_page or task.journal_outdated)
+            returned = unready = False
+            if handler and task.takes_saves:
+                ctx._policy, unready = handler.policy, bool(task.next_page) or needs_revision(task)
             if handler and not handler.is_async and not unready:
                 if handover.begin(handler, ctx):
                     ctx._task = None
@@ -315,7 +317,8 @@ class Pool:
                         ctx._raise_if_void()
                     if type(result) is not bytes or handler.returns is not bytes:
                         result = handler.encode(result)
-                    if type(result) is bytes and not 0 < answers.min_blob <= len(result):
+                    is_plain = type(result) is bytes and not ctx._run
+                    if is_plain and not 0 < answers.min_blob <= len(result):
                         frame = result_frame(task.task_id, task.attempt, token, result)
                     else:
                         frame = _answers.frame_for(ctx, await self._executor.store(result, ctx))
@@ -349,7 +352,7 @@ class Pool:
             self.answers.note_snooze()
         elif (ctx._exit or not ctx._reason) and not ended:
             await self._settings.hooks.report(ctx, ctx._exit or error)
-        elif isinstance(error, ProcessDied):
+        elif is_a(error, ProcessDied):
             for hook in self._settings.hooks.on_kill:
                 hook(ctx, error)
         self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

@@ -4,6 +4,7 @@ import asyncio
 import subprocess
 import time
 
+from ._raised import attribute, chain_of, is_a
 from ._threads import resolve
 
 _SAME_SIGNAL = 1.0  # seconds between the arrivals of one signal at two processes
@@ -21,21 +22,11 @@ class Stopping:
 
     async def explains(self, error: BaseException) -> bool:
         """Report whether a program has failed because of the stop. That may take a second."""
-        if (status := _status_in(error, set())) is None:
+        exits = (each for each in chain_of(error) if is_a(each, subprocess.CalledProcessError))
+        if (status := attribute(next(exits, None), "returncode")) is None:
             return False
         if status in _SIGNALLED:
             await asyncio.wait([self._since], timeout=_SAME_SIGNAL)
             return self._since.done()
         # A program that handles the signal chooses its own status, as ffmpeg does.
         return self._since.done() and time.monotonic() - self._since.result() < _SAME_SIGNAL
-
-
-def _status_in(error: BaseException | None, seen: set[int]) -> int | None:
-    if not isinstance(error, BaseException) or id(error) in seen or len(seen) > 32:
-        return None
-    seen.add(id(error))
-    if isinstance(error, subprocess.CalledProcessError):
-        return error.returncode
-    members = getattr(error, "exceptions", ())
-    inner = error.__cause__, error.__context__, *(members if isinstance(members, tuple) else ())
-    return next((s for each in inner if (s := _status_in(each, seen)) is not None), None)

@@ -16,6 +16,7 @@ from ._filters import Order, TaskFilter
 from ._info import TaskInfo, info_of, retried_info_of
 from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
+from ._switches import is_on
 from ._text import quote
 from ._time import Duration, seconds
 from ._transport import pages
@@ -120,7 +121,13 @@ class _Queries(_Base):
 
     @_keywords.checked
     async def retry(
-        self, id: str, *, include_dependents: bool = False, from_name: str | None = None
+        self,
+        id: str,
+        *,
+        include_dependents: bool = False,
+        from_name: str | None = None,
+        repeat: Iterable[str] = (),
+        repeat_failed: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
 
@@ -131,6 +138,9 @@ class _Queries(_Base):
                 may then have been retried before.
             from_name: The task forgets this step, sleep, receive or child and all that it has
                 saved later, and does that again.
+            repeat: The names of up to 100 failed steps that run again, although the handler has
+                dealt with their errors. `TaskInfo.failed_steps` has those that a retry keeps.
+            repeat_failed: Like `repeat`, for all such steps.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
@@ -140,9 +150,16 @@ class _Queries(_Base):
         """
         if from_name is not None and not (isinstance(from_name, str) and from_name):
             raise ValueError(f"invalid from_name {quote(from_name)}: give the name of a step")
+        names = [] if isinstance(repeat, str) else list(repeat)
+        if isinstance(repeat, str) or not all(isinstance(name, str) and name for name in names):
+            raise ValueError(f"invalid repeat {quote(repeat)}: give a list of the names of steps")
         call = self._transport().call
         request = pb.RetryTaskRequest(
-            task_id=id, include_dependents=include_dependents, from_name=from_name or ""
+            task_id=id,
+            include_dependents=include_dependents,
+            from_name=from_name or "",
+            repeat_steps=names,
+            repeat_failed=is_on("repeat_failed", repeat_failed),
         )
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
 

@@ -1,5 +1,6 @@
 """A handler's own rule for which errors ask for another attempt, and when."""
 
+import contextlib
 import logging
 import math
 import random
@@ -7,6 +8,8 @@ from collections.abc import Callable, Iterable
 from typing import Any, Union
 
 from ._backoff import Backoff
+from ._errors import Fail, Retry, Snooze, StepTimeout
+from ._raised import is_a
 from ._text import quote
 from ._time import seconds
 
@@ -27,8 +30,21 @@ class RetryPolicy:
         try:
             return bool(self._matches(error))
         except Exception:
-            log.exception("the function in retry_on has failed, so the task is not retried")
+            with contextlib.suppress(Exception):  # its context is the error, which may not print
+                log.exception("the function in retry_on has failed, so the task is not retried")
             return False
+
+    def retries(self, error: BaseException) -> bool:
+        """Report whether an error asks for another attempt, by itself or by this policy."""
+        is_final = is_a(error, Fail) and not is_a(error, StepTimeout)
+        return is_a(error, Retry, Snooze) or not is_final and self.matches(error)
+
+    def names(self, error: BaseException) -> bool:
+        """Like `matches`, but a policy that takes every error, even a bare one, names none."""
+        with contextlib.suppress(Exception):  # a function may expect the fields of its own errors
+            if self._matches(Exception()):
+                return False
+        return self.matches(error)
 
     def wait(self, attempt: int) -> float:
         """Return the seconds to wait after an attempt; 0 leaves that to the task's backoff."""
@@ -53,7 +69,7 @@ def _matcher(retry_on: Any) -> Callable[[BaseException], object]:
             f"invalid retry_on {quote(retry_on)}: give a class of exceptions, a tuple of them, "
             "or a function that takes the exception"
         )
-    return lambda error: isinstance(error, kinds)
+    return lambda error: is_a(error, *kinds)
 
 
 def _checked(backoff: Backoff) -> tuple[float, float, float, float]:

@@ -65,6 +65,7 @@ class Session:
             notes=True,
             saves=True,
             pages=True,
+            repeats=True,
             stops_elsewhere=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )

@@ -59,12 +59,24 @@ class _SyncQueries:
 
     @_keywords.checked
     def retry(
-        self, id: str, *, include_dependents: bool = False, from_name: str | None = None
+        self,
+        id: str,
+        *,
+        include_dependents: bool = False,
+        from_name: str | None = None,
+        repeat: Iterable[str] = (),
+        repeat_failed: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
         retry = self._client.retry
         return self._block(
-            lambda: retry(id, include_dependents=include_dependents, from_name=from_name)
+            lambda: retry(
+                id,
+                include_dependents=include_dependents,
+                from_name=from_name,
+                repeat=repeat,
+                repeat_failed=repeat_failed,
+            )
         )
 
     @_keywords.checked

@@ -5,6 +5,7 @@ from typing import Any, ContextManager, Iterator, Mapping, Protocol
 
 from ._errors import Snooze, Suspended
 from ._options import TaskOptions
+from ._raised import attribute, text_of
 
 
 class _Attempt(Protocol):
@@ -96,7 +97,7 @@ class Tracing:
             except (Snooze, Suspended):
                 raise
             except BaseException as error:
-                reason = str(getattr(error, "reason", "") or type(error).__name__)
+                reason = text_of(attribute(error, "reason") or type(error).__name__)
                 span.set_attribute("error.type", reason)
                 span.set_status(self._api.Status(self._api.StatusCode.ERROR, reason))
                 raise

@@ -57,6 +57,7 @@ class _Reporter:
                     self._report(ctx, TimeoutError("the attempt timed out"))
                 return result
             except BaseException as error:
+                ctx._settle(error)  # the handler may only run again
                 _seen.set(ctx)
                 self._report(ctx, ctx._exit or error)
                 raise

@@ -101,6 +101,7 @@ async def acall(
         time_remaining_ms=300_000,
         inputs=[_input(f"{task_id}.{i}", value) for i, value in enumerate(inputs, 1)],
         takes_saves=True,
+        key_seed=f"{task_id}\0".encode(),
     )
     for name, saved in (checkpoints or {}).items():
         task.steps.add(name=name, value=values.encode(name, saved, Any), replace=True)

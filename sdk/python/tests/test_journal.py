@@ -1,14 +1,6 @@
 """The journal's records, its cost, and what happens when they are refused or don't fit the code."""
 
 import asyncio
-import builtins
-import errno
-import http
-import json
-import subprocess
-import sys
-from decimal import Decimal
-from urllib.error import URLError
 
 import pytest
 from conftest import until
@@ -16,13 +8,11 @@ from oracle.clock import VirtualLoop
 from oracle.world import Down, World
 
 from reparto import Context, Retry, Worker
-from reparto._steps import copies, records
+from reparto._steps import records
 from reparto._steps.contents import digest_of
 from reparto._steps.saves import answered
 from reparto.v1 import task_pb2
 from reparto.v1 import worker_pb2 as pb
-
-GROUPS = sys.version_info >= (3, 11)
 
 
 class Recorder(World):
@@ -108,7 +98,7 @@ def test_sequential_handler_without_failures_sends_no_journal(limited):
         await ctx.sleep_durably("nap", "1h")
 
     (world := Recorder()).play(main)
-    assert len(world.saves) == 3 + 2 * 3 + 1 and len(world.results) == 2
+    assert len(world.saves) == 3 + 3 + 1 and len(world.results) == 2
     assert not any(each.journal for each in world.saves + world.results)
     assert not any(result.replaces_journal for result in world.results)
 
@@ -219,70 +209,6 @@ def test_children_that_the_assignment_lacks_are_matched_by_their_answers(hidden,
     first, found = {f"all/{i}": item.encode() for i, item in enumerate(hidden)}, []
     Late().play(main)
     assert found == [expected]
-
-
-class Guarded(Exception):
-    __slots__ = ("amount",)
-    made = 0
-
-    def __new__(cls, *args):
-        Guarded.made += 1
-        return super().__new__(cls)
-
-    def __init__(self, amount, status):
-        Guarded.made += 1
-        self.amount, self.status = amount, status
-
-    def __reduce__(self):
-        raise AssertionError("it was pickled")
-
-    def __str__(self):
-        return f"{self.amount} was refused with {self.status.phrase}"
-
-
-def copy_of(error):
-    return copies.rebuild(json.loads(json.dumps(copies.describe(error))))
-
-
-@pytest.mark.parametrize(
-    "error",
-    [
-        FileNotFoundError(errno.ENOENT, "no such file", "/a"),
-        UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid start byte"),
-        subprocess.CalledProcessError(3, ["ls", "-l"], b"out"),
-        json.JSONDecodeError("expected a value", "{", 1),
-        Retry("later", after=2, reason="BUSY"),
-        KeyError(("a", 1)),
-        ValueError(),
-        Guarded(Decimal("1.50"), http.HTTPStatus.PAYMENT_REQUIRED),
-        getattr(builtins, "ExceptionGroup", RuntimeError)("two", [KeyError(1), OSError()] * GROUPS),
-    ],
-    ids=lambda error: type(error).__name__,
-)
-def test_copy_of_an_error_is_exact_without_its_constructor(error):
-    made = Guarded.made
-    copy, exact = copy_of(error)
-    assert exact and Guarded.made == made
-    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
-    for name in "args", "errno", "filename", "start", "amount", "exceptions":
-        assert repr(getattr(copy, name, None)) == repr(getattr(error, name, None))
-
-
-def test_copy_has_the_errors_within_its_fields():
-    copy, exact = copy_of(URLError(ConnectionRefusedError(errno.ECONNREFUSED, "refused")))
-    assert exact and type(copy.reason) is ConnectionRefusedError
-    assert copy.reason.errno == copy.args[0].errno == errno.ECONNREFUSED
-    error = ValueError()
-    error.itself = error
-    assert not copy_of(error)[1]
-
-
-def test_copy_imports_nothing_and_is_small():
-    copy, exact = copies.rebuild({"classes": ["this:Error", "KeyError"], "text": ""})
-    assert type(copy) is KeyError and not exact and "this" not in sys.modules
-    error = ValueError(*["x" * 10_000] * 1000)
-    vars(error).update({f"field{i}": "y" * 500 for i in range(1000)}, logger=object())
-    assert len(json.dumps(copies.describe(error))) < 6000 and not copy_of(error)[1]
 
 
 @pytest.mark.parametrize("flags", [["--reconnect-window=1m"]])

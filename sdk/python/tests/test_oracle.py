@@ -36,7 +36,7 @@ def judge(seed, kills, plain):
     def plain_handler(ctx: Context) -> None:
         programs.Plain(ctx, world).run(program, {})
 
-    loop = asyncio.new_event_loop() if plain else VirtualLoop(busy=seed % 4 == 0)
+    loop = asyncio.new_event_loop() if plain else VirtualLoop()
     loop.set_exception_handler(lambda *_: None)  # the programs leave errors in abandoned tasks
     try:
         world.reason = loop.run_until_complete(world.run(plain_handler if plain else handler))

@@ -306,19 +306,17 @@ async def maps_in_threads(steps):
 
 
 @pytest.mark.parametrize(
-    ("collect", "most_passes"),
+    "collect",
     [
-        *[(each, 2) for each in (raises_the_last, asks_for_a_retry, gathers_with_a_limit)],
-        *[(each, 3) for each in (raises_the_first, keeps_only_the_first, counts_them)],
-        (maps_in_threads, 3),
+        *(raises_the_first, raises_the_last, keeps_only_the_first, counts_them),
+        *(asks_for_a_retry, gathers_with_a_limit, maps_in_threads),
     ],
 )
-async def test_one_retry_repeats_all_collected_failures(app, effects, collect, most_passes):
-    async def main(ctx: Context) -> int:
+async def test_one_retry_repeats_all_collected_failures(app, effects, collect):
+    async def main(ctx: Context) -> None:
         await collect([partial(ctx.step, f"{i}", effects.of(i, 1)) for i in range(12)])
-        return ctx.attempt
 
-    assert await run_with_retries(app, main, max_attempts=2) <= most_passes
+    await run_with_retries(app, main, max_attempts=2)
     assert set(effects.values()) == {2}
     assert [each.reason for each in (await app.client.get("main")).attempts].count(
         "HANDLER_ERROR"

@@ -126,7 +126,7 @@ class Attempt:
             outcome = failure_of(error, ctx, self._handler)
             if not (ctx._reason or is_snooze(outcome) or ctx._suspension()):
                 await self._settings.hooks.report(ctx, error)
-            if isinstance(error, KeyboardInterrupt) and from_signal(error):
+            if from_signal(error) and isinstance(error, KeyboardInterrupt):
                 raise
         finally:
             ctx._task = None
@@ -184,7 +184,8 @@ class Attempt:
         self._entry.end_time.GetCurrentTime()
         if isinstance(outcome, pb.Failure):
             self._entry.failure.CopyFrom(outcome)
-            saves.end_journal(record, self._ctx._last_record())
+        if last := self._ctx._last_record():
+            saves.end_journal(record, last)
         if record.done:
             tasks.changed(record)
         elif isinstance(outcome, bytes):

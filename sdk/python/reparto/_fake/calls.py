@@ -10,7 +10,7 @@ from .._info import State
 from ..v1 import task_pb2 as pb
 from . import signals
 from .new_time import NewTime
-from .rewind import rewind
+from .rewind import repeat, rewind
 from .tasks import RETRYABLE, Record, Tasks, invalid, refusal
 
 
@@ -24,6 +24,7 @@ class TaskService:
         for state, count in Counter(each.task.state for each in record.children.values()).items():
             response.task.children.add(state=state, tasks=count)
         response.task.steps.extend(record.steps.values() if request.steps else ())
+        response.task.failed_steps.extend(record.failed_steps.values() if request.steps else ())
         response.task.signals.extend(record.inbox.signals.values() if request.steps else ())
         if request.view != pb.TASK_VIEW_FULL:
             for each in itertools.chain(response.task.steps, response.task.signals):
@@ -64,6 +65,7 @@ class TaskService:
             raise _wrong_state(record)
         if _is_retryable(record):
             rewind(record, request.from_name)
+            repeat(record, request.repeat_failed, request.repeat_steps)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]
         cancelled = self._tasks.cancelled_by(retried)
         if request.include_dependents:
@@ -75,7 +77,9 @@ class TaskService:
         counts = pb.RetriedDependents(
             retried=len(cancelled) - len(left), left=len(left), continue_task_ids=continue_ids
         )
-        return pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
+        response = pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
+        response.task.failed_steps.extend(record.failed_steps.values())
+        return response
 
     def RescheduleTask(self, request: pb.RescheduleTaskRequest) -> pb.RescheduleTaskResponse:
         to, record = NewTime(self._tasks, request), self._tasks.find(request.task_id)

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from .._context import Context, current
 from .._handler_clients import HandlerClients
 from .._steps.blocking import done_within, either, promise
+from .._steps.checkpoints import COUNTS_TWICE
 from .._steps.host import FEATURES
 from .._steps.records import Kind
 from .._steps.saves import Answer, answered
@@ -56,7 +57,7 @@ class Trace:
         #: With the values of checkpoints.
         self.made: dict[Made, bytes] = {}
         self.begun: list[Made] = []
-        self.flaw = ""
+        self.flaw = self.double_count = ""
         self._lock = threading.RLock()
         self._checkpoints: Counter[str] = Counter()
 
@@ -73,12 +74,16 @@ class Trace:
         if _has_timeout():
             name = quote(name_of(waits[0]))
             self.note_flaw(
+                "timeout",
                 f"a timeout of asyncio runs during the wait for {name}, and ends with the attempt: "
-                "use the option timeout of that wait"
+                "use the option timeout of that wait",
             )
 
-    def note_flaw(self, message: str) -> None:
-        self.flaw = self.flaw or message
+    def note_flaw(self, kind: str, message: str) -> None:
+        if kind == COUNTS_TWICE:  # apart, since a rehearsal with rewound checkpoints seems to do so
+            self.double_count = message
+        else:
+            self.flaw = self.flaw or message
 
 
 class Rehearsal(Trace):
@@ -194,14 +199,17 @@ class ReplayCheck(Trace):
     async def problem(self, earlier: Sequence[Made]) -> str:
         """Return what is wrong, if anything. The attempt must have made the `earlier` calls."""
         seconds = time.monotonic() - self._began
-        if self.flaw:
-            return self.flaw
+        if flaw := self.flaw or self.double_count:
+            return flaw
         if not _checkpoints(self._first):
             if lacking := next((call for call in earlier if call not in self.made), None):
                 return "after a wait, " + _difference(lacking, next(iter(self.begun), None))
         for point in self._points:
             if point.begun and (found := await self._problem_at(point, seconds)):
                 return f"after an interruption at {self.begun[point.begun - 1]}, {found}"
+        if self._points and _checkpoints(last := self._points[-1].assignment):
+            await (resumed := Rehearsal(self, None)).run(last, self._clients, self._call, seconds)
+            return resumed.double_count
         return ""
 
     async def _problem_at(self, point: Point, seconds: float) -> str:

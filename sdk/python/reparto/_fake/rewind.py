@@ -1,7 +1,8 @@
 """What a retry does to the saves of a fake's task. Callers hold `Tasks.lock`."""
 
+import os
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from .._steps.names import derived
 from .._text import quote
@@ -31,8 +32,18 @@ def rewind(record: Record, from_name: str) -> None:
         if child := record.children.pop(name, None):
             child.parent = None
     record.inbox.put_back(removed)
-    record.journal_outdated = bool(record.journal)
+    record.revision.journal_outdated = bool(record.journal)
+    record.key_seed = os.urandom(16)
     record.begun = []
+
+
+def repeat(record: Record, everything: bool, names: Collection[str]) -> None:
+    """Let the next attempt forget all failures of steps, or those with these names."""
+    if record.journal:
+        record.revision.repeat_failed |= everything
+        record.revision.repeat_steps.extend(names)
+    for name, failed in record.failed_steps.items():
+        failed.kept &= not (everything or name in names)
 
 
 def _timeouts_of(names: set[str], sleeps: Iterable[str]) -> set[str]:

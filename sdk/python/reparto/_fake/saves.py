@@ -1,12 +1,12 @@
 """A fake's answers to the saves of handlers. Callers hold `Tasks.lock`."""
 
 import time
+from collections.abc import Iterable
 
 from .. import _options
 from .._errors import Code, NoVerdict
 from .._steps import records
 from .._steps.contents import digest_of
-from .._steps.journal import LastRecord
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import limits
@@ -22,6 +22,7 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
     if not _append_to_journal(record, save.journal):
         message = f"the task's journal would exceed its {records.MAX_BYTES} bytes"
         return worker_pb2.Saved(error=pb.Error(reason="JOURNAL_FULL", message=message))
+    _note_failures(record, save.failed_steps)
     names = len(record.sizes)
     for step in save.steps:
         if (old := record.steps.get(step.name)) and not step.replace:
@@ -61,7 +62,8 @@ def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> N
     """Give an assignment what its task has saved."""
     assignment.takes_saves = not record.submitted
     assignment.journal.extend(record.journal)
-    assignment.journal_outdated = record.journal_outdated
+    assignment.MergeFrom(record.revision)
+    assignment.key_seed = record.key_seed
     assignment.signals.extend(record.inbox.taken())
     if record.traceparent:
         assignment.metadata["traceparent"] = record.traceparent
@@ -73,11 +75,23 @@ def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> N
             added.received = step.kind in _RECEIVES
 
 
-def end_journal(record: Record, last: LastRecord) -> None:
+def end_journal(record: Record, last: worker_pb2.TaskResult) -> None:
     if last.replaces_journal:
         record.journal, record.journal_bytes = [], 0
-        record.journal_outdated = False
+        record.revision.Clear()
     _append_to_journal(record, last.journal)
+    for name in record.failed_steps.keys() & last.repeated_steps:
+        record.failed_steps[name].kept = False
+    _note_failures(record, last.failed_steps)
+
+
+def _note_failures(record: Record, reports: Iterable[worker_pb2.StepFailure]) -> None:
+    for report in reports:
+        fields = {field.name: value for field, value in report.ListFields()}
+        failed = pb.FailedStep(**fields, attempt=record.task.attempt, kept=True)
+        failed.fail_time.GetCurrentTime()
+        record.failed_steps.pop(report.name, None)
+        record.failed_steps[report.name] = failed
 
 
 def _receive(record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import os
 import re
 import sys
 import threading
@@ -15,7 +16,7 @@ from .._errors import Code, NoVerdict
 from .._text import quote
 from .._threads import post, resolve
 from ..v1 import task_pb2 as pb
-from ..v1.worker_pb2 import Suspend
+from ..v1.worker_pb2 import AssignTask, Suspend
 from . import limits
 from .inbox import Inbox
 from .replay import Made
@@ -48,7 +49,9 @@ class Record:
     journal: list[bytes] = field(default_factory=list)
     journal_bytes: int = 0
     begun: list[Made] = field(default_factory=list)  # for check_replay: since its last failure
-    journal_outdated: bool = False
+    revision: AssignTask = field(default_factory=AssignTask)  # what retries ask of its journal
+    key_seed: bytes = field(default_factory=lambda: os.urandom(16))
+    failed_steps: dict[str, pb.FailedStep] = field(default_factory=dict)
     inbox: Inbox = field(default_factory=Inbox)
     traceparent: str = ""  # from its first save, if its metadata has none
     sizes: dict[str, int] = field(default_factory=dict)  # the bytes of its names, in their order

@@ -3,14 +3,16 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from .._threads import post, resolve
 
 T = TypeVar("T")
+Timer: TypeAlias = asyncio.TimerHandle | threading.Timer
 
 
 def perform(call: Coroutine[Any, Any, Any]) -> Any:
@@ -32,8 +34,8 @@ def promise() -> Future[Any]:
 
 
 async def result_of(future: Future[T]) -> T:
-    if asyncio._get_running_loop():
-        return await asyncio.wrap_future(future)
+    if loop := asyncio._get_running_loop():
+        await _woken_by(future, loop)
     return future.result()
 
 
@@ -41,9 +43,8 @@ async def done_within(future: Future[Any], seconds: float) -> bool:
     if not asyncio._get_running_loop():
         return bool(concurrent.futures.wait([future], seconds).done)
     # Not asyncio.wait: a fake takes its timer for one of the handler.
-    woken = (loop := asyncio.get_running_loop()).create_future()
+    woken = _woken_by(future, loop := asyncio.get_running_loop())
     timer = loop.call_later(seconds, resolve, woken, None)
-    future.add_done_callback(lambda _: post(loop, resolve, woken, None))
     try:
         await woken
     finally:
@@ -69,3 +70,24 @@ def now() -> float:
     """Return the time by the clock that the caller's timers use."""
     loop = asyncio._get_running_loop()
     return loop.time() if loop else time.monotonic()
+
+
+def later(seconds: float, function: Callable[..., object], *args: object) -> Timer:
+    if loop := asyncio._get_running_loop():
+        return loop.call_later(seconds, function, *args)
+    timer = threading.Timer(seconds, function, args)
+    timer.name = "reparto-timer"
+    timer.start()
+    return timer
+
+
+def _woken_by(future: Future[Any], loop: asyncio.AbstractEventLoop) -> asyncio.Future[None]:
+    def wake(_: object) -> None:
+        if asyncio._get_running_loop() is loop:  # that saves a system call
+            loop.call_soon(resolve, woken, None)
+        else:
+            post(loop, resolve, woken, None)
+
+    woken = loop.create_future()
+    future.add_done_callback(wake)
+    return woken

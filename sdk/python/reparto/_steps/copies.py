@@ -1,135 +1,212 @@
-"""Describes an error for the journal, and makes a copy from that.
-
-A description is stored JSON. It has the names of the error's `classes`, the nearest first, and its
-`text`; where they exist, its `args`, its `fields`, its `cause` and a group's `members`; and `lossy`
-if something was left out. An argument or field that is an error is {"$class": "error", "value": its
-description}. A copy imports nothing, and runs no constructor of the application.
-"""
+"""Makes the copy of an error from its description, without an import or a constructor."""
 
 import contextlib
-import enum
-import json
+import functools
+import inspect
 import sys
 import types
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable
+from typing import Any, NoReturn
 
+from .._raised import attribute, is_a, text_of
 from .._text import clip
-from . import nested, zones
-
-_TEXT_BYTES = 512
-_VALUE_BYTES = 640  # of one argument or field
-_TOTAL_BYTES = 2048  # of all these in one error, with its causes and members
-_MOST_ARGS = 16
-_MOST_ERRORS = 8  # in one description
+from . import nested
+from .descriptions import SAVED, class_name, describe, is_harmless
 
 
-def describe(error: BaseException) -> dict[str, Any]:
-    return _Describer().describe(error)
+class Copy:
+    """The copy is `error`."""
 
+    def __init__(self, saved: dict[str, Any]) -> None:
+        # By their ids, its errors and parts with the names that they lack; None if unknown.
+        self._gaps: dict[int, tuple[object, list[str] | None]] = {}
+        self.error = self._error(saved)
+        found = _classes_named(name := saved.get("classes", [""])[0])
+        self.class_is_loaded = bool(found)
+        #: An `except` that has matched the original certainly matches it.
+        self.has_class = len(found) == 1 and class_name(type(self.error)) == name
 
-def rebuild(saved: dict[str, Any]) -> tuple[BaseException, bool]:
-    """Return a copy, of the nearest class that is loaded, and whether it is exact."""
-    members = [rebuild(each) for each in saved.get("members", ())]
-    for name in saved.get("classes", ()):
-        for kind in (found := _classes_named(name))[-1:]:
-            with contextlib.suppress(Exception):  # a class of an extension may refuse this
-                args = [_read(each) for each in saved.get("args", [saved["text"]])]
-                error = _instance(kind, [arg for arg, _ in args], [each for each, _ in members])
-                exact = name == saved["classes"][0] and len(found) == 1 and "lossy" not in saved
-                exact &= _restore_fields(error, saved) and text_of(error) == saved["text"]
-                if "cause" in saved:
-                    error.__cause__ = rebuild(saved["cause"])[0]
-                return error, exact and all(each for _, each in members + args)
-    return Exception(saved.get("text", "")), False
+    def explains(self, error: BaseException) -> bool:
+        """Report whether an error comes from the read of something that only the original had."""
+        if id(error) in self._gaps:
+            return False
+        if is_a(error, KeyError):
+            lacking = (name for _, lacks in self._gaps.values() for name in lacks or ())
+            return f"[{text_of(error)}]" in lacking
+        if not (gap := self._gaps.get(id(attribute(error, "obj")))):
+            return False
+        (owner, lacks), name = gap, str(attribute(error, "name"))
+        return lacks is None or name in lacks or hasattr(owner.__class__, name)
 
+    def _error(self, saved: dict[str, Any]) -> BaseException:
+        module, _, variable = saved.get("global", "").partition(":")
+        sentinel = getattr(sys.modules.get(module), "__dict__", {}).get(variable)
+        if isinstance(sentinel, BaseException):  # by now, it may hold the error of another task
+            if describe(sentinel) | {"global": saved["global"]} == saved:
+                return sentinel
+        for name in saved.get("classes", ()):
+            for kind in _classes_named(name)[-1:]:
+                with contextlib.suppress(Exception):
+                    if not hasattr(kind, "__del__"):
+                        return _checked(self._instance(kind, saved), saved)
+                with contextlib.suppress(Exception):  # a class of an extension may refuse this too
+                    names = frozenset([*saved.get("fields", ()), *saved.get("lacks", ())])
+                    error = self._instance(_harmless_subclass(kind, names), saved)
+                    vars(error)[SAVED] = saved
+                    return error
+        return Exception(saved.get("text", ""))
 
-def class_name(kind: type) -> str:
-    return nested.class_name(kind).removeprefix("builtins:")
+    def _instance(self, kind: type, saved: dict[str, Any]) -> BaseException:
+        args = [self._read(each, None) for each in saved.get("args", [saved["text"]])]
+        error = _blank(kind, args, [self._error(each) for each in saved.get("members", ())])
+        lacks = saved.get("lacks", None if "lossy" in saved else [])
+        self._fill(error, saved, lacks if class_name(kind) == saved["classes"][0] else None)
+        if "cause" in saved:
+            BaseException.__setattr__(error, "__cause__", self._error(saved["cause"]))
+        return error
 
-
-def members_of(error: BaseException) -> tuple[BaseException, ...]:
-    # By name, since Python 3.10 has groups only from a package.
-    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
-    return getattr(error, "exceptions", ()) if is_group else ()
-
-
-class _Describer:
-    def __init__(self) -> None:
-        self._bytes, self._errors = _TOTAL_BYTES, _MOST_ERRORS  # that are left
-        self._lossy = False
-
-    def describe(self, error: BaseException) -> dict[str, Any]:
-        self._errors -= 1
-        kinds = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
-        last = next(i for i, kind in enumerate(kinds) if kind.__module__ == "builtins")
-        saved: dict[str, Any] = {"classes": [class_name(kind) for kind in kinds[: last + 1]]}
-        saved["text"] = text_of(error)
-        if members := members_of(error):
-            saved["args"] = [clip(getattr(error, "message", ""), _TEXT_BYTES)]
-            saved["members"] = [self.describe(members[0])]
-            saved["members"] += [self.describe(each) for each in members[1:] if self._errors > 0]
-            self._lossy |= len(saved["members"]) < len(members)
-        elif (args := [self._argument(arg) for arg in error.args[:_MOST_ARGS]]) != [saved["text"]]:
-            saved["args"] = args
-            self._lossy |= len(args) < len(error.args)
-        if fields := dict(self._fields(error)):
-            saved["fields"] = fields
-        if error.__cause__ is not None and self._errors > 0:
-            saved["cause"] = self.describe(error.__cause__)
-        if self._lossy:
-            saved["lossy"] = True
-        return saved
-
-    def _argument(self, value: object) -> object:
-        try:
-            return self._small(value)
-        except ValueError:
-            self._lossy = True
-            text = text_of(value) if self._bytes > _TEXT_BYTES else ""
-            self._bytes -= len(text)
-            return text
-
-    def _fields(self, error: BaseException) -> Iterator[tuple[str, object]]:
-        for name, value in {**dict(_slots(error)), **vars(error)}.items():
+    def _fill(self, owner: object, saved: dict[str, Any], lacks: list[str] | None) -> None:
+        for name, written in saved.get("fields", {}).items():
             try:
-                yield name, self._small(value)
-            except ValueError:
-                self._lossy = True
+                value = self._read(written, owner)
+            except Exception:  # its class is not loaded
+                lacks = None if lacks is None else [*lacks, name]
+                continue
+            if isinstance(slot := getattr(type(owner), name, None), types.MemberDescriptorType):
+                slot.__set__(owner, value)
+            else:
+                vars(owner)[name] = value
+        self._gaps[id(owner)] = owner, lacks
 
-    def _small(self, value: object) -> object:
-        if isinstance(value, BaseException) and self._errors > 0:  # as the reason of a URLError
-            return {"$class": "error", "value": self.describe(value)}
+    def _read(self, written: Any, owner: object) -> Any:
+        if isinstance(written, list):
+            return [self._read(item, owner) for item in written]
+        if not isinstance(written, dict):
+            return written
+        if not nested.names_class(written):
+            return {key: self._read(item, owner) for key, item in written.items()}
+        kind, saved = written["$class"], written["value"]
+        if kind == "part":
+            is_known = (part := _Part(saved)).__class__ is not _Part
+            self._fill(part, saved, saved.get("lacks") if is_known else None)
+            return part
+        if kind == "error":
+            return self._error(saved)
+        return owner if kind == "self" else nested.read(written, is_harmless)
+
+
+class _Part:
+    """Stands for an object in a field. The methods of its class work on the fields that it has."""
+
+    __slots__ = "__saved", "__misses", "__dict__"
+
+    def __init__(self, saved: dict[str, Any]) -> None:
+        self.__saved, self.__misses = saved, 0
+
+    @property  # type: ignore[misc]  # for isinstance
+    def __class__(self) -> type:
+        with contextlib.suppress(TypeError):
+            return nested.find_class(self.__saved["class"])
+        return _Part
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__") or name in self.__saved.get("lacks", [name]):
+            self.__miss(name)
+        member: Any = inspect.getattr_static(self.__class__, name, _Absent(name))
+        if isinstance(member, property) and member.fget:
+            return self.__borrow(name, member.fget)
+        if isinstance(member, types.FunctionType):
+            return functools.partial(self.__borrow, name, member)
+        if isinstance(member, _Absent):
+            _refuse(self, name)
+        return self.__miss(name) if hasattr(member, "__get__") else member
+
+    def __bool__(self) -> bool:
+        own = getattr(self.__class__, "__bool__", None)  # a failed response of requests is false
+        return own in (None, _Part.__bool__) or bool(self.__borrow("__bool__", own))
+
+    def __getitem__(self, key: object) -> NoReturn:
+        self.__miss("__getitem__" if hasattr(self.__class__, "__getitem__") else "__iter__")
+
+    def __repr__(self) -> str:
+        return str(self.__saved.get("text", f"<copy of {self.__saved['class']}>"))
+
+    def __str__(self) -> str:
+        with contextlib.suppress(Exception):
+            if self.__class__ is not _Part:
+                return str(self.__borrow("__str__", self.__class__.__str__))
+        return repr(self)
+
+    def __reduce_ex__(self, protocol: object) -> Any:
+        return _Part, (self.__saved,), vars(self)
+
+    def __borrow(self, name: str, method: Any, /, *args: Any, **kwargs: Any) -> Any:
+        misses = self.__misses
         try:
-            written = nested.write(value, _is_harmless)
-            size = len(json.dumps(written))
-        except Exception as error:
-            raise ValueError("it is not plain") from error
-        if size > min(_VALUE_BYTES, self._bytes):
-            raise ValueError("it is too large")
-        self._bytes -= size + 16  # for its name
-        self._lossy |= bool(zones.of(value))
-        return written
+            return method(self, *args, **kwargs)
+        except Exception:
+            if misses == self.__misses:
+                raise
+        self.__miss(name)
+
+    def __miss(self, name: str) -> NoReturn:
+        self.__misses += 1
+        _refuse(self, name)
 
 
-def _is_harmless(kind: type) -> bool:
-    """Report whether reading a value of this class runs no constructor of the application."""
-    standard = kind.__module__.partition(".")[0] in sys.stdlib_module_names
-    return issubclass(kind, enum.Enum) or standard and not issubclass(kind, BaseException)
+class _Absent:
+    """Hides an attribute of a base class, so that only the instance's own counts."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __get__(self, owner: object, kind: type) -> NoReturn:
+        _refuse(owner, self._name)
 
 
-def _slots(error: BaseException) -> Iterator[tuple[str, object]]:
-    """Yield the attributes that are not in __dict__, such as the errno of an OSError."""
-    for kind in type(error).__mro__:
-        for name, slot in vars(kind).items():
-            if isinstance(slot, types.MemberDescriptorType) and not name.startswith("__"):
-                value = getattr(error, name, None)
-                is_builtin = kind.__module__ == "builtins"
-                if not is_builtin or value is not None and not members_of(error):
-                    yield name, value
+def _refuse(owner: object, name: str) -> NoReturn:
+    message = f"the copy of a {owner.__class__.__name__} from an earlier pass has no {name!r}"
+    raise AttributeError(message, name=name, obj=owner)
 
 
-def _classes_named(name: str) -> list[type[BaseException]]:
+def _checked(error: BaseException, saved: dict[str, Any]) -> BaseException:
+    """Raise an exception if the code of an error's class needs more than the copy has."""
+    repr(error), bool(error), hasattr(error, "__notes__")
+    defaults = [name for name in saved.get("lacks", ()) if hasattr(type(error), name)]
+    if defaults or not clip(str(error), 4096).startswith(saved["text"]):
+        raise ValueError("it differs from the original")
+    return error
+
+
+@functools.lru_cache(maxsize=256)
+def _harmless_subclass(kind: type, fields: frozenset[str]) -> type:
+    def get(self: object, name: str) -> object:
+        with contextlib.suppress(Exception):
+            if own := getattr(kind, "__getattr__", None):
+                return own(self, name)
+        _refuse(self, name)
+
+    members: dict[str, Callable[..., object] | _Absent | str] = {
+        **{name: _Absent(name) for name in fields},
+        "__module__": kind.__module__,
+        "__qualname__": kind.__qualname__,
+        "__getattribute__": object.__getattribute__,
+        "__getattr__": get,
+        "__str__": lambda self: vars(self)[SAVED]["text"],
+        "__repr__": lambda self: f"{kind.__name__}({str(self)!r})",
+        "__reduce__": lambda self: (_unpickle, (vars(self)[SAVED],)),
+        "__bool__": lambda self: True,
+        "__del__": lambda self: None,
+        SAVED: "",
+    }
+    return type(kind.__name__, (kind,), members)
+
+
+def _unpickle(saved: dict[str, Any]) -> BaseException:
+    return Copy(saved).error
+
+
+def _classes_named(name: str) -> list[type]:
     """Return the loaded classes with this name, the newest last. A function may define many."""
     with contextlib.suppress(TypeError):
         kind = nested.find_class(name if ":" in name else f"builtins:{name}")
@@ -137,48 +214,18 @@ def _classes_named(name: str) -> list[type[BaseException]]:
     found, waiting = {}, [BaseException]
     for kind in waiting:
         waiting += type.__subclasses__(kind)
-        if kind.__qualname__ == name.rpartition(":")[2] and class_name(kind) == name:
+        if class_name(kind) == name and SAVED not in vars(kind):
             found[id(kind)] = kind
     return list(found.values())
 
 
-def _instance(kind: type, args: list[Any], members: list[BaseException]) -> BaseException:
+def _blank(kind: type, args: list[Any], members: list[BaseException]) -> BaseException:
     if members:
         args.append(members)
-    builtins: list[Any] = [each for each in kind.__mro__ if each.__module__ == "builtins"]
-    for builtin in builtins:  # only the one that has the class's layout accepts it
+    natives: list[Any] = [each for each in kind.__mro__ if inspect.isbuiltin(each.__new__)]
+    for native in natives:  # only the one that has the class's layout accepts it
         with contextlib.suppress(TypeError):
-            error: BaseException = builtin.__new__(kind, *(args if members else ()))
+            error: BaseException = native.__new__(kind, *(args if members else ()))
             BaseException.__init__(error, *args)
             return error
     raise TypeError(f"can't copy a {kind.__name__}")
-
-
-def _restore_fields(error: BaseException, saved: dict[str, Any]) -> bool:
-    complete = True
-    for name, written in saved.get("fields", {}).items():
-        try:
-            value, exact = _read(written)
-            complete &= exact
-            slot = getattr(type(error), name, None)
-            if isinstance(slot, types.MemberDescriptorType):
-                slot.__set__(error, value)
-            else:
-                vars(error)[name] = value
-        except Exception:
-            complete = False
-    return complete
-
-
-def _read(written: Any) -> tuple[Any, bool]:
-    """Return an argument or a field, and whether it is exact."""
-    if nested.names_class(written) and written["$class"] == "error":
-        return rebuild(written["value"])
-    return nested.read(written, _is_harmless), True
-
-
-def text_of(value: object) -> str:
-    try:
-        return clip(str(value), _TEXT_BYTES)
-    except Exception:
-        return f"<{type(value).__name__}>"

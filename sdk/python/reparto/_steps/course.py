@@ -1,250 +1,230 @@
-"""Keeps a handler on the course of its earlier passes, and decides how its attempt ends."""
+"""Takes each call of a handler through its names, its activity and its scope."""
 
 import asyncio
 import contextlib
 import contextvars
-import logging
 import sys
 import time
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, field
-from typing import NoReturn, TypeVar
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, NoReturn, TypeVar
 
-from .._errors import Fail, Snooze, Suspended, TaskFailed
+from .._errors import Fail, Snooze, Suspended
+from .._raised import attribute, is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
-from . import branches, forgetting, revision
-from .activity import Activity, Call
+from . import revision
+from .activity import Activity
 from .blocking import now
-from .branches import Branches
-from .failures import Failure
+from .call import Call
+from .checkpoints import Checkpoints
+from .ending import AT_ONCE, Ending
 from .host import Host
-from .journal import Journal, LastRecord
+from .journal import Journal
 from .names import Names
-from .records import Entry, Event, Kind, cursor_key, key_of
+from .records import Kind, cursor_key, key_of
 from .saves import check_answer
-from .scope import Pass, Scope, Ticket
+from .scope import Pass, Scope
 
 T = TypeVar("T")
 
-log = logging.getLogger("reparto")
-
-_AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
-_MOST_REORDERS = 8  # before the end of one pass: each may rewrite the whole journal
-
-
-@dataclass(eq=False)
-class _Body:
-    """One execution of the handler, or of a step's function."""
-
-    course: "Course"
-    key: str
-    owner: object
-    scope: Scope | None = None  # once it has made a call
-    names: list[str] = field(default_factory=list)  # that its calls have claimed, at any depth
-    outer: "_Body | None" = None
-    step: str = ""  # its name
-
-
-_bodies: contextvars.ContextVar[_Body] = contextvars.ContextVar("reparto.body")
+#: The steps within whose functions the code runs, the innermost last, after their course.
+_within: contextvars.ContextVar[tuple[object, Sequence[Call]]]
+_within = contextvars.ContextVar("reparto.steps", default=(None, ()))
 
 
 class Course:
-    """Any thread may use it. `saved` is a live view of the names that have values."""
+    """That of one attempt. Any thread may use it. `values` has what is saved, by name."""
 
-    def __init__(self, task: pb.AssignTask, host: Host, saved: Collection[str]) -> None:
-        others = Branches(host.owns)
-        self.activity = Activity(f"task {task.task_id} of {task.function}", others)
+    def __init__(self, task: pb.AssignTask, host: Host, values: dict[str, bytes]) -> None:
+        self.activity = Activity(host)
         self.names = Names(task)
-        #: What the result must store, after `finish`.
-        self.last_record = LastRecord()
-        #: The steps whose `interrupt` the end of the attempt must call.
-        self.on_cancel: set[Call] = set()
-        self._task, self._host, self._saved = task, host, saved
-        self._journal = Journal(task, host.send if host.knows_journals else None)
+        self.journal = Journal(task, host.send if host.knows_journals else None)
+        #: What the attempt's result must store, after `finish`; None for nothing.
+        self.last_record: pb.TaskResult | None = None
+        self._task, self._host, self._values = task, host, values
         began = now() - (time.monotonic() - host.began)
-        self._pass = Pass(self._journal, self.activity, others, began, host.remaining)
-        if task.attempt_remaining_ms:
-            self._forget_open_loops()
+        self._pass = Pass(self.journal, self.activity, host, began)
+        if task.attempt_remaining_ms and task.journal:
+            revision.forget_open_loops(self.journal, values)
         self._top = Scope(self._pass, "", host.main)
-        self._body = _Body(self, "", host.main, self._top)
-        self._reorders_left = _MOST_REORDERS
-        if host.observer:
-            self.activity.on_suspend = host.observer.suspends
+        self._inner: dict[Call, Scope] = {}  # of the steps whose functions have made calls
+        self._ending = Ending(self._pass, values)
+        replays = self.names.has_calls or any(entry.failed for entry in self._top.order.past)
+        self.checkpoints = Checkpoints(self._pass, values, replays)
+        # For each cursor, how many of the handler's failures need no `moved` for it.
+        self._unmoved: dict[str, int] = {}
+        self._newest: dict[str, pb.Step] = {}  # of each checkpoint
 
-    @property
-    def keeps_journal(self) -> bool:
-        return self._journal.is_stored
+    def enclosing(self) -> Sequence[Call]:
+        """Return the steps within whose functions the caller runs, the innermost last."""
+        owner, steps = _within.get()
+        return steps if owner is self else ()
 
-    @contextlib.contextmanager
-    def call(
+    def scope_of(self, call: Call) -> Scope:
+        if not call.outer:
+            return self._top
+        with self.journal.lock:
+            if (step := call.outer[-1]) not in self._inner:
+                self._inner[step] = Scope(self._pass, step.key, step.branch)
+            return self._inner[step]
+
+    async def make(
         self,
-        kind: str,
-        names: Sequence[str],
-        label: str = "",
-        is_final: Callable[[], bool] = lambda: False,
-    ) -> Iterator[Call]:
-        """Claim names for a call. After an error that is not final, the handler may try again."""
-        claimed: Sequence[str] = ()
-        label = label or (names[0] if names else "")
-        try:
-            with self.activity.call(label) as call:
-                self.names.claim(kind, names)
-                claimed = names
-                self._note_claim(names)
-                yield call
-        except BaseException as error:
-            child_has_failed = kind == "child" and isinstance(error, TaskFailed)
-            if not (child_has_failed or isinstance(error, Exception) and is_final()):
-                self.names.release(claimed)
-            if isinstance(error, Exception):
-                self._scope().note_error(label if claimed else "", error)
-            elif self.activity.suspension or self.activity.verdict:
-                _keep_task_quiet()
-            raise
-
-    def timeout(self, name: str, milliseconds: int | None) -> pb.Suspend | None:
-        """Return the sleep that limits a wait. `name` is its own, or that of a child."""
-        if milliseconds is None:
-            return None
-        body = self._current()
-        if body.key and name not in body.names:
-            # A replay skips a saved step, so its waits must not count among those outside it.
-            name = f"{body.step}~{name}"
-        sleep = self.names.claim_timeout(name)
-        self._note_claim([sleep])
-        return pb.Suspend(sleep_name=sleep, sleep_ms=milliseconds)
-
-    def follow(
-        self,
-        kind: Kind,
-        name: str,
-        work: Callable[[Ticket], Awaitable[object]],
+        call: Call,
+        work: Callable[[], Awaitable[object]],
         outcome: Callable[[], T],
-    ) -> Awaitable[T]:
-        """See `Scope.follow`."""
-        scope = self._scope()
-        if self._host.observer and scope is self._top:
-            self._host.observer.called(kind, name, b"")
-        return scope.follow(key_of(kind, name), name, work, outcome)
+        prepare: Callable[[], object] | None = None,
+    ) -> T:
+        """Make a call. After an error that is not final, the handler may use its names again.
+
+        An error of `work` is recorded. `prepare` and `outcome` give the same in each pass.
+        """
+        call.outer = self.enclosing()
+        scope, claimed = self.scope_of(call), False
+        try:
+            self.activity.enter(call)
+            self.names.claim(call)
+            claimed, call.key = True, key_of(call.kind, call.name)
+            if prepare:
+                prepare()
+            if scope.failures.all:
+                self._follow_failures(scope, call)
+            if call.kind is Kind.CHECKPOINT:  # it has no entry: a handler may make any number
+                await work()
+                return outcome()
+            if self._host.observer and not call.outer:
+                self._host.observer.called(call.kind, call.name, b"")
+            return await scope.follow(call, work, outcome)
+        except BaseException as error:
+            if claimed and not (call.final and is_a(error, Exception)):
+                self.names.release(call.names)
+            if is_a(error, Suspended, asyncio.CancelledError):
+                self.activity.note_unwound(call)
+            elif call.error is None and not self.activity.over.done():
+                call.name = call.name if claimed else ""
+                with self.journal.lock:
+                    scope.failures.add(call, error)
+            raise
+        finally:
+            self.activity.leave(call)
+            if self.checkpoints.replaying and call.kind is not Kind.CHECKPOINT:
+                self.checkpoints.note_replayed(call.kind, call.name in self._values)
 
     def is_uneventful(self) -> bool:
-        """Report whether a call with a saved outcome needs only `pass_saved_step`."""
-        usual = not (self._host.observer or self.activity.over.done())
-        return usual and self._current() is self._body and self._top.is_uneventful()
+        """Report whether a step with a saved value needs only `pass_saved_step`."""
+        usual = not (self._host.observer or self.activity.over.done() or self.enclosing())
+        return usual and self._top.is_uneventful()
 
     def pass_saved_step(self, name: str) -> None:
-        self.names.claim("step", [name])
-        self._top.pass_at_once(key_of(Kind.STEP, name))
+        self.names.claim_all("step", [name])
+        self._top.pass_at_once(name)
+        if self.checkpoints.replaying:
+            self.checkpoints.note_replayed(Kind.STEP, saved=True)
 
     def note_handling(self) -> None:
         """Call it where the handler asks for a call, which may then run in another task."""
-        if (error := sys.exc_info()[1]) is not None:
-            with self._journal.lock:
-                self._scope().failures.note_handling(error)
+        if self._pass.copied:
+            self._ending.check_reads(sys.exc_info()[1])
 
-    def failure_of(self, name: str, error: Exception) -> Failure | None:
-        """Return the record of the error that the call with this name has just raised."""
-        with self._journal.lock:
-            return self._scope().failures.last(name, error)
+    def note_read(self, name: str) -> None:
+        self.names.check_read(name)
+        self.checkpoints.note_read(name)
+        self._unmoved.setdefault(name, len(self._top.failures.all))
 
-    def note_retry(self, entry: Entry, pause: int) -> None:
-        self._journal.update(entry, retried=True, pause=pause)
+    async def checkpoint(self, name: str, encode: Callable[[], bytes]) -> None:
+        call, step = Call(Kind.CHECKPOINT, name, [name]), pb.Step(replace=True)
 
-    def blame(self, error: BaseException) -> str:
-        """Return the name of the call whose error has ended the handler; empty if there is none."""
-        with self._journal.lock:
-            failure = forgetting.blamed(self._top.failures, error)
-        if not failure:
-            return ""
-        if failure.entry and failure.entry.key.startswith(Kind.START):
-            return failure.name.removesuffix("/")
-        if failure.entry and failure.entry.key.startswith(Kind.WAIT):
-            return str(getattr(failure.error, "name", "") or failure.name)  # one of its children
-        return failure.name
+        def prepare() -> None:
+            step.name, step.value = name, encode()
+            if name in self._unmoved:
+                call.key = cursor_key(name, step.value)
+            if self._host.observer and not call.outer:
+                self._host.observer.called(call.kind, name, step.value)
 
-    def revise(self) -> NoReturn:
-        """Call it in place of the handler, if a retry has removed names. It ends the attempt."""
-        self._journal.drop(revision.outdated(self._journal.all_entries(), self._task))
-        record = self._journal.last_record(self._finished_steps, suspended=False)
-        self.last_record = record._replace(replaces_journal=True)
-        raise Snooze(_AT_ONCE)
+        async def work() -> None:
+            failures = self._top.failures
+            with self.journal.lock:
+                doubted = {f for f in failures.unfollowed.values() if f.past and f.past.next_call}
+                if name in self._unmoved and step.value != self._values.get(name):
+                    for failure in failures.all[self._unmoved[name] :]:
+                        if failure.entry and failure.entry.failed and failure not in doubted:
+                            self.journal.update(failure.entry, moved=True)
+                    self._unmoved[name] = len(failures.all)
+                self._newest[name] = step  # a later one may overtake it during the commit
+            await self._commit(self.scope_of(call), call)
+            await self.checkpoints.write(self._newest[name], bool(doubted))
 
-    def renew(self, ticket: Ticket) -> None:
-        """See `Scope.renew`."""
-        self._scope().renew(ticket)
+        await self.make(call, work, lambda: None, prepare)
 
-    async def begin(self, ticket: Ticket) -> None:
+    async def begin(self, call: Call, *, only_waits: bool = False) -> None:
         """Return when all that has led to a call is stored, so that its work may begin."""
-        self.renew(ticket)
-        await self._scope().catch_up(ticket)
-        self._check_copies()
-        await self._commit(Kind(ticket.key[0]), ticket.name)
+        scope = self.scope_of(call)
+        scope.renew(call)
+        if scope.order.past and not only_waits:
+            await scope.catch_up(call)
+        await self.checkpoints.end_replay()
+        if self.activity.verdict:
+            raise Suspended from None
+        if not only_waits:
+            await self._commit(scope, call)
 
-    async def begin_checkpoint(self, name: str, value: bytes) -> None:
-        if self._host.observer and self._scope() is self._top:
-            self._host.observer.called(Kind.CHECKPOINT, name, value)
-        key = cursor_key(name, value) if self.names.is_read(name) else key_of(Kind.CHECKPOINT, name)
-        self._scope().note_call(key)
-        self._check_copies()
-        await self._commit(Kind.CHECKPOINT, name)
-
-    def failing(self) -> Callable[[], bool]:
-        """Return a function that reports whether a sibling of the current call is failing."""
-        order = self._scope().order
-        return lambda: order.failing
-
-    @contextlib.contextmanager
-    def within(self, ticket: Ticket, call: Call) -> Iterator[None]:
-        """Run the function of a step in the block. If that is unwound, it has no outcome."""
-        body = _Body(self, ticket.key, ticket.branch, outer=self._current(), step=ticket.name)
-        before = _bodies.set(body)
+    async def run_function(self, step: Call, function: Callable[[], Awaitable[Any]]) -> Any:
+        """Return the value of a step's function. If that is unwound, it has no outcome."""
+        before = _within.set((self, (*step.outer, step)))
         try:
-            yield
-        except BaseException as error:
-            self.names.release(body.names)  # the function may run again
-            if isinstance(error, Exception):
-                self._end_body(body, call, error)
+            value = await function()
+        except Exception as error:
+            self._end_function(step, error)
             raise
-        else:
-            self._end_body(body, call, None)
         finally:
             with contextlib.suppress(ValueError):  # the garbage collector has closed the call
-                _bodies.reset(before)
+                _within.reset(before)
+        self._end_function(step, None)
+        return value
 
-    async def before_saving(self, ticket: Ticket) -> None:
+    async def before_saving(self, step: Call) -> None:
         """Record what it means for its earlier failures that a step has a value."""
-        with self._journal.lock:
-            self._scope().failures.note_acted(ticket.key)  # this try may depend on those
-        if (entry := ticket.past) and entry.rerun and entry.acted:
-            self._journal.update(entry, reversed=True)
-            check_answer(ticket.name, await self._journal.commit())
+        if (failures := self.scope_of(step).failures).all:
+            with self.journal.lock:
+                failures.note_success(step.key)
+        if (entry := step.past) and entry.rerun and entry.acted:
+            self.journal.update(entry, reversed=True)
+            check_answer(step.name, await self.journal.commit())
 
-    def end_rerun(self, ticket: Ticket) -> None:
+    def end_rerun(self, step: Call, reversed_: bool) -> None:
         """Call it if a step that should repeat its failure has a value."""
-        assert ticket.past
-        reversed_ = ticket.past.reversed
-        self._scope().void(ticket)
+        self.scope_of(step).void(step)
         if reversed_:
             message = (
-                f"the step {quote(ticket.name)} has succeeded, although the handler had acted on "
+                f"the step {quote(step.name)} has succeeded, although the handler had acted on "
                 "its failure: check what both branches have done, then retry the task"
             )
             self.activity.abort(Fail(message, reason="STEP_OUTCOME_CHANGED"))
             raise Suspended from None
 
-    def cancel(self) -> None:
-        self._end()
-        for call in list(self.on_cancel):
-            if call.interrupt:
-                call.interrupt()
+    def blame(self, error: BaseException) -> str:
+        """Return the name of the call whose error has ended the handler; empty if there is none."""
+        if not (call := self._top.failures.behind(error)):
+            return ""
+        if call.kind is Kind.WAIT:
+            return str(attribute(call.error, "name") or call.name)  # one of its children
+        return call.name.removesuffix("/") if call.kind is Kind.START else call.name
+
+    def revise(self) -> NoReturn:
+        """Call it in place of the handler, if a retry changes the journal. It ends the attempt."""
+        revision.revise(self.journal, self._task)
+        self.last_record = self.journal.last_record(self._values, suspended=False)
+        self.last_record.replaces_journal = True
+        raise Snooze(AT_ONCE)
+
+    def end(self) -> None:
+        self.activity.end()
+        self._top.order.relax()
 
     def raise_if_unwound(self, error: BaseException | None) -> None:
         """Raise what takes the place of the handler's result or error, if it was unwound."""
-        if self.activity.suspension:
-            with self._journal.lock:
-                if self._top.failures.nearest(error, implicit=True):  # it came first
-                    self.activity.suspension = []
+        if self.activity.suspension and self._top.failures.behind(error):  # that came first
+            self.activity.suspension = []
         if self.activity.verdict:
             raise self.activity.verdict from None
         self.activity.raise_if_suspended()
@@ -252,178 +232,72 @@ class Course:
     def settle(self, error: BaseException | None) -> None:
         """Like `raise_if_unwound`, once the handler's outcome is final. It may be called again."""
         self.raise_if_unwound(error)
-        with self._journal.lock:
-            unrecognized = self._top.failures.unrecognized_at_end(error)
-        if unrecognized:
-            self._run_again_without(unrecognized)
-        elif error is not None and (plan := self._plan(self._top, error)).futile:
-            plan.apply(self._journal)
-            self.activity.abort(Snooze(_AT_ONCE))
-        self.raise_if_unwound(error)
+        if self._top.failures.all:
+            self._ending.check_reads(error)
+            self._ending.check_end(self._top, error, None)
+            self.raise_if_unwound(error)
 
     async def finish(self, error: BaseException | None, cancelled: Callable[[], bool]) -> None:
         """Call it after the handler. It waits for running steps, and raises as `settle` does."""
-        self._end()
+        self.end()
         if not cancelled():
             await self.activity.idle()
         if cancelled():
-            return
+            return self.checkpoints.close()
         try:
             self.settle(error)
+            await self.checkpoints.end_replay()
+            self.raise_if_unwound(error)
             if error is not None:
-                self._journal.drop_unsent()
-                self._tidy_journal()
-                plan = self._plan(self._top, error)
-                plan.apply(self._journal)
-                if plan.kept:
-                    self._warn_of_kept_failure(plan.kept)
+                self.journal.drop_unsent()
+                self._top.tidy()
+                self._ending.forget(self._top, error, None)
         finally:
+            self.checkpoints.close()
             if suspended := bool(self.activity.suspension):
-                self._tidy_journal()
+                self._top.tidy()
             if error is not None or suspended or self.activity.verdict:
-                self.last_record = self._journal.last_record(self._finished_steps, suspended)
-
-    def _current(self) -> _Body:
-        body = _bodies.get(None)
-        return body if body and body.course is self else self._body
-
-    def _note_claim(self, names: Sequence[str]) -> None:
-        body: _Body | None = self._current()
-        while body and body.key:
-            body.names += names
-            body = body.outer
-
-    def _scope(self) -> Scope:
-        return self._scope_of(self._current())
-
-    def _scope_of(self, body: _Body) -> Scope:
-        if not body.scope:
-            with self._journal.lock:
-                body.scope = body.scope or Scope(self._pass, body.key, body.owner)
-        return body.scope
-
-    def _end(self) -> None:
-        self.activity.end()
-        self._top.order.relax()
-
-    async def _commit(self, kind: Kind, name: str) -> None:
-        scope = self._scope()
-        await scope.settle()
-        if self._top.order.disturbed and self._reorders_left > 0:
-            self._reorders_left -= 1
-            self._store_present_order()
-        check_answer(name, await self._journal.commit())
-        if self._host.observer and scope is self._top:
-            self._host.observer.begins(kind, name)
-
-    def _end_body(self, body: _Body, call: Call, error: Exception | None) -> None:
-        self.activity.detach(call)
-        prevails = self._pass_on_failure(body, error)
-        if call.unwound and not prevails:
-            self.activity.raise_if_over()
-        if not body.scope:
-            return
-        with self._journal.lock:
-            unrecognized = body.scope.failures.unrecognized_at_end(error)
-        if unrecognized:
-            self._run_again_without(unrecognized)
-            raise Suspended from None
-        if error is not None:
-            self._plan(body.scope, error).apply(self._journal)
-
-    def _pass_on_failure(self, body: _Body, error: Exception | None) -> bool:
-        """Let a failure that escapes from a function prevail over a suspension, if it does."""
-        if not (error and body.scope and body.outer and self.activity.suspension):
-            return False
-        with self._journal.lock:
-            if not body.scope.failures.nearest(error, implicit=True):
-                return False
-            failure = Failure(body.step, error, None, branches.current(), fresh=True)
-            self._scope_of(body.outer).failures.add(failure)
-        return True
-
-    def _plan(self, scope: Scope, error: BaseException) -> forgetting.Forgetting:
-        with self._journal.lock:
-            plan = forgetting.plan(self._journal.entries(scope.key), scope.failures, error)
-        plan.total &= scope is self._top
-        return plan
-
-    def _check_copies(self) -> None:
-        """Unwind the handler before it acts on a copy of an error otherwise than on the error."""
-        with self._journal.lock:
-            unrecognized = self._scope().failures.unrecognized(branches.current())
-        if unrecognized:
-            self._run_again_without(unrecognized)
-            raise Suspended from None
-
-    def _run_again_without(self, copies: list[Failure]) -> None:
-        saved = self._finished_steps()
-        for copy in copies:
-            if not (entry := copy.entry):
-                continue
-            if not copy.exact and entry.key.startswith(Kind.STEP) and entry.key not in saved:
-                self._journal.update(entry, rerun=True)
+                self.last_record = self.journal.last_record(self._values, suspended)
             else:
-                self._journal.drop([entry])
-        if inexact := next((copy for copy in copies if not copy.exact), None):
-            kind = inexact.entry and (inexact.entry.error or {}).get("classes", [""])[0]
-            self._host.note_flaw(
-                f"copy of {kind}",
-                f"the step {quote(inexact.name)} must run again, since the handler needs a part of "
-                f"its {kind} that can't be saved: catch that inside the step, and return a value "
-                "or raise a class with plain fields",
-            )
-        self.activity.abort(Snooze(_AT_ONCE))
+                self.last_record = self.journal.last_reports()
 
-    def _warn_of_kept_failure(self, name: str) -> None:
-        message = (
-            "task %s of %s does not repeat its failed step %s, since other calls have followed it: "
-            "if it should, raise the handler's error from that of the step, or raise Retry"
-        )
-        log.warning(message, self._task.task_id, self._task.function, quote(name))
+    def _follow_failures(self, scope: Scope, call: Call) -> None:
+        with self.journal.lock:
+            call.failures_before = len(scope.failures.all)
+            strayed = scope.failures.note_call(call)
+        for failure in strayed:
+            self._ending.check_stray(scope, failure, call)
+        self.activity.raise_if_suspended()
 
-    def _finished_steps(self) -> set[str]:
-        return {key_of(Kind.STEP, name) for name in list(self._saved)}
-
-    def _tidy_journal(self) -> None:
-        """After a deploy or a retry, spare later passes the wait for calls that have moved."""
-        for entry in self._top.passed:
-            if entry.follows_change and not entry.failed:  # it has come again
-                self._journal.update(entry, follows_change=False)
-        if self._top.order.has_given_up and self.activity.suspension:
-            missing = set(self._journal.entries("")).difference(self._top.passed)
-            for entry in missing:
-                self._journal.update(entry, raced=False)
-            # A deploy may be rolled back.
-            self._journal.drop(e for e in missing if not (e.failed or e.timeout))
+    async def _commit(self, scope: Scope, call: Call) -> None:
+        if self._pass.overlaps:
+            await scope.settle()
         if self._top.order.disturbed:
-            self._store_present_order()
+            self._top.store_order()
+        if self.journal.has_news:
+            check_answer(call.name, await self.journal.commit())
+        if self._host.observer and not call.outer:
+            self._host.observer.begins(call.kind, call.name)
 
-    def _store_present_order(self) -> None:
-        with self._journal.lock:
-            self._top.order.disturbed = False
-            passed = dict.fromkeys(self._top.passed)
-            missing = [entry for entry in self._journal.entries("") if entry not in passed]
-            self._journal.reorder("", [*passed, *missing])
-
-    def _forget_open_loops(self) -> None:
-        """Begin a loop over one name anew: to replay its pauses may use up each attempt's time."""
-        if not (scopes := self._journal.scopes()):
-            return
-        saved = self._finished_steps()
-        for scope in scopes:
-            tries: dict[str, list[Entry]] = {}
-            for entry in self._journal.entries(scope):
-                is_open = entry.then == entry.key and entry.key not in saved
-                if entry.failed and is_open and not entry.retried:
-                    tries.setdefault(entry.key, []).append(entry)
-                elif entry.event is not Event.MADE:
-                    tries.pop(entry.key, None)
-            for entries in tries.values():
-                self._journal.drop(entries)
-
-
-def _keep_task_quiet() -> None:
-    """asyncio would log the suspension of a task that the handler no longer awaits."""
-    if asyncio._get_running_loop() and (task := asyncio.current_task()):
-        task.add_done_callback(lambda done: done.cancelled() or done.exception())
+    def _end_function(self, step: Call, error: Exception | None) -> None:
+        self.activity.detach(step)
+        scope = self._inner.get(step)
+        if (
+            error is not None
+            and scope
+            and self.activity.suspension
+            and scope.failures.behind(error)
+        ):
+            with self.journal.lock:  # a failure that escapes prevails over the suspension
+                self.scope_of(step).failures.add(step, error)
+        elif step.unwound:
+            self.activity.raise_if_over()
+        verdict = self.activity.verdict
+        if error is not None:
+            self._ending.check_reads(error)
+        if scope:
+            self._ending.check_end(scope, error, step)
+        if self.activity.verdict is not verdict:
+            raise Suspended from None
+        if scope and error is not None:
+            self._ending.forget(scope, error, step)

@@ -1,15 +1,16 @@
 """What the steps of an attempt need from the worker or the fake that runs it."""
 
-import contextvars
 import logging
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol
 
 from .._errors import Fail
+from .._retry_policy import RetryPolicy
 from .._text import quote
 from .._tracing import Tracing
 from ..v1 import worker_pb2 as pb
+from .branches import Branches
 from .saves import Answer
 
 log = logging.getLogger("reparto")
@@ -35,13 +36,17 @@ class Observer(Protocol):
     def suspends(self, waits: list[pb.Suspend]) -> None:
         ...
 
-    def note_flaw(self, message: str) -> None:
+    def note_flaw(self, kind: str, message: str) -> None:
         ...
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class Host:
     function: str
+    #: Names the task in the log.
+    label: str
+    policy: RetryPolicy
+    report: Callable[[pb.Progress], None]
     send: Callable[[pb.Save], Answer]
     #: See `Sink.contact`.
     contact: Callable[[], Answer | None]
@@ -51,8 +56,7 @@ class Host:
     skips_pauses: bool
     #: The asyncio task of the handler, if it has one.
     main: object
-    #: Reports whether context variables are those of this attempt.
-    owns: Callable[[contextvars.Context], bool]
+    branches: Branches
     #: When the attempt began, by time.monotonic.
     began: float
     #: Returns the seconds until it times out.
@@ -67,9 +71,12 @@ class Host:
             raise Fail(f"can't save {quote(name)}: {why}", reason="FEATURE_MISSING")
 
     def note_flaw(self, kind: str, message: str) -> None:
-        """Warn of a mistake in the handler, once for each function and kind."""
-        if self.observer:
-            self.observer.note_flaw(message)
-        elif (self.function, kind) not in _warned:
+        """Report a mistake in the handler: it fails a fake's check, and is a warning elsewhere."""
+        (self.observer.note_flaw if self.observer else self.warn)(kind, message)
+
+    def warn(self, kind: str, message: str) -> None:
+        """Warn once for each function and kind."""
+        is_rehearsal = self.observer and self.observer.is_rehearsal
+        if (self.function, kind) not in _warned and not is_rehearsal:
             _warned.add((self.function, kind))
             log.warning("in a task of %s, %s", self.function, message)

@@ -15,12 +15,12 @@ from .._text import quote, shorten
 from ..v1 import worker_pb2 as pb
 from . import pages
 from .blocking import result_of
+from .call import Call
 from .course import Course
 from .host import Host
 from .names import check_name
 from .records import Kind
 from .saves import Answer, check_answer
-from .scope import Ticket
 from .waits import Waits
 
 T = TypeVar("T")
@@ -58,52 +58,53 @@ class Inbox:
     def __init__(self, task: pb.AssignTask, host: Host, course: Course, waits: Waits) -> None:
         #: It has saved a receive.
         self.advanced = False
-        self._task, self._host, self._course, self._waits = task, host, course, waits
+        self._host, self._course, self._waits = host, course, waits
         # By the names of the saved receives.
         self._taken: dict[str, list[Signal]] = {}
         self._add(task)
 
     async def receive(self, name: str, signal: str, timeout_ms: int | None, returns: Any) -> Any:
-        is_new = False  # this call has taken the signal, or found that there is none
+        call = Call(Kind.RECEIVE, name, [name])
 
-        async def work(ticket: Ticket) -> None:
-            nonlocal is_new
+        def prepare() -> None:
+            check_name(signal, "signal")
+            self._course.names.claim_timeout(call, name, timeout_ms)
+
+        async def work() -> None:
             if name in self._taken:
                 return
-            await self._begin(ticket)
+            await self._begin(call)
             request = pb.Receive(name=name, signal=signal)
-            request.or_none = bool(limit and limit.sleep_name in self._waits.slept)
-            is_new = True
+            request.or_none = bool(call.limit and call.limit.sleep_name in self._waits.slept)
             while not await self._take(request):
-                request.or_none = not await self._waits.until(pb.Suspend(signal=signal), limit)
+                request.or_none = not await self._waits.until(call, pb.Suspend(signal=signal))
 
         def outcome() -> Any:
+            call.final = True
             if not self._taken[name]:
                 raise WaitTimeout(f"no signal {quote(signal)} has come in time for {quote(name)}")
             return self._taken[name][0].value(returns)
 
-        with self._course.call("receive", [name], is_final=lambda: name in self._taken):
-            check_name(signal, "signal")
-            limit = self._course.timeout(name, timeout_ms)
-            try:
-                return await self._course.follow(Kind.RECEIVE, name, work, outcome)
-            except asyncio.CancelledError:
-                if is_new:
-                    self._warn_of_unread(name, self._taken.get(name, ()))
-                raise
+        try:
+            return await self._course.make(call, work, outcome, prepare)
+        except asyncio.CancelledError:
+            if call.fresh:
+                self._warn_of_unread(name, self._taken.get(name, ()))
+            raise
 
     async def close(self, name: str) -> list[Signal]:
-        async def work(ticket: Ticket) -> None:
+        call = Call(Kind.RECEIVE, name, [name])
+
+        async def work() -> None:
             if name not in self._taken:
-                await self._begin(ticket)
+                await self._begin(call)
                 await self._take(pb.Receive(name=name, close_inbox=True))
 
-        with self._course.call("receive", [name]):
-            return await self._course.follow(Kind.RECEIVE, name, work, lambda: [*self._taken[name]])
+        return await self._course.make(call, work, lambda: [*self._taken[name]])
 
-    async def _begin(self, ticket: Ticket) -> None:
-        self._host.require(ticket.name, "signals", "signals")
-        await self._course.begin(ticket)
+    async def _begin(self, call: Call) -> None:
+        self._host.require(call.name, "signals", "signals")
+        await self._course.begin(call)
 
     async def _take(self, request: pb.Receive) -> bool:
         """Report whether the receive is saved."""
@@ -135,10 +136,9 @@ class Inbox:
             return  # the next pass gets them
         for signal in signals:
             log.warning(
-                "task %s of %s has cancelled its receive %s, which has taken the signal %s with "
+                "%s has cancelled its receive %s, which has taken the signal %s with "
                 "the ID %s all the same: use the option timeout, or receive under that name again",
-                *(self._task.task_id, self._task.function),
-                *(quote(name), quote(signal.name), quote(signal.id)),
+                *(self._host.label, quote(name), quote(signal.name), quote(signal.id)),
             )
 
 

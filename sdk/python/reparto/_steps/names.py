@@ -8,11 +8,14 @@ from collections.abc import Iterable, Sequence
 from .._errors import Fail
 from .._text import quote
 from ..v1 import worker_pb2 as pb
+from .call import Call
+from .records import Kind
 
 MAX_NAMES = 10_000
 
 _NAME_BYTES = 128
 _TIMEOUT = "~timeout"
+_KINDS = {k: k.name.lower() for k in (Kind.STEP, Kind.CHECKPOINT, Kind.SLEEP, Kind.RECEIVE)}
 _NAME = re.compile(r"[^\0-\x1f\x7f-\x9f\ud800-\udfff]+")
 
 
@@ -22,23 +25,30 @@ class Names:
     def __init__(self, task: pb.AssignTask) -> None:
         self._lock = threading.Lock()
         self._used: set[str] = set()  # in this attempt
-        self._read: set[str] = set()  # by `saved`, in this attempt
         self._kinds = {each.name: "child" for each in task.inputs if each.name} | {
             step.name: _kind_of(step) for step in task.steps
         }
+        #: Earlier attempts have saved more than checkpoints.
+        self.has_calls = any(kind != "checkpoint" for kind in self._kinds.values())
         self._timeouts: dict[str, int] = {}  # so many numbers of each name are certainly used
 
     def is_used(self, name: str) -> bool:
         return name in self._used
 
-    def claim(self, kind: str, names: Sequence[str]) -> None:
+    def claim(self, call: Call) -> None:
+        self.claim_all(_KINDS.get(call.kind, "child"), call.names)
+        for step in call.outer:  # its function may run again
+            step.names += call.names
+
+    def claim_all(self, kind: str, names: Sequence[str]) -> None:
         with self._lock:
             for name in names:
                 self._check(name, kind)
                 if name in self._used and kind != "checkpoint":
                     message = f"the name {quote(name)} is used twice: in a loop, add a number to it"
                     raise Fail(message, reason="STEP_NAME_REUSED")
-            if len(self._kinds) + sum(name not in self._kinds for name in names) > MAX_NAMES:
+            room = MAX_NAMES - len(self._kinds)
+            if len(names) > room and sum(name not in self._kinds for name in names) > room:
                 raise Fail(
                     f"with {quote(names[-1])}, the task would have more than {MAX_NAMES} names: "
                     "start a detached child to continue",
@@ -55,24 +65,28 @@ class Names:
                 if _TIMEOUT in name:
                     self._timeouts.clear()
 
-    def claim_timeout(self, name: str) -> str:
-        """Return the name of the sleep for the next wait with a timeout under this name."""
+    def claim_timeout(self, call: Call, name: str, milliseconds: int | None) -> None:
+        """Give a wait its limit, if it has one. `name` is its own, or that of a child."""
+        if milliseconds is None:
+            return
+        if call.outer and name not in call.outer[-1].names:
+            # A replay skips a saved step, so its waits must not count among those outside it.
+            name = f"{call.outer[-1].name}~{name}"
         with self._lock:
             while True:
                 number = self._timeouts[name] = self._timeouts.get(name, 0) + 1
                 sleep = derived(name, _TIMEOUT if number == 1 else f"{_TIMEOUT}/{number}")
                 if sleep not in self._used:
-                    self._check(sleep, "sleep")
-                    self._used.add(sleep)
-                    return sleep
+                    break
+            self._check(sleep, "sleep")
+            self._used.add(sleep)
+        for step in call.outer:
+            step.names.append(sleep)
+        call.limit = pb.Suspend(sleep_name=sleep, sleep_ms=milliseconds)
 
-    def note_read(self, name: str) -> None:
+    def check_read(self, name: str) -> None:
         """Raise Fail unless the name may have a value."""
         self._check(name, "step" if self._kinds.get(name) == "step" else "checkpoint")
-        self._read.add(name)
-
-    def is_read(self, name: str) -> bool:
-        return name in self._read
 
     def _check(self, name: str, kind: str) -> None:
         check_name(name)

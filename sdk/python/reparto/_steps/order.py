@@ -4,14 +4,12 @@ import asyncio
 import enum
 import heapq
 import itertools
-import sys
 from collections import deque
 from collections.abc import Callable
 
+from .call import NEW
 from .records import Entry, Event
 
-#: The position of an outcome that no earlier pass has received.
-NEW = sys.maxsize
 #: How long a replay waits for something that is late, in addition to the entry's own patience.
 HOLD_SECONDS = 1.0
 
@@ -75,6 +73,7 @@ class Order:
         position, mark = outcomes.popleft() if outcomes else NEW, NEW
         if position != NEW:
             self._states[position] = _State.CLAIMED
+            self._cursor = min(self._cursor, position)
         if marks and marks[0] < position:
             self.skip(mark := marks.popleft())
         if min(position, mark) != NEW:
@@ -117,8 +116,7 @@ class Order:
 
     def _tick(self) -> None:
         assert self.loop
-        # If the loop shows that it has nothing else to run, the handler has finished reacting.
-        self._turns = self._turns - 1 if getattr(self.loop, "_ready", True) else 0
+        self._turns -= 1
         if self._turns:
             self.loop.call_soon(self._tick)
         else:
@@ -151,8 +149,8 @@ class Order:
                 may_be_gone = entry.follows_change and entry.event is Event.ENDED
                 if self._waits_for_missing and not may_be_gone:
                     return state
-                if may_be_gone or position == NEW:  # the cursor stays, since it may still come
-                    self.disturbed = True
+                self.disturbed |= may_be_gone or position == NEW
+                if position == NEW:  # the cursor stays, since it may still come
                     return None
             self._cursor += 1
         return None

@@ -55,24 +55,31 @@ class Entry:
     event: Event = Event.ENDED
     #: Other branches existed, so the handler may have acted on the order.
     raced: bool = True
-    #: From `copies.describe`. None for an error that a replay gets anyway, as that of a child.
+    #: From `descriptions.describe`. None for an error that a replay gets anyway, as that of a child.
     error: dict[str, Any] | None = None
     #: Whole seconds that the timer behind a MADE or CANCELLED may have run.
     patience: int = 0
     #: The key of the failure that the cancellation has followed.
     cause: str = ""
-    #: The key of the handler's next call after the failure.
+    #: The keys of the handler's next call after the failure, and of the next but for checkpoints.
     then: str = ""
-    #: Another step, child or checkpoint has followed the failure. A cursor does not count.
+    next_call: str = ""
+    #: Another step, a child or a receive has followed the failure.
     acted: bool = False
-    #: That was within an `except` or `finally` for it.
-    handled: bool = False
-    #: The handler does not recognize a copy of the error, so the function must raise it again.
+    #: A sleep or a checkpoint has.
+    paused: bool = False
+    #: The handler has since replaced a checkpoint that it had read before the failure.
+    moved: bool = False
+    #: The name of the step, if the balancer is told of this failure.
+    reported: str = ""
+    #: The handler needs more than a copy of the error, so the function must raise it again.
     rerun: bool = False
     #: The function has succeeded instead.
     reversed: bool = False
-    #: Identifies the error that has ended an attempt without this failure being forgotten.
-    survived: str = ""
+    #: The failure has stayed when an attempt failed.
+    old: bool = False
+    #: That attempt asked for no retry, and its error named a call that was made before this ended.
+    behind: bool = False
     #: It came after a failure that is forgotten, so its call may come later now, or never.
     follows_change: bool = False
     #: The key of the sleep that was over before this wait for children. That is no failure.
@@ -89,13 +96,17 @@ class Entry:
         return self.error is not None or self.event is Event.CANCELLED
 
     @property
+    def handled(self) -> bool:
+        return self.acted or self.paused
+
+    @property
     def matters(self) -> bool:
         """Whether a replay needs it also if no other entry follows."""
         decided = self.failed or bool(self.timeout)
         return decided or self.raced and self.event is not Event.FORGOTTEN
 
 
-_LETTERS = {
+_LETTERS = {  # release 0.5.0 also writes "h"
     "s": "scope",
     "v": "event",
     "r": "raced",
@@ -104,10 +115,14 @@ _LETTERS = {
     "c": "cause",
     "t": "then",
     "a": "acted",
-    "h": "handled",
+    "j": "next_call",
+    "q": "paused",
+    "m": "moved",
+    "f": "reported",
+    "b": "behind",
     "u": "rerun",
     "x": "reversed",
-    "o": "survived",
+    "o": "old",
     "g": "follows_change",
     "l": "timeout",
     "n": "retried",
@@ -124,7 +139,10 @@ def key_of(kind: Kind, name: str) -> str:
 
 
 def cursor_key(name: str, value: bytes) -> str:
-    """Return the letter, eight digits for the new value, and the key of the checkpoint."""
+    """Return the letter, eight digits for the new value, and the key of the checkpoint.
+
+    A worker of release 0.5.0 needs it in `then`, to let a poller get past its failure.
+    """
     return Kind.CURSOR + f"{zlib.crc32(value):08x}" + key_of(Kind.CHECKPOINT, name)
 
 
@@ -190,4 +208,6 @@ def _read(written: Any) -> Entry | None:
         name = _LETTERS[letter]
         kind: Any = dict if name == "error" else type(getattr(_DEFAULTS, name))
         setattr(entry, name, kind(fields[letter]))
+    if not entry.next_call and not entry.then.startswith((Kind.CHECKPOINT, Kind.CURSOR)):
+        entry.next_call = entry.then  # release 0.5.0 has only the latter
     return entry

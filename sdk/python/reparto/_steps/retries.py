@@ -9,11 +9,13 @@ from typing import TypedDict
 from .. import _keywords
 from .._backoff import Backoff
 from .._errors import Fail, Retry, Snooze, StepTimeout
+from .._raised import attribute, is_a, text_of
 from .._retry_policy import RetryOn, RetryPolicy
+from .._switches import is_on
 from .._text import clip, quote
 from .._time import Duration, seconds
-from . import copies
-from .course import Course
+from .call import Call
+from .journal import Journal
 from .names import derived
 from .tries import Try
 
@@ -37,6 +39,8 @@ class StepOptions(TypedDict, total=False):
 
     Default: all. `Fail`, `Snooze` and `ChildFailed` always end the step.
     """
+    decision: bool | None
+    """Once the handler has gone on after the step's failure, only an operator repeats the step."""
 
 
 class Retries:
@@ -48,43 +52,44 @@ class Retries:
         try:
             self._attempts = _attempts(options)
             self._policy = _policy(options)
-            #: Of each try.
-            self.timeout = _timeout(options.get("timeout"))
+            policy = self._policy if self._attempts > 1 else None
+            self.first = Try(name, _timeout(options.get("timeout")), policy)
+            self.decision = is_on("decision", options.get("decision"))
         except (TypeError, ValueError) as error:
             raise Fail(f"in the step {quote(name)}: {error}", reason="INVALID_STEP") from None
 
     def after(
-        self, failed: Try, error: Exception, course: Course, slept: Container[str]
+        self, call: Call, error: Exception, journal: Journal, slept: Container[str]
     ) -> Try | None:
         """Return the next try, if there is one. A replay decides as the first pass did."""
-        name, failure = failed.name, course.failure_of(failed.name, error)
-        entry = failure.entry if failure else None
+        assert call.attempt
+        name, failed, entry = call.attempt.name, call.attempt, call.entry
         if entry and entry.retried:
             sleep = entry.pause
-        elif entry and (entry.then or entry.acted) and failure and not failure.fresh:
+        elif entry and (entry.then or entry.acted) and not call.fresh:
             return None
         elif failed.number >= self._attempts or not self._is_transient(error):
             return None
         else:
             sleep = None
-        pause = isinstance(error, Retry) and error.after or self._policy.wait(failed.number)
+        pause = is_a(error, Retry) and attribute(error, "after") or self._policy.wait(failed.number)
         if sleep is None:
             # Without a stored journal, each pass would begin with the first try and a new sleep.
-            is_durable = pause > _LONGEST_PLAIN_PAUSE and course.keeps_journal
+            is_durable = pause > _LONGEST_PLAIN_PAUSE and journal.is_stored
             unused = (n for n in itertools.count(1) if _sleep_name(name, n) not in slept)
             sleep = next(unused) if is_durable else 0
             if entry:
-                course.note_retry(entry, sleep)
-        following = Try(name, self.timeout, failed.number + 1, pause)
+                journal.update(entry, retried=True, pause=sleep)
+        following = Try(name, failed.timeout, failed.policy, failed.number + 1, pause)
         following.sleep = _sleep_name(name, sleep) if sleep else ""
-        text = f"{type(error).__name__}: {copies.text_of(error)}".removesuffix(": ")
+        text = f"{type(error).__name__}: {text_of(error)}".removesuffix(": ")
         following.last_error = clip(text, _ERROR_BYTES)
         return following
 
     def _is_transient(self, error: Exception) -> bool:
-        if isinstance(error, (StepTimeout, Retry)):
+        if is_a(error, StepTimeout, Retry):
             return True
-        return not isinstance(error, (Fail, Snooze, self._final)) and self._policy.matches(error)
+        return not is_a(error, Fail, Snooze, self._final) and self._policy.matches(error)
 
 
 def _sleep_name(step: str, number: int) -> str:

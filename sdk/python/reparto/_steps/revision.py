@@ -1,9 +1,10 @@
-"""Fits a journal to the names that a retry has left; see `journal_outdated` in worker.proto."""
+"""Changes a journal before the handler runs; see JOURNAL in worker.proto."""
 
 import itertools
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from ..v1 import worker_pb2 as pb
+from .journal import Journal
 from .records import Entry, Event, Kind, key_of, without_value
 
 # A call of these kinds has saved a name if it has ended. A START may be that of an empty list, or
@@ -11,7 +12,33 @@ from .records import Entry, Event, Kind, key_of, without_value
 _NAMED = Kind.STEP, Kind.SLEEP, Kind.RECEIVE, Kind.CALL
 
 
-def outdated(entries: Sequence[Entry], task: pb.AssignTask) -> list[Entry]:
+def revise(journal: Journal, task: pb.AssignTask) -> None:
+    """Do what an operator's retry has asked for."""
+    if task.journal_outdated:
+        journal.drop(_outdated(journal.all_entries(), task))
+    keys = {key_of(Kind.STEP, name) for name in task.repeat_steps}
+    if task.repeat_failed:
+        keys.update(entry.key for entry in journal.all_entries() if entry.error is not None)
+    keys -= {key_of(Kind.STEP, step.name) for step in task.steps}
+    for scope in journal.scopes():
+        journal.forget(scope, keys)
+
+
+def forget_open_loops(journal: Journal, saved: Iterable[str]) -> None:
+    """Begin a loop over one name anew: to replay its pauses may use up each attempt's time."""
+    finished = {key_of(Kind.STEP, name) for name in saved}
+    for scope in journal.scopes():
+        tries: dict[str, list[Entry]] = {}
+        for entry in journal.entries(scope):
+            is_open = entry.then == entry.key and entry.key not in finished
+            if entry.failed and is_open and not entry.retried:
+                tries.setdefault(entry.key, []).append(entry)
+            elif entry.event is not Event.MADE:
+                tries.pop(entry.key, None)
+        journal.drop(itertools.chain(*tries.values()))
+
+
+def _outdated(entries: Sequence[Entry], task: pb.AssignTask) -> list[Entry]:
     """Return the entries from the first removed name on, and the failures that led only there."""
     left = _keys(task)
     earlier = list(itertools.takewhile(lambda entry: not _is_removed(entry, left), entries))

@@ -63,7 +63,8 @@ class Saves:
             reason = "PAYLOAD_TOO_LARGE" if save.children else "NOTES_TOO_LARGE"
             message = f"{len(frame)} bytes are too many: store the data, and pass on its key"
             return answered(pb.Saved(error=Error(reason=reason, message=message)))
-        if max(len(save.children), len(save.wait.children)) > _FEW or _has_dependencies(save):
+        entries = max(len(save.children), len(save.wait.children), len(save.failed_steps))
+        if entries > _FEW or entries and _has_dependencies(save):
             frame = Alone(frame)
         self._last += 1
         self._awaited += len(save.wait.children) + bool(save.wait.sleep_name or save.wait.signal)

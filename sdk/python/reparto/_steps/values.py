@@ -30,6 +30,7 @@ from .._text import quote, shorten
 from . import nested, zones
 
 _PLAIN = type(None), bool, int, float, str, list, dict
+_EXACT = type(None), bool, int, str  # JSON keeps every value of these
 _NESTED = "reparto:nested"
 _HINTED = b'{"$class":{'
 
@@ -42,6 +43,8 @@ def kind_of(returns: Any, function: Any = None) -> Any:
         return returns
     while isinstance(function, functools.partial):
         function = function.func
+    if "return" not in getattr(function, "__annotations__", ()):
+        return Any
     with contextlib.suppress(AttributeError, KeyError, NameError, TypeError):
         holder: Any = types.SimpleNamespace(
             __annotations__={"value": function.__annotations__["return"]}
@@ -59,6 +62,8 @@ def encode(
     `on_change` gets a description of any other difference in what `decode` would return.
     """
     try:
+        if type(value) in _EXACT and (kind is Any or kind is type(value)):
+            return _json.encode(value)
         if loads := _own_decoder(kind):
             own = kind.dumps(value) if hasattr(kind, "dumps") else value.SerializeToString()
             loads(own)

@@ -10,6 +10,7 @@ from ..v1 import worker_pb2 as pb
 from . import pages
 from .activity import Activity
 from .blocking import done_within, either, result_of
+from .call import Call
 from .host import Host
 from .saves import Answer
 
@@ -47,27 +48,23 @@ class Waits:
         self.manual: set[str] = set()
         #: The names of the sleeps that are known to be over.
         self.slept = {step.name for step in task.steps if step.slept}
-        self._task, self._host, self._activity = task, host, activity
+        self._host, self._activity = host, activity
         self._outcomes, self._accept = outcomes, accept
         self._warned: set[str] = set()  # the names of waits
 
-    async def until(
-        self,
-        wait: pb.Suspend,
-        limit: pb.Suspend | None = None,
-        children: Sequence[pb.Child] = (),
-    ) -> bool:
-        """Return True when a wait is over, or False if the sleep `limit` is over first.
+    async def until(self, call: Call, wait: pb.Suspend, children: Sequence[pb.Child] = ()) -> bool:
+        """Return True when a wait is over, or False if the call's limit is over first.
 
-        It starts `children` in its first save, unless `limit` is over already.
+        It starts `children` in its first save, unless that limit is over already.
         """
+        limit = call.limit
         if limit and limit.sleep_name in self.slept:
             return False
         race = [wait, limit] if limit else [wait]
         if winner := await self._ask(race, children):
             return winner is wait
         activity, pause = self._activity, _FIRST_PAUSE
-        with activity.waiting(race, self._is_open_ended(wait)):
+        with activity.waiting(call, race, self._is_open_ended(wait)):
             # While other steps keep the handler here, ask again: they may depend on this wait.
             while not winner and not await done_within(activity.over, pause):
                 winner = await self._ask(race)
@@ -116,7 +113,7 @@ class Waits:
         await pages.complete(saved, self._host.send)
         if saved.warning and name not in self._warned:
             self._warned.add(name)
-            log.warning("task %s of %s: %s", self._task.task_id, self._task.function, saved.warning)
+            log.warning("%s: %s", self._host.label, saved.warning)
         for each in saved.inputs:
             if each.state and not each.HasField("result_download"):  # the next attempt fetches it
                 self._outcomes[each.name] = Input(each)

@@ -388,6 +388,24 @@ class ExplainTaskResponse(_message.Message):
     workers_without_inputs: int
     def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ..., stuck: bool = ..., waits_for: _Optional[_Iterable[str]] = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ...) -> None: ...
 
+class FailedStep(_message.Message):
+    __slots__ = ["attempt", "error_type", "fail_time", "kept", "message", "name", "tries"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
+    FAIL_TIME_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TRIES_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    error_type: str
+    fail_time: _timestamp_pb2.Timestamp
+    kept: bool
+    message: str
+    name: str
+    tries: int
+    def __init__(self, name: _Optional[str] = ..., error_type: _Optional[str] = ..., message: _Optional[str] = ..., tries: _Optional[int] = ..., fail_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., attempt: _Optional[int] = ..., kept: bool = ...) -> None: ...
+
 class Failure(_message.Message):
     __slots__ = ["error_type", "message", "reason", "retry", "retry_after_ms", "stack", "status", "step"]
     ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -613,14 +631,18 @@ class RetriedDependents(_message.Message):
     def __init__(self, retried: _Optional[int] = ..., left: _Optional[int] = ..., continue_task_ids: _Optional[_Iterable[str]] = ..., incomplete: bool = ...) -> None: ...
 
 class RetryTaskRequest(_message.Message):
-    __slots__ = ["from_name", "include_dependents", "task_id"]
+    __slots__ = ["from_name", "include_dependents", "repeat_failed", "repeat_steps", "task_id"]
     FROM_NAME_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    REPEAT_FAILED_FIELD_NUMBER: _ClassVar[int]
+    REPEAT_STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     from_name: str
     include_dependents: bool
+    repeat_failed: bool
+    repeat_steps: _containers.RepeatedScalarFieldContainer[str]
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RetryTaskResponse(_message.Message):
     __slots__ = ["dependents", "task"]
@@ -858,7 +880,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -881,6 +903,7 @@ class Task(_message.Message):
     ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
     FAILED_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    FAILED_STEPS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     FINISH_TIME_FIELD_NUMBER: _ClassVar[int]
     FORGET_TIME_FIELD_NUMBER: _ClassVar[int]
@@ -926,6 +949,7 @@ class Task(_message.Message):
     enqueue_time: _timestamp_pb2.Timestamp
     expire_time: _timestamp_pb2.Timestamp
     failed_attempts: int
+    failed_steps: _containers.RepeatedCompositeFieldContainer[FailedStep]
     failure: Failure
     finish_time: _timestamp_pb2.Timestamp
     forget_time: _timestamp_pb2.Timestamp
@@ -956,7 +980,7 @@ class Task(_message.Message):
     task_id: str
     unread_signals: int
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]

@@ -36,7 +36,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "journal", "journal_outdated", "key", "last_attempt", "metadata", "next_page", "payload", "payload_download", "priority", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -51,12 +51,15 @@ class AssignTask(_message.Message):
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_OUTDATED_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    KEY_SEED_FIELD_NUMBER: _ClassVar[int]
     LAST_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    REPEAT_FAILED_FIELD_NUMBER: _ClassVar[int]
+    REPEAT_STEPS_FIELD_NUMBER: _ClassVar[int]
     SIGNALS_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TAKES_OUTPUT_FIELD_NUMBER: _ClassVar[int]
@@ -72,12 +75,15 @@ class AssignTask(_message.Message):
     journal: _containers.RepeatedScalarFieldContainer[bytes]
     journal_outdated: bool
     key: str
+    key_seed: bytes
     last_attempt: bool
     metadata: _containers.ScalarMap[str, str]
     next_page: bytes
     payload: bytes
     payload_download: _payload_pb2.Download
     priority: int
+    repeat_failed: bool
+    repeat_steps: _containers.RepeatedScalarFieldContainer[str]
     signals: _containers.RepeatedCompositeFieldContainer[Signal]
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     takes_output: bool
@@ -86,7 +92,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]
@@ -165,7 +171,7 @@ class Receive(_message.Message):
     def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "pages", "repeatable_functions", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "pages", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -184,6 +190,7 @@ class Register(_message.Message):
     NOTES_FIELD_NUMBER: _ClassVar[int]
     PAGES_FIELD_NUMBER: _ClassVar[int]
     REPEATABLE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
+    REPEATS_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
     SAVES_FIELD_NUMBER: _ClassVar[int]
@@ -202,6 +209,7 @@ class Register(_message.Message):
     notes: bool
     pages: bool
     repeatable_functions: _containers.RepeatedScalarFieldContainer[str]
+    repeats: bool
     run_id: str
     running: _containers.RepeatedCompositeFieldContainer[RunningTask]
     saves: bool
@@ -209,7 +217,7 @@ class Register(_message.Message):
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ...) -> None: ...
 
 class RunningStep(_message.Message):
     __slots__ = ["last_error", "name", "token", "try_number"]
@@ -236,8 +244,9 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Save(_message.Message):
-    __slots__ = ["children", "journal", "number", "page", "receive", "steps", "token", "traceparent", "wait"]
+    __slots__ = ["children", "failed_steps", "journal", "number", "page", "receive", "steps", "token", "traceparent", "wait"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    FAILED_STEPS_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
@@ -247,6 +256,7 @@ class Save(_message.Message):
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[Child]
+    failed_steps: _containers.RepeatedCompositeFieldContainer[StepFailure]
     journal: bytes
     number: int
     page: bytes
@@ -255,7 +265,7 @@ class Save(_message.Message):
     token: int
     traceparent: str
     wait: Suspend
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ...) -> None: ...
 
 class Saved(_message.Message):
     __slots__ = ["children", "digests", "error", "inputs", "next_page", "number", "ready", "signals", "steps", "token", "warning"]
@@ -311,6 +321,18 @@ class Step(_message.Message):
     value: bytes
     def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ..., received: bool = ...) -> None: ...
 
+class StepFailure(_message.Message):
+    __slots__ = ["error_type", "message", "name", "tries"]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TRIES_FIELD_NUMBER: _ClassVar[int]
+    error_type: str
+    message: str
+    name: str
+    tries: int
+    def __init__(self, name: _Optional[str] = ..., error_type: _Optional[str] = ..., message: _Optional[str] = ..., tries: _Optional[int] = ...) -> None: ...
+
 class Suspend(_message.Message):
     __slots__ = ["any", "children", "signal", "sleep_ms", "sleep_name"]
     ANY_FIELD_NUMBER: _ClassVar[int]
@@ -326,7 +348,7 @@ class Suspend(_message.Message):
     def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ...) -> None: ...
 
 class TaskResult(_message.Message):
-    __slots__ = ["attempt", "failure", "journal", "output_items", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
+    __slots__ = ["attempt", "failed_steps", "failure", "journal", "output_items", "repeated_steps", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
     class ResultMetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -335,9 +357,11 @@ class TaskResult(_message.Message):
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    FAILED_STEPS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_ITEMS_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_STEPS_FIELD_NUMBER: _ClassVar[int]
     REPLACES_JOURNAL_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -346,9 +370,11 @@ class TaskResult(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     attempt: int
+    failed_steps: _containers.RepeatedCompositeFieldContainer[StepFailure]
     failure: _task_pb2.Failure
     journal: bytes
     output_items: int
+    repeated_steps: _containers.RepeatedScalarFieldContainer[str]
     replaces_journal: bool
     result: bytes
     result_metadata: _containers.ScalarMap[str, str]
@@ -356,7 +382,7 @@ class TaskResult(_message.Message):
     suspend: _containers.RepeatedCompositeFieldContainer[Suspend]
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
     __slots__ = ["drain", "heartbeat", "output", "progress", "register", "running_steps", "saves", "task_results"]

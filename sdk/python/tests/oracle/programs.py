@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 
 from reparto import ChildFailed, StepTimeout, WaitTimeout
 
-from .world import TRIES, Down
+from .world import TRIES, Down, Outage
 
-_PLAIN_WAITS = "call sleep fan_out tries patient listen undo".split()
+_PLAIN_WAITS = "call sleep fan_out tries patient listen undo fallbacks batch".split()
 _WAITS = [*_PLAIN_WAITS, "approval", "limited_step"]
 _PLAIN = "seq seq catch catch flag cleanup collect nested pool".split()
 _ASYNC = "seq catch catch flag cleanup collect nested gather settle race race limited".split()
@@ -48,6 +48,9 @@ def generate(seed, plain=False):
     # A timeout that cancels no call repeats only if no other runs beside it.
     timeouts = list(_UNSEEN if seed % 3 == 0 else _TIMED)
 
+    def flaky():
+        return Node(f"n{next(numbers)}", "step", fails=rng.choice([(), [1], [1]]))
+
     def node(depth, timed):
         """Within a timeout it has neither waits nor gaps: a replay can't repeat their times."""
         made = Node(f"n{next(numbers)}", "step")
@@ -63,6 +66,8 @@ def generate(seed, plain=False):
         elif not timed and rng.randrange(2) == 0:
             made.kind = rng.choice(_PLAIN_WAITS if plain else _WAITS)
             made.fails = rng.choice([()] * 9 + [ALWAYS])
+            if made.kind in ("fallbacks", "batch"):
+                made.parts = [flaky() for _ in range(4)]
             if made.kind == "tries":
                 made.fails = made.fails or rng.choice([[1], [1], [1, 2], [1, 2, 3]])
         else:
@@ -76,7 +81,8 @@ def generate(seed, plain=False):
         Node("end", "close"),
         Node("last", "step"),
     ]
-    return Node("top", "seq", [node(3, False), node(2, False), *last])
+    first = [Node("saga", "saga", [flaky(), flaky()])] * (seed % 2)
+    return Node("top", "seq", [*first, node(3, False), node(2, False), *last])
 
 
 def is_expected(error):
@@ -84,7 +90,7 @@ def is_expected(error):
     if members := getattr(error, "exceptions", None):
         return all(map(is_expected, members))
     is_down = isinstance(error, Down) and (error.code, str(error)) == (503, f"{error.name} is down")
-    return is_down or isinstance(error, ChildFailed | asyncio.TimeoutError)
+    return is_down or isinstance(error, ChildFailed | ConnectionError | asyncio.TimeoutError)
 
 
 def _joined(seen, results):
@@ -98,6 +104,8 @@ def _joined(seen, results):
 
 
 class _Interpreter:
+    """Its generators serve both kinds of handlers: they yield what an async def would await."""
+
     def __init__(self, ctx, world):
         self.ctx, self.world = ctx, world
 
@@ -110,12 +118,82 @@ class _Interpreter:
         self.world.reasons[name] = seen
         self.world.failing_children.update([name] if node.fails else [])
 
+    def saga(self, node, seen):
+        return self._drive(self._saga(node, seen))
+
+    def _saga(self, node, seen):
+        """It has a bug in its `except`, and a deploy adds a step there."""
+        try:
+            yield self.step(node.parts[0], seen)
+        except Down as error:
+            seen = seen | {node.name: error.response.status}
+            if self.ctx.attempt > 1:
+                yield self.step(Node(f"{node.name}/deployed", "step"), seen)
+            yield self.step(node.parts[1], seen)
+            if self.world.outages > 1:
+                self.world.outages -= 1
+                raise Outage("a bug")  # noqa: B904 (a bug has no cause)
+            return seen
+        return seen | {node.name: "charged"}
+
+    def fallbacks(self, node, seen):
+        return self._drive(self._fallbacks(node, seen))
+
+    def _fallbacks(self, node, seen):
+        """It pays each person in one of two ways, and keeps all errors in one list."""
+        errors = []
+        for ways in node.parts[:2], node.parts[2:]:
+            for way in ways:
+                try:
+                    yield self.step(way, seen)
+                    seen = seen | {way.name: "paid"}
+                    break
+                except Down as error:
+                    errors.append(error)
+                    seen = seen | {way.name: "refused"}
+            else:
+                raise errors[-1]
+        return seen
+
+    def batch(self, node, seen):
+        return self.ctx.step(node.name, lambda: self._drive(self._batch(node, seen)))
+
+    def _batch(self, node, seen):
+        """Its error names no failure, so a retry repeats all but the decision."""
+        choice, *items = node.parts
+        try:
+            yield self.ctx.step(choice.name, lambda: self._effect(choice, seen), decision=True)
+            seen = seen | {choice.name: "taken"}
+        except Down:
+            seen = seen | {choice.name: "refused"}
+        failed = 0
+        for item in items:
+            try:
+                yield self.step(item, seen)
+            except Down:
+                failed += 1
+        if failed:
+            raise ConnectionError(f"{failed} have failed")
+        return seen
+
 
 class Async(_Interpreter):
     async def run(self, node, seen):
         if node.gap:
             await asyncio.sleep(node.gap)
         return await getattr(self, node.kind)(node, seen) or seen
+
+    async def _drive(self, calls):
+        error = None
+        while True:
+            try:
+                call, error = calls.throw(error) if error else next(calls), None
+            except StopIteration as end:
+                return end.value
+            try:
+                await call
+            except Down as raised:
+                error = raised
 
     def _tasks(self, node, seen):
         return [asyncio.ensure_future(self.run(part, seen)) for part in node.parts]
@@ -332,6 +410,13 @@ class Plain(_Interpreter):
     def run(self, node, seen):
         return getattr(self, node.kind)(node, seen) or seen
 
+    def _drive(self, calls):
+        try:
+            while True:
+                next(calls)
+        except StopIteration as end:
+            return end.value
+
     def step(self, node, seen):
         self.ctx.step(node.name, lambda: self._effect(node, seen))
 
@@ -408,13 +493,13 @@ class Plain(_Interpreter):
     def catch(self, node, seen):
         try:
             return self.run(node.parts[0], seen) | {node.name: "passed"}
-        except (Down, ChildFailed):
+        except (Down, ChildFailed, ConnectionError):
             return self.run(node.parts[1], seen | {node.name: "caught"})
 
     def flag(self, node, seen):
         try:
             return self.run(node.parts[0], seen) | {node.name: "passed"}
-        except (Down, ChildFailed):
+        except (Down, ChildFailed, ConnectionError):
             seen = seen | {node.name: "caught"}
         return self.run(node.parts[1], seen)
 

@@ -6,6 +6,7 @@ import random
 import threading
 import time
 from collections import Counter
+from types import SimpleNamespace
 
 from reparto import Context, Worker, _answers
 from reparto._context import current
@@ -22,12 +23,17 @@ MOST_PASSES, MAX_ATTEMPTS = 2000, 6
 TRIES = 2  # of a step with attempts
 
 
+class Outage(Exception):
+    """No policy names it, so an operator retries the task."""
+
+
 class Down(Exception):
     """What a step raises. Its constructor does not take its `args`."""
 
     def __init__(self, name, *, code):
         super().__init__(f"{name} is down")
         self.name, self.code = name, code
+        self.response = SimpleNamespace(status=code, connection=object())
 
 
 class World:
@@ -52,6 +58,7 @@ class World:
         self._kills, self._threads = kills, threads
         self.skips_pauses = threads  # they have no virtual time
         self._decided = {}
+        self._keys = {}  # the step of each
         self._finished = set()  # the steps whose work has ended since the last kill
         self._checkpoints = set()
         self._ends = {}  # of sleeps and children; None for a manual child
@@ -79,6 +86,9 @@ class World:
             self.rely(seen)
             if name in self.values or name in self._finished:
                 self.faults.append(f"{name} runs again")
+            if self._keys.get(key := ctx.step_key()) != (name if self.tries[name] else None):
+                self.faults.append(f"the key of {name} has changed, or is that of another step")
+            self._keys[key] = name
             self.tries[name] += 1
             return self.tries[name]
 
@@ -104,7 +114,7 @@ class World:
         """Stand for a service that the handler uses outside its steps."""
         if self.outages:
             self.outages -= 1
-            raise ConnectionError("the database is down")
+            raise Outage("the database is down")
 
     def point(self, ctx, *place):
         if not ctx.cancelled and place not in self._points:
@@ -208,6 +218,7 @@ class World:
         task = pb.AssignTask(
             task_id="t", function="f", attempt=attempt, time_remaining_ms=10**9, takes_saves=True
         )
+        task.key_seed = b"seed"
         task.journal.extend(self.journal)
         self.signals.add_to(task, self.signals.taken)
         for name, value in self.values.items():
@@ -280,6 +291,8 @@ class World:
                 self.faults.append("it waits for an answer that nobody was asked for")
                 return "STUCK"
             pause += max(0, end - self._now())
+        elif result and result.failure.error_type.endswith("Outage"):
+            self._failures = 0
         elif result and result.failure.reason != "CANCELLED":
             self._failures += 1
             if not result.failure.retry or self._failures == MAX_ATTEMPTS:

@@ -1,0 +1,127 @@
+"""Decides what the end of a handler, or of a step's function, does to the journal."""
+
+import logging
+from collections.abc import Container
+
+from .._errors import Snooze
+from .._raised import chain_of, is_a
+from .._text import quote
+from .call import Call
+from .forgetting import Ruling
+from .records import Event, Kind
+from .scope import Pass, Scope
+
+log = logging.getLogger("reparto")
+
+#: Seconds until an attempt that does not count is repeated.
+AT_ONCE = 0.001
+_MOST_NAMES = 20  # in a warning
+
+
+class Ending:
+    """That of one attempt. Any thread may use it. `saved` has the names with values.
+
+    A `check` may abort the activity, so that the handler runs again without a failed attempt.
+    """
+
+    def __init__(self, shared: Pass, saved: Container[str]) -> None:
+        self._pass, self._journal, self._host = shared, shared.journal, shared.host
+        self._saved = saved
+
+    def check_reads(self, error: BaseException | None) -> None:
+        """Check whether an error comes from the read of something that a copy lacks."""
+        for each in chain_of(error):
+            if is_a(each, AttributeError, KeyError):
+                for call in list(self._pass.copied):
+                    if call.copy and call.copy.explains(each):
+                        self._need_original(call)
+
+    def check_stray(self, scope: Scope, failure: Call, call: Call) -> None:
+        """Check a call that is not the one that has followed a failure in an earlier pass."""
+        assert failure.entry
+        only_paused = failure.entry.paused and not failure.entry.acted and call.kind is Kind.SLEEP
+        if (only_paused or failure.entry.moved) and not failure.decision:
+            # A poller with one name for all rounds would never get past its first failure.
+            if not only_paused:
+                self._host.warn(
+                    "poller",
+                    f"the failed step {quote(failure.name)} runs again, since the handler has "
+                    "moved a checkpoint and continues otherwise: give it a name for each round, "
+                    "or decision=True",
+                )
+            entries = self._journal.entries(scope.key)
+            self._journal.drop(e for e in entries if e.failed and e.key == failure.key)
+            self._run_again()
+        elif failure.copy and failure.copy.class_is_loaded and not failure.copy.has_class:
+            self._need_original(failure)
+
+    def check_end(self, scope: Scope, error: BaseException | None, step: Call | None) -> None:
+        """Check the result or error of the handler, or of the function of `step`."""
+        for failure in list(scope.failures.unfollowed.values()):
+            if (copy := failure.copy) and not copy.has_class and failure.entry:
+                is_unmatched = copy.class_is_loaded or failure is scope.failures.behind(error)
+                if is_unmatched and failure.entry.next_call:  # the original had matched an `except`
+                    self._need_original(failure)
+        if error is None or self._pass.activity.verdict:
+            return
+        if any(call.entry and call.entry.old for call in scope.failures.all):
+            if (ruling := self._judge(scope, error, step)).is_stale:
+                self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
+                self._run_again()
+
+    def forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:
+        """Forget the failures that a retry repeats after this error, and mark those that stay."""
+        if not (entries := self._journal.entries(scope.key)):
+            return
+        ruling = self._judge(scope, error, step)
+        self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
+        if ruling.restarts:  # such an entry may stand for a timeout that has cancelled nothing
+            self._journal.drop(entry for entry in entries if entry.event is Event.MADE)
+        behind = {call.entry for call in ruling.behind}
+        for entry in entries:
+            if entry.failed:
+                self._journal.update(entry, old=True, behind=entry.behind or entry in behind)
+        self._warn(
+            ruling.unnamed,
+            "%s will run the failed step %s again, although it has handled the error, since "
+            "its own error names none: give a step decision=True to keep its failure",
+        )
+        self._warn(
+            [call for call in ruling.unclear if not call.decision],
+            "%s does not repeat its failed step %s, since its own error does not single that out: "
+            "if it should, raise that error from the step's, or name the step in a retry",
+        )
+
+    def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:
+        policies = [self._host.policy]
+        if step and step.attempt and step.attempt.policy:
+            policies.append(step.attempt.policy)
+        with self._journal.lock:
+            return Ruling(scope.failures, error, policies, self._saved)
+
+    def _need_original(self, call: Call) -> None:
+        """The last resort: let a step run in each pass, so that it raises its real error."""
+        assert call.entry and call.entry.error
+        kind = call.entry.error.get("classes", [""])[0]
+        outlook = "is a decision and can't run again, but" if call.decision else "runs again, since"
+        self._host.note_flaw(
+            f"copy of {kind}",
+            f"the step {quote(call.name)} {outlook} the handler needs a part of its {kind} that "
+            "can't be saved: catch that inside the step, and return a value or raise a class with "
+            "plain fields",
+        )
+        if call.decision:
+            return
+        if call.kind is Kind.STEP and call.name not in self._saved:
+            self._journal.update(call.entry, rerun=True)
+        else:
+            self._journal.drop([call.entry])
+        self._run_again()
+
+    def _run_again(self) -> None:
+        self._pass.activity.abort(Snooze(AT_ONCE))
+
+    def _warn(self, calls: list[Call], message: str) -> None:
+        if names := [quote(call.name) for call in calls if call.kind is Kind.STEP]:
+            more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
+            log.warning(message, self._host.label, ", ".join(names[:_MOST_NAMES]) + more)

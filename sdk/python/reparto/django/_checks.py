@@ -57,7 +57,8 @@ def _unserved(backend: Configured, where: str) -> Iterator[checks.CheckMessage]:
         yield checks.Info(message, obj=where, id="reparto.W005")
     else:
         if excess := offers.excess():
-            yield checks.Info(f"no worker serves all queues: {excess}", obj=where, id="reparto.W006")
+            message = f"no worker serves all queues: {excess}"
+            yield checks.Info(message, obj=where, id="reparto.W006")
 
 
 def _entry(backend: Configured) -> None:

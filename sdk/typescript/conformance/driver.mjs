@@ -17,6 +17,7 @@ import {
   WaitTimeout,
   Worker,
 } from "@reparto/sdk/node";
+import { errors, policies, runHandler } from "./handler.mjs";
 
 const emit = (ev, fields) => process.stdout.write(json({ ev, ...fields }) + "\n");
 const thread = process.argv.includes("--thread");
@@ -109,6 +110,13 @@ async function makeCalls(calls, pass) {
 
 const actions = {
   run: ({ calls }, task, context) => makeCalls(calls, { task, context, children: {}, tries: {} }),
+  handler: ({ calls }, task, context) =>
+    runHandler(calls, context, (text) => emit("step", { task: task.id, text })),
+  unprintable() {
+    const { proxy, revoke } = Proxy.revocable(new Error(), {});
+    revoke();
+    throw proxy;
+  },
   typed: ({ message }) => Promise.reject(new ExamError(message)),
   snooze: ({ after_ms }) => Promise.reject(new Snooze(after_ms)),
   return: ({ value }) => value,
@@ -203,8 +211,8 @@ const operations = {
   start(op) {
     const { id, slots, prefetch, drain_timeout_ms: drainTimeout } = op;
     const stallTimeout = op.stall_timeout_ms ?? (thread ? "1m" : 0);
-    worker = new Worker({ ...connection(op), id, slots, prefetch, drainTimeout, stallTimeout });
-    for (const name of op.functions) worker.task(name, handler);
+    worker = new Worker({ ...connection(op), id, slots, prefetch, drainTimeout, stallTimeout, errors });
+    for (const name of op.functions) worker.task(name, handler, policies[name]);
     worker.run({ signals: true }).then(
       () => emit("exit", { error: null }),
       (error) => emit("exit", { error: error.message }),
@@ -228,7 +236,16 @@ const operations = {
         void (await client.send(op.id, op.signal, op.payload, { id: op.signal_id, signal })),
     ),
   retry: (op) =>
-    call(op, async ({ signal }) => void (await client.retry(op.id, { fromName: op.from, signal }))),
+    call(
+      op,
+      async ({ signal }) =>
+        void (await client.retry(op.id, {
+          fromName: op.from,
+          repeat: op.repeat,
+          repeatFailed: op.repeat_failed,
+          signal,
+        })),
+    ),
   reschedule: (op) =>
     call(op, async ({ signal }) => void (await client.reschedule(op.id, { delay: op.delay_ms, signal }))),
   chain(op) {
@@ -255,7 +272,8 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-const features = "steps journal manual reschedule timeouts tries step-names pages clean-up signals questions";
+const features =
+  "steps journal manual reschedule timeouts tries step-names pages clean-up signals questions replay";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

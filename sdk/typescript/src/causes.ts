@@ -5,6 +5,8 @@ import { shorten } from "./check.js";
 
 /** How many errors of one tree are looked at. */
 const MAX_ERRORS = 1000;
+/** A group may have an error for each name of a task. */
+const MAX_MEMBERS = 10_000;
 /** A failure's message has at most this many bytes. */
 const LONGEST = 8192;
 
@@ -23,13 +25,27 @@ export function unwrap(thrown: unknown, isLeaf?: (error: unknown) => boolean): S
   return found;
 }
 
-function wrappedIn(thrown: unknown): unknown[] {
+/** Returns the errors directly inside one. It never throws. */
+export function wrappedIn(thrown: unknown): unknown[] {
   if (typeof thrown !== "object" || thrown === null) return [];
-  const { name, cause, errors, error, suppressed } = thrown as Record<string, unknown>;
-  const members =
-    thrown instanceof AggregateError && Array.isArray(errors) ? errors.slice(0, MAX_ERRORS) : [];
-  if (name === "SuppressedError") members.push(error, suppressed);
-  return [...members, cause].filter((member) => member !== undefined && member !== null);
+  try {
+    const outer = thrown as Record<string, unknown>;
+    const isGroup = thrown instanceof AggregateError && Array.isArray(thrown.errors);
+    const members: unknown[] = isGroup ? thrown.errors.slice(0, MAX_MEMBERS) : [];
+    if (outer.name === "SuppressedError") members.push(outer.error, outer.suppressed);
+    return [...members, outer.cause].filter((member) => member !== undefined && member !== null);
+  } catch {
+    return []; // a getter or a proxy has thrown
+  }
+}
+
+/** Like `instanceof`, which throws for some proxies. */
+export function isInstance<T>(value: unknown, type: abstract new (...args: never[]) => T): value is T {
+  try {
+    return value instanceof type;
+  } catch {
+    return false;
+  }
 }
 
 /** Describes any thrown value with what the errors inside it add. It never throws. */
@@ -56,15 +72,19 @@ function quotes(message: string, text: string): boolean {
   return at >= 0 && !/\w/.test(message.charAt(at - 1) + message.charAt(at + text.length));
 }
 
-/** Describes a thrown value without the errors inside it. */
+/** Describes a thrown value without the errors inside it. It never throws. */
 export function ownMessage(error: unknown): string {
-  if (error instanceof ConnectError) return error.rawMessage;
-  if (typeof error !== "object" || error === null) return String(error);
-  const { message } = error as { message?: unknown };
-  if (typeof message === "string") return message;
-  // Other objects may be requests or responses, whose fields hold secrets.
-  const text = String(error);
-  return text === "[object Object]" ? `an object with the fields ${Object.keys(error).join(", ")}` : text;
+  try {
+    if (error instanceof ConnectError) return error.rawMessage;
+    if (typeof error !== "object" || error === null) return String(error);
+    const { message } = error as { message?: unknown };
+    if (typeof message === "string") return message;
+    // Other objects may be requests or responses, whose fields hold secrets.
+    const text = String(error);
+    return text === "[object Object]" ? `an object with the fields ${Object.keys(error).join(", ")}` : text;
+  } catch {
+    return "";
+  }
 }
 
 /** Also knows an error of another realm, as Node's own are in Jest. */

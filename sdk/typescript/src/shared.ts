@@ -11,6 +11,7 @@ export type {
   Attempt,
   Result,
   RetriedDependents,
+  FailedStepInfo,
   RunningStep,
   SignalInfo,
   StepInfo,

@@ -17,7 +17,7 @@ import { Fail, Task, type WorkerContext } from "./worker/handler.js";
 import { Input } from "./worker/inputs.js";
 import { dataOf } from "./worker/output.js";
 import { enterHandler } from "./worker/scope.js";
-import type { RunContext, RunHandler } from "./worker/steps/api.js";
+import type { TaskContext, TaskHandler } from "./worker/steps/api.js";
 import { callsOf } from "./worker/steps/calls.js";
 import { Suspended } from "./worker/steps/errors.js";
 
@@ -69,7 +69,7 @@ const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true,
  * All steps run, and sleeps and the timeouts of waits end at once. To test a handler that runs again, use `FakeClient`.
  */
 export async function call<In, Out>(
-  handler: RunHandler<In, Out>,
+  handler: TaskHandler<In, Out>,
   payload: Data,
   overrides: Overrides = {},
 ): Promise<Out> {
@@ -89,7 +89,7 @@ export async function call<In, Out>(
   for (const [name, outcome] of Object.entries(overrides.children ?? {}))
     outcomes.set(name, outcome instanceof Fail ? outcome : await bytesOf(outcome));
   const run = scriptedRun(id, outcomes, await inboxOf(overrides.signals), signal);
-  const context: RunContext = {
+  const context: TaskContext = {
     ...callsOf(run),
     get suspended() {
       return run.suspended;

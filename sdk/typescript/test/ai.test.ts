@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
-import { defineFunction, Fail, type Client } from "@reparto/sdk/node";
+import { defineFunction, Fail, type Client, type StepKeys } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import * as ai6 from "ai";
 import * as ai7 from "ai-7";
@@ -70,6 +70,12 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
       "a/1/model",
     ]);
     expect(results[0]!.totalUsage.totalTokens).toBe(10);
+  });
+
+  test("each call of a tool has a key of its own", async () => {
+    const pay = { inputSchema, execute: (_: unknown, { stepKey }: StepKeys) => stepKey() };
+    const { answer } = await start({ model: calling(calls("pay"), calls("pay")), tools: { pay } });
+    expect(await answer()).toMatch(/^([\da-f]{32})\|(?!\1)[\da-f]{32}$/);
   });
 
   test("a reply keeps its reasoning, files and metadata, and only its text is output", async () => {

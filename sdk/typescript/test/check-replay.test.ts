@@ -30,6 +30,13 @@ test.each<[string, (context: RunContext) => Promise<unknown>]>([
   ['payload of startAll("all")', ({ startAll }) => startAll("all", "echo", ["a", `${counter++}`])],
   ['value of checkpoint("at")', ({ checkpoint }) => checkpoint("at", Math.random())],
   ['"when" does not survive: at "value.at"', ({ step }) => step("when", () => ({ at: new Date() }))],
+  [
+    'checkpoint "total" and changed it again',
+    async ({ saved, checkpoint, step }) => {
+      await checkpoint("total", ((await saved<number>("total")) ?? 0) + 10);
+      await step("report", () => {});
+    },
+  ],
   ['"error" does not survive', ({ step }) => step("error", () => new Declined())],
 ])("checkReplay reports: %s", async (message, handler) => {
   counter = 0;

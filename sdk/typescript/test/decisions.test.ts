@@ -12,7 +12,9 @@ class Declined extends Error {
 }
 
 const down = () => new Retry("down", { after: 1 });
-const declined = () => new Declined("no funds");
+const declined = () => Object.assign(new Declined("no funds"), { headers: { final: true } });
+/** A copy has no headers. */
+const isFinal = (error: unknown) => !!(error as { headers?: { final: boolean } }).headers?.final;
 
 /** Charges and ships, or releases and waits. */
 function saga(fx: Effects, failures: number, isHandled: (error: unknown) => boolean) {
@@ -37,6 +39,7 @@ describe("a caught failure", () => {
   test.each([
     ["is declared", { errors: [Declined] }],
     ["is in retryOn", { retryOn: Declined }],
+    ["is new to this worker", {}],
     ["was thrown on this worker", { restarts: false }],
   ])("keeps its branch if its class %s", async (_, scenario) => {
     const fx = new Effects();
@@ -52,15 +55,15 @@ describe("a caught failure", () => {
 
   test("that the handler does not recognize occurs again, without using an attempt", async () => {
     const fx = new Effects();
-    const run = simulate(saga(fx, Infinity, isDeclined), { maxAttempts: 1 });
+    const run = simulate(saga(fx, Infinity, isFinal), { maxAttempts: 1 });
     expect(await run.run()).toBe("cancelled");
     expect(fx.done).toEqual(["charge", "log", "release", "charge"]);
-    expect(run.warnings[0]).toContain("errors: [Declined]");
+    expect(run.warnings.at(-1)).toMatch(/"charge" runs again.*use headers inside the step/);
   });
 
   test("that the handler does not recognize, and that does not occur again, fails the task once", async () => {
     const fx = new Effects();
-    const run = simulate(saga(fx, 1, isDeclined));
+    const run = simulate(saga(fx, 1, isFinal));
     expect(await run.run()).toBe("failed: STEP_OUTCOME_CHANGED");
     expect(fx.done).toEqual(["charge", "log", "release", "charge"]);
     expect(await run.run()).toBe("shipped");
@@ -74,7 +77,8 @@ describe("a caught failure", () => {
         const sibling = pause(50).then(() => step("other", fx.of("other")));
         const charge = step("charge", () => pause(40).then(fx.of("charge", declined))).catch(
           async (error) => {
-            if (error instanceof Error) await pause(30);
+            isFinal(error);
+            await pause(30);
             await step("release", fx.of("release"));
           },
         );
@@ -113,45 +117,38 @@ describe("a caught failure", () => {
   });
 
   test.each([
-    ["a crash", 5, true],
-    ["a wait", 50, false],
+    ["a crash", 5, true, isDeclined, "", "charge release"],
+    ["a wait", 50, false, isFinal, "failed: STEP_OUTCOME_CHANGED", "charge release charge"],
   ])(
-    "that the handler does not recognize many calls later is not retried silently after %s",
-    async (_, calls, crashes) => {
+    "at which the handler looks many calls later leads to no other branch after %s",
+    async (_, calls, crashes, releases, end, done) => {
       const fx = new Effects();
       const handler = async ({ step, sleep }: RunContext) => {
         const error = await step("charge", fx.of("charge", declined)).catch((error: unknown) => error);
         for (let i = 0; i < calls; i++) await step(`log/${i}`, () => {});
-        const action = isDeclined(error) ? "release" : "ship";
+        const action = releases(error) ? "release" : "ship";
         await step(action, fx.of(action));
         await sleep("nap", 100);
       };
       const run = simulate(handler, {
         kills: (point, what) => crashes && point === "after a save" && what === "release",
       });
-      expect([await run.run(), fx.done]).toEqual([
-        "failed: STEP_OUTCOME_CHANGED",
-        ["charge", "release", "charge"],
-      ]);
+      expect([await run.run(), fx.done.join(" ")]).toEqual([end, done]);
     },
   );
 
-  test.each([
-    [Error, "", "charge release a/0/b a/1/b a/0/b"],
-    [TypeError, "failed: HANDLER_ERROR", "charge release a/0/b a/1/b"],
-  ])("in a loop outlasts one retry after a new %o, and all if that is a bug", async (Thrown, end, done) => {
+  test("outlasts all retries after an error that names none, until an operator repeats it", async () => {
     const fx = new Effects();
     const run = simulate(async ({ step }) => {
       await step("charge", fx.of("charge", down)).catch(() => step("release", fx.of("release")));
       let failed = 0;
       for (const i of [0, 1]) await step(`a/${i}/b`, fx.of(`a/${i}/b`, down, 1 - i)).catch(() => failed++);
-      if (failed > 0) throw new Thrown(`${failed} failed`);
+      if (failed > 0) throw new Error(`${failed} failed`);
     });
     const ends = [await run.run(), await run.run(), await run.run()];
-    expect([ends, fx.done.join(" ")]).toEqual([
-      ["failed: HANDLER_ERROR", "failed: HANDLER_ERROR", end],
-      done,
-    ]);
+    expect(ends).toEqual(Array(3).fill("failed: HANDLER_ERROR"));
+    run.repeat = { repeatSteps: ["a/0/b"] };
+    expect([await run.run(), fx.done.join(" ")]).toEqual(["", "charge release a/0/b a/1/b a/0/b"]);
   });
 
   test("stays when the step that undoes it fails, and when a bug follows", async () => {
@@ -229,21 +226,23 @@ describe("a step runs again", () => {
   });
 
   test.each([
-    ["the first", 0, 1, 2],
-    ["the first, among successes", 0, 2, 4],
-    ["the last", -1, 1, 4],
-    ["the last, among successes", -1, 2, 4],
-  ])("if the handler collects 20 failures and throws %s", async (_, index, every, passes) => {
-    for (const [prefix, most] of [["s", passes] as const, ["item/", index === 0 ? 2 : passes] as const]) {
-      const fx = new Effects();
-      const run = simulate(async ({ step }) => {
+    ["the first", 0, 1],
+    ["the first, among successes", 0, 2],
+    ["the last", -1, 1],
+    ["the last, among successes", -1, 2],
+  ])("if the handler collects 20 failures and throws %s", async (_, index, every) => {
+    const fx = new Effects();
+    const run = simulate(
+      async ({ step }) => {
         const errors: unknown[] = [];
         for (let i = 0; i < 20 * every; i++)
-          await step(prefix + i, fx.of(`${i}`, down, i % every ? 0 : 1)).catch((error) => errors.push(error));
+          await step(`s${i}`, fx.of(`${i}`, down, i % every ? 0 : 1)).catch((error) => errors.push(error));
         if (errors.length > 0) throw errors.at(index);
-      });
-      expect([await run.run(), run.passes]).toEqual(["", most]);
-    }
+      },
+      { maxAttempts: 2 },
+    );
+    expect([await run.run(), fx.done.length]).toEqual(["", 20 * every + 20]);
+    expect(run.outcomes.filter(({ failure }) => failure?.reason === "HANDLER_ERROR")).toHaveLength(1);
   });
 
   test("with all its tries, in a loop over one name", async () => {
@@ -280,6 +279,7 @@ describe("a step runs again", () => {
     ],
     ["names its sleep by the attempt", ({ sleep }, _, attempt) => sleep(`${attempt}`, 50)],
     ["pauses until the attempt times out", () => pause(300)],
+    ["counts its pauses", ({ checkpoint }, n) => checkpoint("n", n + 1).then(() => pause(300))],
   ];
 
   test.each(pauses)("in a handler that polls, and %s", async (_, wait) => {
@@ -334,7 +334,7 @@ describe("the copy of an error", () => {
 
   test.each<[unknown]>([
     [new TypeError("fetch failed", { cause: Object.assign(new Error("reset"), fields) })],
-    [new AggregateError([declined(), "text"], "several")],
+    [new AggregateError([new Declined("no"), "text"], "several")],
     [new DOMException("too slow", "TimeoutError")],
     [new Retry("later", { after: 5, reason: "BUSY" })],
     ...["text", 0, null, undefined, fields].map((value): [unknown] => [value]),

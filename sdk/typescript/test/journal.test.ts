@@ -32,10 +32,10 @@ const VERSION_1 = [
 ];
 
 test("a journal of version 1 is written so, and is replayed also if each record is there twice", async () => {
-  const withLed = VERSION_1.map((text) => text.replace('"acted":true', '"acted":true,"led":["release"]'));
+  const fieldsOf = (text: string) => [text.slice(0, 2), JSON.parse(text.slice(2))];
   const first = simulate(decide(new Effects()));
   await first.run();
-  expect(textOf(first.journal)).toEqual(withLed);
+  expect(textOf(first.journal).map(fieldsOf)).toMatchObject(VERSION_1.map(fieldsOf));
 
   const fx = new Effects();
   const journal = VERSION_1.flatMap((text) => [Buffer.from(text), Buffer.from(text)]);

@@ -25,6 +25,7 @@ async function startAll(stored: string[], items: string[]): Promise<string> {
     signals: [],
     journal: [],
     attemptRemainingMs: 0n,
+    keySeed: new Uint8Array(),
   };
   const { signal } = new AbortController();
   const run = new Run({ assigned, signal, save, logger, errors: new ErrorClasses() });

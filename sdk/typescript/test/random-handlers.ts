@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { Retry } from "../src/worker/fail.js";
-import type { RunContext, TryOptions } from "../src/worker/steps/api.js";
+import type { TaskContext, TryOptions } from "../src/worker/steps/api.js";
 import { ChildFailed, Suspended, WaitTimeout } from "../src/worker/steps/errors.js";
 import { SimulatedRun, type Point } from "./simulated-run.js";
 import { pause } from "./virtual-time.js";
@@ -65,7 +65,7 @@ function unlessTimeout(error: unknown): undefined {
   if (!(error instanceof WaitTimeout)) throw error;
 }
 
-function randomOf(seed: number): (below: number) => number {
+export function randomOf(seed: number): (below: number) => number {
   let state = createHash("sha256").update(`${seed}`).digest().readUInt32BE();
   return (below) => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
@@ -130,7 +130,7 @@ class Trial {
   ) {
     const program = generate(seed);
     this.#random = randomOf(~seed);
-    const handler = (_: unknown, context: RunContext) => {
+    const handler = (_: unknown, context: TaskContext) => {
       this.#caught = [];
       return this.#perform(program, {}, context).then(JSON.stringify, (error: unknown) => {
         if (!context.signal.aborted) this.#thrown = error;
@@ -208,7 +208,7 @@ class Trial {
   #step(
     { id, failures, error }: Node,
     seen: Decisions,
-    { step, signal }: RunContext,
+    { step, signal, stepKey }: TaskContext,
     ms = 40,
     options?: TryOptions,
   ) {
@@ -218,6 +218,8 @@ class Trial {
       const run = (this.#runs.get(id) ?? 0) + 1;
       this.#runs.set(id, run);
       await pause(this.#random(ms));
+      if (stepKey() !== createHash("sha256").update(`seed${id}`).digest("hex").slice(0, 32))
+        this.#verdict.fault ??= `key: ${id}`;
       if (run <= failures) throw ERRORS[error]!();
       if (!signal.aborted) this.#finished.add(id);
     };
@@ -225,13 +227,13 @@ class Trial {
   }
 
   /** Returns the decisions on which the code after the node rests. */
-  async #perform(node: Node, seen: Decisions, context: RunContext): Promise<Decisions> {
+  async #perform(node: Node, seen: Decisions, context: TaskContext): Promise<Decisions> {
     if (node.gapMs) await pause(node.gapMs);
     const made = node.parts.length > 0 ? this.#branch(node, seen, context) : this.#leaf(node, seen, context);
     return { ...seen, ...(await made) };
   }
 
-  async #leaf(node: Node, seen: Decisions, context: RunContext): Promise<Decisions | void> {
+  async #leaf(node: Node, seen: Decisions, context: TaskContext): Promise<Decisions | void> {
     const { id } = node;
     const payload = JSON.stringify({ id, seen, fails: node.failures === Infinity });
     switch (node.kind) {
@@ -313,7 +315,7 @@ class Trial {
     }
   }
 
-  async #branch(node: Node, seen: Decisions, context: RunContext): Promise<Decisions> {
+  async #branch(node: Node, seen: Decisions, context: TaskContext): Promise<Decisions> {
     const { id, parts } = node;
     const [first, second] = parts as [Node, Node];
     const perform = (part: Node, more: Decisions = {}) => this.#perform(part, { ...seen, ...more }, context);

@@ -3,6 +3,7 @@
 
 import { expect, test } from "vitest";
 import { judge, MODES } from "./random-handlers.js";
+import { judgePayout } from "./random-payouts.js";
 
 const [first = 1, last = first] = (process.env.REPARTO_TEST_SEEDS ?? "1-100").split("-").map(Number);
 
@@ -21,6 +22,19 @@ test.each(MODES)(
     if (process.env.REPARTO_TEST_SEEDS) console.log(`${mode}: ${summary}`);
     expect(faults.slice(0, 20), summary).toEqual([]);
     expect(judged).toBeGreaterThan(5 * excused);
+  },
+  120_000 + 1000 * (last - first),
+);
+
+test(
+  "random fallback loops pay everyone once, across retries, crashes and deploys",
+  async () => {
+    const faults: string[] = [];
+    for (let seed = first; seed <= last; seed++) {
+      const fault = await judgePayout(seed);
+      if (fault) faults.push(`seed ${seed}: ${fault}`);
+    }
+    expect(faults.slice(0, 20), `${faults.length} of ${last - first + 1} wrong`).toEqual([]);
   },
   120_000 + 1000 * (last - first),
 );

@@ -12,7 +12,7 @@ import {
   createClient,
   Worker,
   type ClientOptions,
-  type RunHandler,
+  type TaskHandler,
   type Handler,
   type WorkerOptions,
 } from "@reparto/sdk/node";
@@ -37,7 +37,7 @@ export function client(url: string, port: "grpc" | "http" = "grpc", more: Client
   return made;
 }
 
-export function worker(url: string, handlers: Record<string, RunHandler>, options: WorkerOptions = {}) {
+export function worker(url: string, handlers: Record<string, TaskHandler>, options: WorkerOptions = {}) {
   const made = new Worker({ balancer: url, logger, drainTimeout: 1, ...options });
   for (const [name, handler] of Object.entries(handlers)) made.task(name, handler);
   made.run().catch(() => {}); // a test may end with unanswered tasks

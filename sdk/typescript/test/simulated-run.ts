@@ -17,7 +17,7 @@ import { Cancelled, type Task } from "../src/worker/handler.js";
 import { Job, type Host, type Outcome } from "../src/worker/job.js";
 import type { HandlerOptions } from "../src/worker/retries.js";
 import type { WorkerOptions } from "../src/worker/options.js";
-import type { RunContext, RunHandler } from "../src/worker/steps/api.js";
+import type { TaskContext, TaskHandler } from "../src/worker/steps/api.js";
 import type { SaveRequest } from "../src/worker/steps/host.js";
 import { Stragglers } from "../src/worker/stragglers.js";
 import { Watchdog } from "../src/worker/watchdog.js";
@@ -50,7 +50,7 @@ const MAX_PASSES = 1000;
 
 /** Returns a run of a handler that takes its context first. */
 export function simulate(
-  handler: (context: RunContext, task: Task) => unknown,
+  handler: (context: TaskContext, task: Task) => unknown,
   scenario?: Scenario,
 ): SimulatedRun {
   return new SimulatedRun((task, context) => handler(context, task), scenario);
@@ -80,7 +80,10 @@ export class SimulatedRun {
   readonly saves: SaveRequest[] = [];
   readonly outcomes: Outcome[] = [];
   readonly warnings: string[] = [];
+  readonly progress: number[] = [];
   journal: Uint8Array[];
+  /** What an operator's retry asks of the next attempt. */
+  repeat?: { repeatFailed?: boolean; repeatSteps?: string[] };
   passes = 0;
   /** The virtual time for which the handler has had a slot. */
   slotMs = 0;
@@ -90,7 +93,7 @@ export class SimulatedRun {
   #worker?: Worker;
 
   constructor(
-    private readonly handler: RunHandler<unknown, unknown>,
+    private readonly handler: TaskHandler<unknown, unknown>,
     private readonly scenario: Scenario = {},
   ) {
     this.journal = scenario.journal ?? [];
@@ -118,7 +121,7 @@ export class SimulatedRun {
     const { result, failure, suspend, journal, replacesJournal } = outcome;
     this.outcomes.push(outcome);
     if (!failure) return Buffer.from(result!).toString();
-    if (replacesJournal) this.journal = [];
+    if (replacesJournal) [this.journal, this.repeat] = [[], undefined];
     this.#append(journal);
     if (suspend) {
       const ms = Math.min(...suspend.map((wait) => this.#endOf(wait))) - performance.now();
@@ -148,7 +151,11 @@ export class SimulatedRun {
       let applied: Promise<unknown> = Promise.resolve();
       const host: Host = {
         limits: { payload: 1 << 20, minBlob: Infinity, saves: true, journals },
-        sinkOf: () => ({ emit: async () => {}, log() {}, progress() {} }),
+        sinkOf: () => ({
+          emit: async () => {},
+          log() {},
+          progress: (percent) => void this.progress.push(percent),
+        }),
         finish: (_, outcome) => {
           if (job.answer) return;
           job.finish(outcome);
@@ -177,7 +184,7 @@ export class SimulatedRun {
     const logger = { info() {}, warn: (line: string) => this.warnings.push(line) };
     return new Worker({ balancer: "127.0.0.1:2", logger, catchRejections: false, errors })
       .use((_task, _context, next) => next())
-      .task("main", this.handler as RunHandler, { retryOn });
+      .task("main", this.handler as TaskHandler, { retryOn });
   }
 
   #assignment() {
@@ -193,6 +200,8 @@ export class SimulatedRun {
       inputs: [...this.children.keys()].map((name) => this.#inputOf(name)),
       signals: this.#signals(),
       journal: [...this.journal],
+      keySeed: Buffer.from("seed"),
+      ...this.repeat,
     });
   }
 

@@ -4,7 +4,7 @@ import { json } from "../json.js";
 import type { Duration } from "../time.js";
 import { cut } from "../worker/cut.js";
 import { isUnexpected } from "../worker/failure.js";
-import type { RunContext, Try, TryOptions } from "../worker/steps/api.js";
+import type { RunContext, StepKeys, Try, TryOptions } from "../worker/steps/api.js";
 import { ChildFailed, Suspended } from "../worker/steps/errors.js";
 import { CHILD, type CallChild, type Outcome } from "./child-tool.js";
 import { collect, isTemporary, restored, savable } from "./reply.js";
@@ -138,9 +138,9 @@ export class Agent {
     if (this.#held.has(options.toolCallId) && !(await this.#ask(`${name}/approval`, toolName, input)))
       return { error: { name: "Error", message: "This call of the tool was not approved." } };
     if (tool[CHILD]) return tool[CHILD](this.context, name, input);
-    const run = async ({ signal }: Try): Promise<Outcome> => {
+    const run = async ({ signal, stepKey }: Try & Partial<StepKeys>): Promise<Outcome> => {
       try {
-        return { output: await lastOf(tool.execute!(input, withSignal(options, signal))) };
+        return { output: await lastOf(tool.execute!(input, withSignal({ ...options, stepKey }, signal))) };
       } catch (error) {
         if (signal.aborted || !isUnexpected(error)) throw error;
         return { error: { name: String(Object(error).name ?? "Error"), message: ownMessage(error) } };

@@ -374,13 +374,17 @@ export class Client {
 
   /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
   async retry(id: string, options: RetryTaskOptions & RetryFromOptions = {}): Promise<TaskInfo> {
-    if (options?.includeDependents === undefined && options?.fromName === undefined)
-      return this.#change("retryTask", id, options);
-    const { includeDependents, fromName, ...rest } = options;
+    const own = [options?.includeDependents, options?.fromName, options?.repeatFailed, options?.repeat];
+    if (own.every((option) => option === undefined)) return this.#change("retryTask", id, options);
+    const { includeDependents, fromName, repeatFailed, repeat = [], ...rest } = options;
+    if (!Array.isArray(repeat) || repeat.length > 100 || repeat.includes(""))
+      throw new TypeError("invalid repeat: pass an array with the names of at most 100 steps");
     if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
     return this.#change("retryTask", id, rest, {
       includeDependents: flag("includeDependents", includeDependents),
       fromName: string("fromName", fromName ?? ""),
+      repeatFailed: flag("repeatFailed", repeatFailed),
+      repeatSteps: repeat.map((name: string) => string("repeat", name)),
     });
   }
 
@@ -496,15 +500,17 @@ export class Client {
     method: "cancelTask" | "retryTask",
     id: string,
     options: CallOptions,
-    { includeDependents = false, fromName = "" } = {},
+    { includeDependents = false, fromName = "", repeatFailed = false, repeatSteps = [] as string[] } = {},
   ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
-    const request = { taskId: string("id", id), includeDependents, fromName };
+    const request = { taskId: string("id", id), includeDependents, fromName, repeatFailed, repeatSteps };
     const { task, dependents } = await this.#caller.call<{ task?: Task; dependents?: RetriedDependents }>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
         if (fromName) await this.#caller.require("retry-from", "the option fromName");
+        if (repeatFailed || repeatSteps.length > 0)
+          await this.#caller.require("failed-steps", "the options repeatFailed and repeat");
         return this.#caller.tasks[method](request, call);
       },
     );

@@ -7,6 +7,7 @@ import {
   NoRetry,
   StepKind,
   TaskState as State,
+  type FailedStep,
   type StepTry,
   type Task,
   type TaskSignal,
@@ -96,6 +97,8 @@ export interface TaskInfo {
   unreadSignals?: number;
   /** Its handler has saved a step, slept or started a child. */
   hasSaves?: boolean;
+  /** Oldest first, if it has any. Only from `retry`, and from `get` with the option `steps`. */
+  failedSteps?: FailedStepInfo[];
   /** The latest report of the last attempt. From `get` and `list`. */
   progress?: { percent: number; message: string };
   /** The first 128 bytes of the payload. Only from `list` with `previews`. */
@@ -143,6 +146,18 @@ export interface SignalInfo {
   /** As in {@link StepInfo}. */
   size: number;
   value?: Content;
+}
+
+/** A step whose error its handler has caught. */
+export interface FailedStepInfo {
+  name: string;
+  errorType?: string;
+  message: string;
+  tries: number;
+  failedAt?: Date;
+  attempt: number;
+  /** Later attempts get the same error, and don't call the step. */
+  kept: boolean;
 }
 
 /** The step that a handler is in. It is known once the step has run for 200 ms, or begins another try. */
@@ -216,6 +231,7 @@ export function infoOf(task: Task): TaskInfo {
     cleanUp: task.cleanUp || undefined,
     unreadSignals: task.unreadSignals || undefined,
     hasSaves: task.hasSaves || undefined,
+    failedSteps: task.failedSteps.length > 0 ? task.failedSteps.map(failedStepOf) : undefined,
     progress: progress && { percent: progress.percent, message: progress.message },
     payloadPreview: task.payloadPreview.length > 0 ? task.payloadPreview : undefined,
   };
@@ -279,6 +295,26 @@ export function signalInfoOf(signal: TaskSignal): SignalInfo {
     takenBy: signal.takenBy || undefined,
     size: Number(signal.valueBytes),
     value: signal.value.length > 0 ? new Content(signal.value) : undefined,
+  };
+}
+
+function failedStepOf({
+  name,
+  errorType,
+  message,
+  tries,
+  failTime,
+  attempt,
+  kept,
+}: FailedStep): FailedStepInfo {
+  return {
+    name,
+    errorType: errorType || undefined,
+    message,
+    tries,
+    failedAt: dateOf(failTime),
+    attempt,
+    kept,
   };
 }
 

@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { durationMs, timestampFromMs, timestampMs, type Duration } from "@bufbuild/protobuf/wkt";
 import {
@@ -6,6 +6,7 @@ import {
   TaskSchema,
   TaskState,
   type EnqueueTask,
+  type FailedStep,
   type OutputItem,
   type Task,
   type TaskSignal,
@@ -44,6 +45,12 @@ export class Entry {
   journalBytes = 0;
   /** A retry has removed names since then. */
   journalOutdated = false;
+  /** As in `AssignTask`. */
+  repeatFailed = false;
+  repeatSteps: string[] = [];
+  keySeed: Uint8Array = randomBytes(16);
+  /** By name. */
+  readonly failedSteps = new Map<string, FailedStep>();
   /** What its suspended handler waits for. */
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */

@@ -20,7 +20,7 @@ import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/retries.js";
 import type { WorkerOptions } from "../worker/options.js";
-import type { RunHandler } from "../worker/steps/api.js";
+import type { TaskHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
@@ -33,7 +33,8 @@ import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
   "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order " +
-  "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result";
+  "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
+  "failed-steps step-keys";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
@@ -131,7 +132,7 @@ export class FakeClient extends Client {
   /** Adds a handler, like `Worker.task`. The tasks that wait for it start now. */
   task<In = unknown, Out = Data | void, Returned = Out>(
     fn: string | TypedFunction<In, Out, unknown, Returned>,
-    handler: NoInfer<RunHandler<In, Returned>>,
+    handler: NoInfer<TaskHandler<In, Returned>>,
     options?: HandlerOptions,
   ): this {
     return this.serve(this.#worker.task(fn, handler, options));

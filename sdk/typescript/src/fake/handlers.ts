@@ -12,6 +12,7 @@ import { Job, type Host, type Outcome } from "../worker/job.js";
 import type { Origin, Sink } from "../worker/output.js";
 import { tooLarge } from "../worker/failure.js";
 import type { CurrentStep, RunHost, SaveRequest } from "../worker/steps/host.js";
+import { mustRewind } from "../worker/steps/rewind.js";
 import { Stragglers } from "../worker/stragglers.js";
 import { Watchdog } from "../worker/watchdog.js";
 import type { Worker } from "../worker/worker.js";
@@ -136,10 +137,11 @@ export class Handlers implements Host {
 
   #end(job: Job, entry: Entry, outcome: Outcome): void {
     const { failure, suspend } = outcome;
+    this.runs.report(entry, outcome);
     if (failure) this.runs.record(entry, outcome);
     if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
     else if (suspend) this.runs.suspend(entry, suspend);
-    else if (failure?.retry && (job.run?.suspended || job.assigned.journalOutdated))
+    else if (failure?.retry && (job.run?.suspended || mustRewind(job.assigned)))
       this.ledger.giveBack(entry, failure);
     else this.ledger.endAttempt(entry, outcome);
   }

@@ -1,10 +1,11 @@
 // What a task of the fake has saved, within the limits of a balancer.
 
+import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
-import { StepKind, TaskStepSchema, type TaskStep } from "../gen/reparto/v1/task_pb.js";
+import { StepKind, TaskStepSchema, type RetryTaskRequest, type TaskStep } from "../gen/reparto/v1/task_pb.js";
 import { hashOfName, MAX_NAMES } from "../worker/steps/names.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
@@ -91,6 +92,16 @@ export function forgetFrom(entry: Entry, fromName: string): void {
   restartTimeouts(entry, [fromName, ...later]);
   for (const signal of entry.signals) if (removed.has(signal.takenBy)) signal.takenBy = "";
   entry.journalOutdated = entry.journal.length > 0;
+  entry.keySeed = randomBytes(16);
+}
+
+/** Makes the next attempt call these failed steps again. */
+export function repeat(entry: Entry, { repeatFailed, repeatSteps }: RetryTaskRequest): void {
+  if (entry.journal.length === 0) return;
+  entry.repeatFailed ||= repeatFailed;
+  entry.repeatSteps.push(...repeatSteps);
+  for (const step of entry.failedSteps.values())
+    if (repeatFailed || repeatSteps.includes(step.name)) step.kept = false;
 }
 
 /** The sleep of a timeout is saved before the name of its wait. It keeps its place, and counts as never begun. */

@@ -29,6 +29,7 @@ export function requested(entry: Entry, { view, steps }: GetTaskRequest): Task {
     payload: full ? entry.spec.payload : EMPTY,
     children: Array.from(counts, ([state, tasks]) => create(StateCountSchema, { state, tasks })),
     steps: steps ? Array.from(entry.steps.values(), (step) => (full ? step : { ...step, value: EMPTY })) : [],
+    failedSteps: steps ? [...entry.failedSteps.values()] : [],
     signals: steps ? entry.signals.map((signal) => (full ? signal : { ...signal, value: EMPTY })) : [],
   };
 }

@@ -53,7 +53,7 @@ export class ReplayCheck {
     for (const { assigned, begun, afterMs } of points) {
       const replay = this.newDryRun();
       await replay.run(assigned, begun, afterMs);
-      const difference = replay.trace.differenceFrom(trace, begun, replay.ended);
+      const difference = replay.trace.problem ?? replay.trace.differenceFrom(trace, begun, replay.ended);
       if (difference) return difference;
     }
     return undefined;

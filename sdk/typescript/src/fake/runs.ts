@@ -7,6 +7,7 @@ import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import {
   AfterSchema,
+  FailedStepSchema,
   InputSchema,
   StepKind,
   TaskState,
@@ -37,7 +38,10 @@ const MAX_LEVELS = 16;
 const UNTIL_PARENT_ENDS_MS = 36_500 * 86_400_000;
 
 /** The part of an assignment that has what the task has saved. */
-export type SavedPart = Pick<AssignTask, "steps" | "inputs" | "signals" | "journal" | "journalOutdated">;
+export type SavedPart = Pick<
+  AssignTask,
+  "steps" | "inputs" | "signals" | "journal" | "journalOutdated" | "repeatFailed" | "repeatSteps" | "keySeed"
+>;
 
 export class Runs {
   readonly #notes: Notes;
@@ -59,7 +63,10 @@ export class Runs {
     return sent;
   }
 
-  save(entry: Entry, { steps = [], children = [], wait, journal, receive, traceparent }: SaveRequest): Saved {
+  save(
+    entry: Entry,
+    { steps = [], children = [], wait, journal, receive, traceparent, failedSteps }: SaveRequest,
+  ): Saved {
     const { now } = this.ledger;
     try {
       if (!append(entry, journal))
@@ -68,6 +75,7 @@ export class Runs {
           "JOURNAL_FULL",
           `a journal has at most ${JOURNAL_BYTES} bytes`,
         );
+      this.report(entry, { failedSteps });
       if (traceparent && !entry.task.metadata.traceparent)
         entry.task.metadata = { ...entry.task.metadata, traceparent };
       if (receive && this.#inboxes.take(entry, receive))
@@ -104,8 +112,29 @@ export class Runs {
 
   /** Applies what the result of an attempt that has not succeeded says about the journal. */
   record(entry: Entry, { journal, replacesJournal }: LastRecord): void {
-    if (replacesJournal) Object.assign(entry, { journal: [], journalBytes: 0, journalOutdated: false });
+    if (replacesJournal)
+      Object.assign(entry, {
+        journal: [],
+        journalBytes: 0,
+        journalOutdated: false,
+        repeatFailed: false,
+        repeatSteps: [],
+      });
     append(entry, journal);
+  }
+
+  /** See FAILED STEPS in worker.proto. */
+  report(entry: Entry, { failedSteps = [], repeatedSteps = [] }: LastRecord): void {
+    for (const step of repeatedSteps.flatMap((name) => entry.failedSteps.get(name) ?? [])) step.kept = false;
+    const seen = {
+      failTime: timestampFromMs(this.ledger.now),
+      attempt: entry.task.attempts.length,
+      kept: true,
+    };
+    for (const { name, errorType, message, tries } of failedSteps) {
+      entry.failedSteps.delete(name);
+      entry.failedSteps.set(name, create(FailedStepSchema, { name, errorType, message, tries, ...seen }));
+    }
   }
 
   suspend(entry: Entry, waits: Suspend[]): void {
@@ -117,7 +146,7 @@ export class Runs {
 
   /** Returns what the next assignment gets. */
   savedBy(entry: Entry): SavedPart {
-    const { steps, children, journal, journalOutdated } = entry;
+    const { steps, children, journal, journalOutdated, repeatFailed, repeatSteps, keySeed } = entry;
     const over = [...steps.values()].filter(
       (step) => step.kind !== StepKind.SLEEP || endOf(step) <= this.ledger.now,
     );
@@ -135,6 +164,9 @@ export class Runs {
       signals: taken(entry),
       journal: [...journal],
       journalOutdated,
+      repeatFailed,
+      repeatSteps,
+      keySeed,
     };
   }
 

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { InputSchema, TaskState } from "../gen/reparto/v1/task_pb.js";
 import { SavedSchema, type Receive, type Saved, type Signal } from "../gen/reparto/v1/worker_pb.js";
@@ -36,7 +37,15 @@ export function scriptedRun(
             ready: !!wait?.sleepName,
           }),
     );
-  const assigned = { function: "test", steps: [], inputs, signals: [], journal: [], attemptRemainingMs: 0n };
+  const assigned = {
+    function: "test",
+    steps: [],
+    inputs,
+    signals: [],
+    journal: [],
+    attemptRemainingMs: 0n,
+    keySeed: randomBytes(16),
+  };
   const errors = new ErrorClasses();
   return new Run({
     assigned,

@@ -10,6 +10,7 @@ import {
   TaskFilterSchema,
   TaskState,
   type CancelTasksRequest,
+  type RetryTaskRequest,
   type EnqueueTask,
   type SubmitRequest,
   type TaskService,
@@ -18,7 +19,7 @@ import type { Logger } from "../log.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
-import { forgetFrom } from "./notes.js";
+import { forgetFrom, repeat } from "./notes.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
@@ -61,7 +62,7 @@ export class TaskCalls {
       }),
       listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
       cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
-      retryTask: ({ taskId, fromName }) => this.#retry(taskId, fromName),
+      retryTask: (request) => this.#retry(request),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
@@ -172,11 +173,15 @@ export class TaskCalls {
     return { task: detailed(entry) };
   }
 
-  #retry(id: string, fromName: string) {
-    const entry = this.ledger.get(id);
-    if (entry.retryable) forgetFrom(entry, fromName);
+  #retry(request: RetryTaskRequest) {
+    const entry = this.ledger.get(request.taskId);
+    if (entry.retryable) {
+      forgetFrom(entry, request.fromName);
+      repeat(entry, request);
+    }
     const dependents = dependentsLeft(withDependencies([entry]));
-    return { ...this.#change(id, "retry", ({ retryable }) => retryable), dependents };
+    const { task } = this.#change(request.taskId, "retry", ({ retryable }) => retryable);
+    return { task: { ...task, failedSteps: [...entry.failedSteps.values()] }, dependents };
   }
 
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {

@@ -14,7 +14,7 @@ export class Trace implements RunObserver {
   readonly calls = new Map<string, Made>();
   /** The checkpoints from which the pass has continued. */
   readonly resumedFrom = new Set<string>();
-  /** The first value that has not survived. */
+  /** The first value that has not survived, or that a replay counts twice. */
   problem?: string;
   /** Is called when the pass has got further. */
   onCall = (): void => {};

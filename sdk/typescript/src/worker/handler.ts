@@ -108,7 +108,7 @@ export interface Context {
   readonly progress: (percent: number, message?: string) => void;
 }
 
-/** What a worker passes to its middleware. Handlers also get steps and children; see `RunContext`. */
+/** What a worker passes to its middleware. Handlers also get steps and children; see `TaskContext`. */
 export interface WorkerContext extends Context {
   /**
    * A client with the worker's address and credentials, whose `close` does nothing. The worker's principal needs the right

@@ -8,9 +8,10 @@ import { cut } from "./cut.js";
 import { isSnooze } from "./failure.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
-import type { RunContext, RunSteps } from "./steps/api.js";
-import { callsOf } from "./steps/calls.js";
+import type { RunSteps, TaskContext } from "./steps/api.js";
+import { callsOf, type Calls } from "./steps/calls.js";
 import type { CurrentStep, RunHost, SaveRequest } from "./steps/host.js";
+import type { LastRecord } from "./steps/journal.js";
 import type { Run } from "./steps/run.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
@@ -101,6 +102,8 @@ export class Job {
       suspend,
       journal: outcome.journal ?? EMPTY,
       replacesJournal: !!outcome.replacesJournal,
+      failedSteps: outcome.failedSteps ?? [],
+      repeatedSteps: outcome.repeatedSteps ?? [],
     };
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
@@ -109,9 +112,7 @@ export class Job {
   }
 }
 
-export type Outcome = Partial<
-  Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend" | "journal" | "replacesJournal">
->;
+export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend">> & LastRecord;
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {
@@ -134,12 +135,12 @@ export interface Host {
 }
 
 /** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */
-export class JobContext implements RunContext {
+export class JobContext implements TaskContext {
   readonly #job: Job;
   readonly #host: Host;
   readonly #client: () => Client;
   readonly #newRun: (job: Job) => Run;
-  #calls?: RunSteps;
+  #calls?: Calls;
 
   constructor(job: Job, host: Host, client: () => Client, newRun: (job: Job) => Run) {
     this.#job = job;
@@ -172,7 +173,13 @@ export class JobContext implements RunContext {
   }
 
   get progress(): WorkerContext["progress"] {
-    return (percent, message = "") => this.#sink?.progress(percentOf(percent), cut(String(message), 1024));
+    return (percent, message = "") => {
+      const report = [percentOf(percent), cut(String(message), 1024)] as const;
+      const send = () => this.#sink?.progress(...report);
+      const { steps, inputs, journal } = this.#job.assigned;
+      if (steps.length + inputs.length + journal.length === 0) send();
+      else this.#run.checkpoints.progress(send);
+    };
   }
 
   get log(): WorkerContext["log"] {
@@ -202,7 +209,11 @@ export class JobContext implements RunContext {
     return !!this.#job.run?.suspended;
   }
 
-  get step(): RunSteps["step"] {
+  get stepKey(): Calls["stepKey"] {
+    return this.#steps.stepKey;
+  }
+
+  get step(): Calls["step"] {
     return this.#steps.step;
   }
 
@@ -250,8 +261,12 @@ export class JobContext implements RunContext {
     return this.#steps.closeInbox;
   }
 
-  get #steps(): RunSteps {
-    return (this.#calls ??= callsOf((this.#job.run = this.#newRun(this.#job))));
+  get #steps(): Calls {
+    return (this.#calls ??= callsOf(this.#run));
+  }
+
+  get #run(): Run {
+    return (this.#job.run ??= this.#newRun(this.#job));
   }
 
   get #sink(): Sink | undefined {

@@ -7,8 +7,8 @@ import { schemaOf } from "../schema.js";
 import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext } from "./handler.js";
 import { JobContext } from "./job.js";
-import { isClass, matcherOf, matchesAny, waitsOf, type HandlerOptions } from "./retries.js";
-import type { RunHandler } from "./steps/api.js";
+import { isClass, policyOf, waitsOf, type HandlerOptions, type RetryPolicy } from "./retries.js";
+import type { TaskHandler } from "./steps/api.js";
 import type { ErrorClass } from "./steps/saved-error.js";
 
 /**
@@ -24,15 +24,15 @@ const checkOptions = onlyNames<HandlerOptions>(
   { maxAttempts: "pass it with each task, or set the function's default at the balancer" },
 );
 
-type AnyHandler = RunHandler<unknown, unknown>;
+type AnyHandler = TaskHandler<unknown, unknown>;
 
 export class Offer {
   /** The handler inside its middleware. */
   handler: AnyHandler;
   /** The classes that `retryOn` names. */
   readonly classes: ErrorClass[];
+  readonly policy: RetryPolicy;
   readonly #bare: AnyHandler;
-  readonly #matchers: ((error: unknown) => boolean)[];
   readonly #waitAfter?: (attempt: number) => number;
 
   /** `index` is its position among the worker's functions. Throws if an option is invalid. */
@@ -44,7 +44,7 @@ export class Offer {
   ) {
     checkOptions(options);
     this.handler = this.#bare = handler;
-    this.#matchers = [options.retryOn ?? []].flat().map(matcherOf);
+    this.policy = policyOf(options.retryOn ?? []);
     this.classes = [options.retryOn ?? []].flat().filter(isClass);
     this.#waitAfter = options.backoff === undefined ? undefined : waitsOf(options.backoff);
   }
@@ -63,15 +63,10 @@ export class Offer {
   /** Converts what the handler has thrown, by the policy. It never throws. */
   failure(thrown: unknown, attempt: number): Failure {
     const failure = failureOf(thrown);
-    failure.retry ||= this.#matchers.length > 0 && isUnexpected(thrown) && this.retries(thrown);
+    failure.retry ||= isUnexpected(thrown) && this.policy.retries(thrown);
     if (failure.retry && !failure.retryAfterMs && failure.reason !== "CANCELLED" && this.#waitAfter)
       failure.retryAfterMs = BigInt(this.#waitAfter(attempt));
     return failure;
-  }
-
-  /** Reports whether `retryOn` matches. It never throws. */
-  retries(thrown: unknown): boolean {
-    return matchesAny(this.#matchers, thrown);
   }
 }
 

@@ -91,9 +91,8 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    */
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean; step?: string }) => unknown;
   /**
-   * Your classes of the errors that steps throw. A replay throws a copy of a step's error, and `instanceof` needs its
-   * class. The copy has the message, the cause and small plain fields; no constructor is called. The classes of
-   * JavaScript, of the SDK and in `retryOn` are known anyway. Default: none.
+   * The classes of the errors that steps throw, for `instanceof` on the copies in a replay. No constructor is called.
+   * The classes of JavaScript, of the SDK and in `retryOn` are known anyway. Default: none.
    */
   errors?: readonly ErrorClass[];
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */

@@ -21,6 +21,7 @@ import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput } from "./output.js";
 import { refused } from "./steps/errors.js";
+import { sizeOfReports } from "./steps/failed-steps.js";
 import { MAX_NAMES } from "./steps/names.js";
 import type { CurrentStep, SaveRequest } from "./steps/host.js";
 import { addPages } from "./steps/pages.js";
@@ -205,8 +206,13 @@ export class Pool implements Host {
     }));
   }
 
-  async save(job: Job, request: SaveRequest): Promise<Saved> {
-    const saved = await this.#send(job, request);
+  save(job: Job, request: SaveRequest): Promise<Saved> {
+    const answer = this.#send(job, request);
+    return request.steps ? answer : this.#withPages(job, answer);
+  }
+
+  async #withPages(job: Job, answer: Promise<Saved>): Promise<Saved> {
+    const saved = await answer;
     if (saved.nextPage.length > 0)
       saved.error = await addPages(job, saved, (page) => this.#send(job, { page }));
     return saved;
@@ -390,10 +396,20 @@ function limitsOf(ack: Ack | undefined) {
 }
 
 /** Returns an upper bound of an answer's bytes in a frame, without those of its result. */
-function overhead({ taskId, resultRef, failure, suspend, journal }: TaskResult): number {
+function overhead({
+  taskId,
+  resultRef,
+  failure,
+  suspend,
+  journal,
+  failedSteps,
+  repeatedSteps,
+}: TaskResult): number {
   return (
     68 +
     journal.length +
+    sizeOfReports(failedSteps) +
+    repeatedSteps.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), 0) +
     taskId.length +
     resultRef.length +
     suspend.reduce((sum, wait) => sum + sizeOfWait(wait), 0) +

@@ -31,8 +31,25 @@ const checkBackoff = onlyNames<Backoff>(
   { max: "did you mean maximum?" },
 );
 
-/** It never throws. */
-export function matchesAny(matchers: readonly ((error: unknown) => boolean)[], thrown: unknown): boolean {
+/** The `retryOn` of a function or a step. Neither method throws. */
+export interface RetryPolicy {
+  /** Reports whether an error other than a `Fail` asks for another try. */
+  retries(thrown: unknown): boolean;
+  /** Reports whether it singles the error out. A matcher that takes every error names none. */
+  names(thrown: unknown): boolean;
+}
+
+/** Throws if the option is invalid. */
+export function policyOf(retryOn: NonNullable<HandlerOptions["retryOn"]>): RetryPolicy {
+  const matchers = [retryOn].flat().map(matcherOf);
+  return {
+    retries: (thrown) => matchesAny(matchers, thrown),
+    names: (thrown) =>
+      matchers.some((each) => matchesAny([each], thrown) && !matchesAny([each], new Error())),
+  };
+}
+
+function matchesAny(matchers: readonly ((error: unknown) => boolean)[], thrown: unknown): boolean {
   return matchers.some((matches) => {
     try {
       return matches(thrown);
@@ -46,7 +63,7 @@ export function isClass(matcher: ErrorMatcher): matcher is abstract new (...args
   return matcher === Error || matcher.prototype instanceof Error;
 }
 
-export function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
+function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
   if (typeof matcher !== "function")
     throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
   if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);

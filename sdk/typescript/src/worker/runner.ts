@@ -164,6 +164,7 @@ export class Runner {
       notes: true,
       saves: true,
       pages: true,
+      repeats: true,
       stopsElsewhere: true,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,

@@ -9,12 +9,7 @@ const MESSAGE_CHARACTERS = 500;
 
 /** Describes a thrown value and the errors inside it, each with its frames. It never throws. */
 export function stackOf(thrown: unknown): string {
-  let errors = [thrown];
-  try {
-    errors = [...unwrap(thrown)];
-  } catch {
-    // A getter or a proxy has thrown, which leaves the outermost error.
-  }
+  const errors = [...unwrap(thrown)];
   const omitted = errors.splice(ENDS, Math.max(errors.length - 2 * ENDS, 0)).length;
   const parts = errors.map((error, i) => (i > 0 ? "Caused by: " : "") + describe(error));
   if (omitted > 0) parts.splice(ENDS, 0, `… ${omitted} more errors`);

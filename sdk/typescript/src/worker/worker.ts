@@ -21,7 +21,7 @@ import { Processes } from "./processes/processes.js";
 import { Runner } from "./runner.js";
 import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
-import type { RunHandler } from "./steps/api.js";
+import type { TaskHandler } from "./steps/api.js";
 import { Stragglers } from "./stragglers.js";
 import { awaitReports, STOP_WAIT_MS } from "./under-way.js";
 import { Watchdog } from "./watchdog.js";
@@ -123,7 +123,7 @@ export class Worker {
    */
   task<In = unknown, Out = Data | void, Returned = Out>(
     fn: string | TypedFunction<In, Out, unknown, Returned>,
-    handler: NoInfer<RunHandler<In, Returned>>,
+    handler: NoInfer<TaskHandler<In, Returned>>,
     options: HandlerOptions = {},
   ): this {
     const typed = typeof fn === "string" ? undefined : fn;

@@ -68,6 +68,20 @@ export interface TryOptions {
   timeout?: Duration;
   /** The errors that get another try, beside `Retry` and `StepTimeout`. Default: all but a `Fail` and a `Snooze`. */
   retryOn?: ErrorMatcher | readonly ErrorMatcher[];
+  /**
+   * Once the handler has gone on after the step's failure, only an operator repeats the step, however the handler
+   * ends. Set it where a `catch` falls back or undoes something. Default: false.
+   */
+  decision?: boolean;
+}
+
+export interface StepKeys {
+  /**
+   * Returns an idempotency key for the innermost step whose function runs: 32 hex digits. It stays the same across
+   * crashes, tries and retries, and changes with `fromName` and for a new task with an old ID. It throws INVALID_STEP
+   * outside a step, and FEATURE_MISSING if the balancer is too old.
+   */
+  readonly stepKey: () => string;
 }
 
 /** What the function of a step with options gets. */
@@ -116,7 +130,7 @@ export interface Steps {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
     <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
   };
-  /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. */
+  /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. A replay may write it later. */
   readonly checkpoint: (name: string, value: unknown) => Promise<void>;
   /** Returns the value of a checkpoint or a step, or `undefined` if there is none. */
   readonly saved: <T = unknown, Valid extends T = T>(
@@ -167,14 +181,14 @@ export interface Steps {
 }
 
 /** {@link Steps} with tries, clean-ups and signals. They are apart, because programs implement `Steps` in tests. */
-export interface RunSteps extends Steps {
+export interface RunSteps<Current extends Try = Try> extends Steps {
   /** As in {@link Steps}. With options, the action may get several tries, and a schema is one of the options. */
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
     <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
     <T, Schema extends ValueSchema<unknown> = ValueSchema<unknown>>(
       name: string,
-      action: (current: Try) => T,
+      action: (current: Current) => T,
       options: TryOptions & { schema?: Schema },
     ): Promise<Checked<Schema, Stored<Awaited<T>>>>;
   };
@@ -204,6 +218,9 @@ export interface RunSteps extends Steps {
 }
 
 /** All that a worker passes to its handlers. It may be destructured. */
+export interface TaskContext extends WorkerContext, RunSteps<Try & StepKeys>, StepKeys {}
+
+/** The part of a {@link TaskContext} without keys. */
 export interface RunContext extends WorkerContext, RunSteps {}
 
 /** The part of a {@link RunContext} without tries, clean-ups and signals. */
@@ -219,4 +236,10 @@ export type DurableHandler<In = unknown, Out = Data | void> = (
 export type RunHandler<In = unknown, Out = Data | void> = (
   task: Task<In>,
   context: RunContext,
+) => Out | PromiseLike<Out>;
+
+/** A handler that may use all of {@link TaskContext}. */
+export type TaskHandler<In = unknown, Out = Data | void> = (
+  task: Task<In>,
+  context: TaskContext,
 ) => Out | PromiseLike<Out>;

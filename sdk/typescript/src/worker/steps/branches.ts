@@ -7,28 +7,41 @@ const FRAMES = 64;
 /** By the function that takes the value of a member. A race passes the same to all, and `Promise.all` one to each. */
 const races = new WeakMap<object, Race>();
 
-/** Sets `combined` and `race` of a call when something other than `await` takes its promise, or one derived from it. */
-export function watchCombining(call: Call, promise: Promise<unknown>): void {
-  const then: Promise<unknown>["then"] = (onValue, onError) => {
-    const derived = Promise.prototype.then.call(promise, onValue, onError);
-    call.combined ||= !!onValue;
-    if (isResolver(onValue)) {
-      call.race = races.get(onValue) ?? { decided: false };
-      races.set(onValue, call.race);
-    }
-    watchCombining(call, derived);
-    return derived as never;
-  };
-  void Object.defineProperty(promise, "then", { value: then, configurable: true, writable: true });
-  if (!call.outer && call.kind !== "receive") return;
-  // `await` reads this. A step that awaits the loser of its race must be able to unwind, and a receive to go on.
-  const get = () => {
-    if (!call.lost) return Promise;
-    call.race = undefined;
-    call.onRevival?.();
-    return Promise;
-  };
-  void Object.defineProperty(promise, "constructor", { get, configurable: true });
+const CALL = Symbol("call");
+type Watched = Promise<unknown> & { [CALL]?: Call };
+
+// These are prototypes: once any promise has its own `then` or `constructor`, V8 slows down all of the process.
+const watched = Object.create(Promise.prototype, { then: { value: then, writable: true } }) as object;
+const revivable = Object.create(watched, { constructor: { get: revive } }) as object;
+
+/**
+ * Sets `combined` and `race` of a call when something other than `await` takes its promise, or one derived from it.
+ * Without that, a receive that has lost a race would take a signal which no code reads.
+ */
+export function watchCombining(call: Call, promise: Watched): void {
+  Object.setPrototypeOf(promise, call.outer || call.kind === "receive" ? revivable : watched);
+  promise[CALL] = call;
+}
+
+function then(this: Watched, ...[onValue, onError]: Parameters<Watched["then"]>): Promise<unknown> {
+  const call = this[CALL]!;
+  const derived = Promise.prototype.then.call(this, onValue, onError);
+  call.combined ||= !!onValue;
+  if (isResolver(onValue)) {
+    call.race = races.get(onValue) ?? { decided: false };
+    races.set(onValue, call.race);
+  }
+  watchCombining(call, derived);
+  return derived;
+}
+
+/** `await` calls this. A step that awaits the loser of its race must be able to unwind, and a receive to go on. */
+function revive(this: Watched): PromiseConstructor {
+  const call = this[CALL];
+  if (!call?.lost) return Promise;
+  call.race = undefined;
+  call.onRevival?.();
+  return Promise;
 }
 
 /** Reports whether a function is one with which the engine resolves a promise. */

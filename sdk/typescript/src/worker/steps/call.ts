@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Deadline } from "./deadline.js";
+import type { Policy } from "./policy.js";
 
 /** The calls that may have an effect outside of their task, or take something from there. */
 const ACTING = ["step", "start", "startAll", "call", "onAbort", "receive", "closeInbox"] as const;
@@ -20,6 +21,11 @@ export class Call {
   readonly key: string;
   /** The number of earlier calls with this key, by the same step or by the handler. */
   nth = 0;
+  /** Of a step: its options, and the number of its latest try. */
+  policy?: Policy;
+  tries = 0;
+  /** As in `TryOptions`. It is also set if the step is only replayed. */
+  decision = false;
   /** Of a step: its function has not ended. */
   open = true;
   /** The number of waits that are not over: its own, and those of the calls inside it. */
@@ -67,6 +73,11 @@ export class Call {
   idOf(nth: number): string {
     this.#stem ??= (this.outer ? `${this.outer.id}/` : "") + shortHash(this.key);
     return nth === 0 ? this.#stem : `${this.#stem}.${nth}`;
+  }
+
+  /** It is one try of the step around it. */
+  get isTry(): boolean {
+    return this.key === this.outer?.key;
   }
 
   get journaled(): boolean {

@@ -6,11 +6,12 @@ import type { Download } from "../../gen/reparto/v1/payload_pb.js";
 import type { AssignTask, Save, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Logger } from "../../log.js";
 import type { TaskSpan } from "../../tracing.js";
+import type { RetryPolicy } from "../retries.js";
 import type { Call } from "./call.js";
 import type { ErrorClasses } from "./saved-error.js";
 
 export type SaveRequest = Partial<
-  Pick<Save, "steps" | "children" | "wait" | "journal" | "receive" | "page" | "traceparent">
+  Pick<Save, "steps" | "children" | "wait" | "journal" | "receive" | "page" | "traceparent" | "failedSteps">
 >;
 
 /** The step that has run for the longest of those that have not ended. */
@@ -23,7 +24,10 @@ export interface CurrentStep {
 }
 
 export interface RunHost {
-  assigned: Pick<AssignTask, "function" | "steps" | "inputs" | "signals" | "journal" | "attemptRemainingMs">;
+  assigned: Pick<
+    AssignTask,
+    "function" | "steps" | "inputs" | "signals" | "journal" | "attemptRemainingMs" | "keySeed"
+  >;
   signal: AbortSignal;
   logger: Logger;
   errors: ErrorClasses;
@@ -35,8 +39,7 @@ export interface RunHost {
   save(request: SaveRequest): Promise<Saved>;
   /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */
   contact?(): Promise<void> | undefined;
-  /** Reports whether an error of the handler asks for another attempt. */
-  retries?(thrown: unknown): boolean;
+  policy?: RetryPolicy;
   download?(from: Download): Promise<Source>;
   beforeSend?: BeforeSend;
   /** That of the attempt. */
@@ -55,6 +58,6 @@ export interface RunObserver {
   passes(call: Call, content: string): void;
   /** `saved` has found a checkpoint. */
   resumed(name: string): void;
-  /** The value of a step or a checkpoint does not come back as it was. */
+  /** The value of a step or a checkpoint does not come back as it was, or a checkpoint counts twice. */
   changed(problem: string): void;
 }

@@ -77,7 +77,7 @@ export class Inbox {
     const tried = this.#lastTry.then(async () => {
       await run.waits.afterOutcomes(call);
       if (call.lost && !receive.closeInbox) return;
-      await run.prepare(call, { name });
+      await run.prepare(call, name);
       if (call.lost && !receive.closeInbox) return;
       const { steps, signals } = await run.save(name, { receive });
       if (!steps.some((step) => step.name === name)) return;

@@ -4,8 +4,10 @@ import type { Failures } from "./failures.js";
 import type { Order } from "./order.js";
 import { encodeRecord, encodeWhole, JOURNAL_BYTES, RECORD_OVERHEAD } from "./records.js";
 
-/** The part of a result that changes the journal. */
-export type LastRecord = Partial<Pick<TaskResult, "journal" | "replacesJournal">>;
+/** The part of a result that changes the journal, or reports on its failures. */
+export type LastRecord = Partial<
+  Pick<TaskResult, "journal" | "replacesJournal" | "failedSteps" | "repeatedSteps">
+>;
 
 /** What a journal needs of its assignment. */
 export interface JournalHost {
@@ -63,7 +65,7 @@ export class Journal {
 
   /** Returns what the result of a failed attempt must carry: all that remains, so that retries add nothing up. */
   atFailure(): LastRecord {
-    return this.#bytes > 0 ? this.#whole(false) : {};
+    return this.#bytes > 0 || this.failures.whole().length > 0 ? this.#whole(false) : {};
   }
 
   get #due(): boolean {

@@ -110,8 +110,8 @@ export class Order {
   }
 
   /** Stops expecting a call that will not be made, or the calls inside one that was. */
-  skip(id: () => string): void {
-    if (this.#past.length > 0) this.#past.skip(id());
+  skip(call: Call): void {
+    if (this.#past.length > 0) this.#past.skip(call.id);
   }
 
   /** Calls `release` when the outcome of the call has its turn. */
@@ -129,6 +129,15 @@ export class Order {
     else if (call.ordered) this.#fresh.push(inItsTurn);
     else this.#unordered.push(inItsTurn);
     this.#advance();
+  }
+
+  /** Replaces `receive` if no other outcome can be in the way. Otherwise it returns false. */
+  receiveAtOnce(call: Call): boolean {
+    if (this.#overlapped || this.#closed || this.#turn !== "none" || !call.ordered) return false;
+    this.#open.delete(call);
+    this.#add({ call }, false);
+    this.#beginTurn("recorded");
+    return true;
   }
 
   /** Call it for a call that ends without an outcome. */

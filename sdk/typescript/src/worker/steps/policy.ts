@@ -1,10 +1,11 @@
-import { messageOf, unwrap } from "../../causes.js";
+import { isInstance, messageOf, unwrap } from "../../causes.js";
 import { integer, quote } from "../../check.js";
+import { flag } from "../../flag.js";
 import { onlyNames } from "../../names.js";
 import { milliseconds } from "../../time.js";
 import { Fail } from "../fail.js";
 import { failureOf, isUnexpected } from "../failure.js";
-import { matcherOf, matchesAny, waitsOf } from "../retries.js";
+import { policyOf, waitsOf, type RetryPolicy } from "../retries.js";
 import type { TryOptions } from "./api.js";
 import { Suspended } from "./errors.js";
 
@@ -14,7 +15,7 @@ const LONGEST_PAUSE_MS = 3_600_000;
 
 const checkOptions = onlyNames<TryOptions & { schema?: unknown }>(
   "a step",
-  { attempts: true, backoff: true, timeout: true, retryOn: true, schema: true },
+  { attempts: true, backoff: true, timeout: true, retryOn: true, decision: true, schema: true },
   { maxAttempts: "did you mean attempts?", retries: "pass attempts, which also counts the first try" },
 );
 
@@ -23,7 +24,7 @@ export class Policy {
   readonly attempts: number;
   /** 0 if there is none. */
   readonly timeoutMs: number;
-  readonly #matchers?: ((error: unknown) => boolean)[];
+  readonly retryOn: RetryPolicy;
   readonly #waitAfter: (attempt: number) => number;
 
   /** Throws INVALID_STEP if an option of that step is invalid. */
@@ -37,12 +38,13 @@ export class Policy {
 
   private constructor(options: TryOptions) {
     checkOptions(options);
-    const { attempts = 1, backoff = FIRST_PAUSE_MS, timeout, retryOn } = options;
+    const { attempts = 1, backoff = FIRST_PAUSE_MS, timeout, retryOn = () => true } = options;
     this.attempts = integer("attempts", attempts, 1, MAX_ATTEMPTS);
     this.timeoutMs = milliseconds("timeout", timeout);
     if (timeout !== undefined && this.timeoutMs === 0)
       throw new RangeError("invalid timeout 0: pass a longer time, or leave it out");
-    this.#matchers = retryOn === undefined ? undefined : [retryOn].flat().map(matcherOf);
+    flag("decision", options.decision);
+    this.retryOn = policyOf(retryOn);
     this.#waitAfter = pausesOf(backoff);
   }
 
@@ -52,7 +54,7 @@ export class Policy {
     const { reason, retry, retryAfterMs } = failureOf(error);
     if (retry && reason !== "CANCELLED") return Number(retryAfterMs) || this.#waitAfter(attempt);
     if (!isUnexpected(error)) return undefined;
-    const matches = reason === "STEP_TIMEOUT" || !this.#matchers || matchesAny(this.#matchers, error);
+    const matches = reason === "STEP_TIMEOUT" || this.retryOn.retries(error);
     return matches ? this.#waitAfter(attempt) : undefined;
   }
 }
@@ -66,9 +68,5 @@ function pausesOf(backoff: NonNullable<TryOptions["backoff"]>): (attempt: number
 }
 
 function isUnwinding(thrown: unknown): boolean {
-  try {
-    return [...unwrap(thrown)].some((error) => error instanceof Suspended);
-  } catch {
-    return false; // a getter or a proxy has thrown
-  }
+  return [...unwrap(thrown)].some((error) => isInstance(error, Suspended));
 }

@@ -29,16 +29,24 @@ export interface JournalRecord {
 
 /** What has followed a failure. */
 export interface FailureNote {
-  /** The first calls that the handler has made after it, and perhaps a later step or child. */
+  /** The next call, other than a checkpoint. */
+  then?: string;
+  /**
+   * If its copy is inexact: the first calls after it, and perhaps a later step or child. Until it is `acted`, they
+   * include checkpoints as `ID=HASH`, without which a worker of 0.5.0 would call the step again.
+   */
   next?: string[];
-  /** The handler has gone on to another step, or to a child. */
+  /** The handler has gone on to a sleep or a checkpoint, or has `acted`: by another step, a child or a receive. */
+  handled?: true;
   acted?: true;
+  /** The handler has replaced a checkpoint that it had read before the failure. */
+  moved?: true;
   /** The handler has made the same call again. If that was its next, it had paused for so many milliseconds. */
   again?: number;
-  /** An attempt has ended with another failure: 1, or 2 if that one was kept too. */
-  kept?: number;
-  /** An attempt has ended with an error that names no failure, after so many calls that followed the first failure. */
-  stalled?: number;
+  /** It has outlasted a failed attempt. */
+  old?: true;
+  /** It came after the call whose error has ended an attempt that asked for no retry. */
+  behind?: true;
   /** The handler has not recognized the copy of the error, so the step must run and fail again. */
   doubted?: true;
   /** The names of the calls that began after it and before the next failure, until one of them was saved. */
@@ -47,6 +55,8 @@ export interface FailureNote {
 
 export interface StoredFailure extends FailureNote {
   error: SavedError;
+  /** The name under which the balancer shows it. */
+  step?: string;
 }
 
 /** What the records of a task add up to. */

@@ -1,10 +1,13 @@
-// Shortens a journal after a retry has removed names; see `journal_outdated` in worker.proto.
+// Changes a journal as an operator's retry asks; see JOURNAL in worker.proto.
 
 import { EMPTY } from "../../content.js";
 import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
 import { shortHash, type CallKind } from "./call.js";
+import { WaitTimeout } from "./errors.js";
+import { FailedSteps } from "./failed-steps.js";
+import { expectUpTo } from "./failures.js";
 import type { LastRecord } from "./journal.js";
-import { encodeWhole, readHistory } from "./records.js";
+import { encodeWhole, readHistory, type StoredFailure } from "./records.js";
 
 /** The calls that save their names, and those that only wait for the children with theirs. */
 const SAVING: CallKind[] = [
@@ -19,30 +22,57 @@ const SAVING: CallKind[] = [
 ];
 const WAITING: CallKind[] = ["result", "waitAll"];
 
-/** Returns the record that replaces the journal. It has what was decided before the first removed name. */
-export function rewound({
-  journal,
-  steps,
-  inputs,
-}: Pick<AssignTask, "journal" | "steps" | "inputs">): LastRecord {
-  const history = readHistory(journal);
+/** Reports whether an assignment asks for `rewound` instead of its handler. */
+export function mustRewind({ journalOutdated, repeatFailed, repeatSteps }: AssignTask): boolean {
+  return journalOutdated || repeatFailed || repeatSteps.length > 0;
+}
+
+/** Returns the record that replaces the journal. */
+export function rewound(assigned: AssignTask): LastRecord {
+  const history = readHistory(assigned.journal);
   if (!history) return { journal: EMPTY, replacesJournal: true };
-  const names = new Set([...steps, ...inputs].map(({ name }) => name));
-  // A call that began after one failure also began after all earlier ones.
-  const all = [...history.failures];
-  const last = all.findLastIndex(([, { led }]) => led?.some((name) => names.has(name)));
-  const failures = all.slice(0, last + 1);
-  const events = history.order.filter((event) => event !== undefined);
-  const order = orderBefore(events, names, new Set(failures.map(([id]) => id)));
-  const isEmpty = order.length + failures.length === 0;
-  return { journal: isEmpty ? EMPTY : encodeWhole(order, failures), replacesJournal: true };
+  const { failures } = history;
+  const reports = new FailedSteps(failures);
+  const names = new Set([...assigned.steps, ...assigned.inputs].map(({ name }) => name));
+  let order = history.order.filter((event) => event !== undefined);
+  if (assigned.journalOutdated) {
+    // A call that began after one failure also began after all earlier ones.
+    const last = [...failures.values()].findLastIndex(({ led }) => led?.some((name) => names.has(name)));
+    for (const id of [...failures.keys()].slice(last + 1)) failures.delete(id);
+    order = orderBefore(order, names, new Set(failures.keys()));
+  }
+  const repeated = new Set(repeatedBy(assigned, failures, names));
+  for (const id of repeated) failures.delete(id);
+  expectUpTo(repeated, failures.values());
+  const journal = order.length + failures.size === 0 ? EMPTY : encodeWhole(order, [...failures]);
+  return { journal, replacesJournal: true, repeatedSteps: reports.repeated() };
+}
+
+/** Returns the IDs of the chosen failures, and of the steps around them. Those of saved names and timeouts stay. */
+function repeatedBy(
+  assigned: AssignTask,
+  failures: Map<string, StoredFailure>,
+  names: Set<string>,
+): string[] {
+  const saved = new Set(hashesOf(SAVING, [...names]));
+  const named = new Set(hashesOf(["step"], assigned.repeatSteps));
+  const isTimeout = ({ error: { thrown } }: StoredFailure) =>
+    Array.isArray(thrown) && thrown[0] === "error" && thrown[1][0] === WaitTimeout.name;
+  const open = [...failures.keys()].filter((id) => !id.split("/").some((part) => saved.has(hashIn(part))));
+  if (assigned.repeatFailed) return open.filter((id) => !isTimeout(failures.get(id)!));
+  const chosen = new Set(
+    open.filter((id) => named.has(hashIn(id))).flatMap((id) => id.split("/").map(hashIn)),
+  );
+  return open.filter((id) => chosen.has(hashIn(id)));
+}
+
+function hashesOf(kinds: CallKind[], names: string[]): string[] {
+  return kinds.flatMap((kind) => names.map((name) => shortHash(`${kind} ${name}`)));
 }
 
 /** Returns the events up to the last outcome that remains, and the waits for remaining children right after it. */
 function orderBefore(events: string[], names: ReadonlySet<string>, failed: ReadonlySet<string>): string[] {
   if (events.length === 0) return [];
-  const hashesOf = (kinds: CallKind[], among: string[]) =>
-    kinds.flatMap((kind) => among.map((name) => shortHash(`${kind} ${name}`)));
   const lists = [...names].filter((name) => name.endsWith("/0")).map((name) => name.slice(0, -2));
   const saving = new Set([...hashesOf(SAVING, [...names]), ...hashesOf(["startAll"], lists)]);
   const waiting = new Set(hashesOf(WAITING, [...names]));

@@ -13,24 +13,26 @@ const REPORT_BYTES = 1200;
 export class RunningSteps {
   /** The steps that were reported, or are about to be. A job without such a step is absent. */
   readonly #shown = new Map<Job, CurrentStep>();
-  /** The timers of the steps that may yet turn out to be quick. */
-  readonly #timers = new Map<Job, NodeJS.Timeout>();
+  /** The steps that may yet turn out to be quick, each with the time from which it is not. One timer serves all. */
+  readonly #young = new Map<Job, { step: CurrentStep; at: number }>();
+  #timer?: NodeJS.Timeout;
   readonly #due = new Set<Job>();
 
   /** `onChange` is called when there is something to send. */
   constructor(private readonly onChange: () => void) {}
 
   set(job: Job, step: CurrentStep | undefined): void {
-    clearTimeout(this.#timers.get(job));
-    this.#timers.delete(job);
+    this.#young.delete(job);
     if (step && (step.tryNumber > 1 || step.ms >= QUICK_MS)) return this.#show(job, step);
     if (this.#shown.has(job)) this.#show(job, undefined);
-    if (step) this.#timers.set(job, setTimeout(() => this.#show(job, step), QUICK_MS - step.ms).unref());
+    if (!step) return;
+    this.#young.set(job, { step, at: performance.now() + QUICK_MS - step.ms });
+    this.#timer ??= setTimeout(() => this.#showSlow(), QUICK_MS / 4).unref();
   }
 
   /** Drops a job that has its outcome. */
   forget(job: Job): void {
-    if (this.#timers.size + this.#shown.size + this.#due.size === 0) return;
+    if (this.#young.size + this.#shown.size + this.#due.size === 0) return;
     this.set(job, undefined);
     this.#due.delete(job);
   }
@@ -49,6 +51,15 @@ export class RunningSteps {
       const { token } = job.assigned;
       runningSteps.push({ $typeName: "reparto.v1.RunningStep", token, name, tryNumber, lastError });
     }
+  }
+
+  #showSlow(): void {
+    for (const [job, { step, at }] of this.#young) {
+      if (at > performance.now()) continue;
+      this.#young.delete(job);
+      this.#show(job, step);
+    }
+    this.#timer = this.#young.size > 0 ? this.#timer!.refresh() : undefined;
   }
 
   #show(job: Job, step: CurrentStep | undefined): void {

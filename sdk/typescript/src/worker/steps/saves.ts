@@ -16,6 +16,7 @@ import { Fail } from "../fail.js";
 import { Cancelled } from "../handler.js";
 import type { Job } from "../job.js";
 import { lacks, tooOld } from "./errors.js";
+import { sizeOfReports } from "./failed-steps.js";
 import { MAX_NAMES } from "./names.js";
 import type { SaveRequest } from "./host.js";
 
@@ -49,6 +50,7 @@ export class Saves {
       receive,
       page = EMPTY,
       traceparent = "",
+      failedSteps = [],
     } = request;
     const { token } = job.assigned;
     const own = this.#jobs.get(token) ?? { last: 0, open: new Map<number, Open>() };
@@ -65,6 +67,7 @@ export class Saves {
         receive,
         page,
         traceparent,
+        failedSteps,
       };
       const open = { job, save, resolve };
       own.open.set(save.number, open);
@@ -136,8 +139,9 @@ export function sizeOfWait({ children, sleepName, signal }: Suspend): number {
   );
 }
 
-function sizeOf({ steps, children, wait, journal, receive, page, traceparent }: Save): number {
+function sizeOf({ steps, children, wait, journal, receive, page, traceparent, failedSteps }: Save): number {
   let size = OVERHEAD + journal.length + page.length + traceparent.length + (wait ? sizeOfWait(wait) : 0);
+  size += sizeOfReports(failedSteps);
   if (receive) size += OVERHEAD + 3 * (receive.name.length + receive.signal.length);
   for (const { name, value } of steps) size += OVERHEAD + 3 * name.length + value.length;
   for (const { name, task } of children) size += OVERHEAD + 3 * name.length + roomFor(task!);

@@ -107,7 +107,7 @@ export class Starts {
       omitResult: flag("omitResult", options.omitResult),
     };
     // A retry from any name removes the clean-ups, so theirs show nothing.
-    await this.run.prepare(call, onAbort ? {} : { name: fresh.keys().next().value });
+    await this.run.prepare(call, onAbort ? undefined : fresh.keys().next().value);
     let answer: Saved | undefined;
     for (const part of split([...names.keys()])) {
       const children = part.map((task) => create(ChildSchema, { name: names.get(task), task, ...flags }));

@@ -23,6 +23,8 @@ export interface Encoded {
 /** Throws for a value of which JSON would keep nothing, such as a Promise, and for a circular one. */
 export function encodeValue(value: unknown): Encoded {
   if (value === undefined) return { bytes: EMPTY };
+  if (typeof value === "boolean" || Number.isFinite(value))
+    return { bytes: Buffer.from(JSON.stringify(value)) };
   const survey = new Survey();
   survey.visit(value, "");
   const { needsTags, change, logged } = survey;

@@ -1,8 +1,8 @@
 import { abortable, pause, Scope } from "../../abort.js";
-import { messageOf } from "../../causes.js";
+import { isInstance, messageOf } from "../../causes.js";
 import { cut } from "../cut.js";
 import { failureOf } from "../failure.js";
-import type { Try } from "./api.js";
+import type { StepKeys, Try } from "./api.js";
 import type { Call } from "./call.js";
 import { Deadline } from "./deadline.js";
 import { Suspended, TryFailed } from "./errors.js";
@@ -17,7 +17,7 @@ const LONGEST_PAUSE_MS = 1000;
 /** So many bytes of the error of a try are kept, which is little enough for an exact copy. */
 const ERROR_BYTES = 400;
 
-export type StepFunction = (current: Try) => unknown;
+export type StepFunction = (current: Try & StepKeys) => unknown;
 
 /**
  * Calls the functions of a run's steps. A step with several attempts is a step around its tries, which save nothing.
@@ -30,24 +30,26 @@ export class Tries {
   constructor(private readonly run: Run) {}
 
   /** Without a `policy` the function gets no argument, since it may be one that has optional parameters. */
-  perform(step: Call, action: StepFunction, policy?: Policy): Promise<unknown> {
-    return this.run.perform(step, async () => {
+  perform(step: Call, action: StepFunction): Promise<unknown> {
+    const { policy } = step;
+    const begin = () => {
+      step.tries = 1;
       this.#running.set(step, { name: step.name, tryNumber: 1, lastError: "", began: performance.now() });
       this.#report(step);
-      try {
-        if (policy && policy.attempts > 1) return await this.#repeat(step, action, policy);
-        return await this.#traced(step, () => this.#limited(step, action, policy, 1));
-      } finally {
-        const wasOldest = this.#oldest === step;
-        this.#running.delete(step);
-        if (wasOldest) this.#report(this.#oldest);
-      }
+      if (policy && policy.attempts > 1) return this.#repeat(step, action, policy);
+      return this.#traced(step, () => this.#limited(step, action, policy, 1));
+    };
+    return this.run.perform(step, begin, () => {
+      const wasOldest = this.#oldest === step;
+      this.#running.delete(step);
+      if (wasOldest) this.#report(this.#oldest);
     });
   }
 
   async #repeat(step: Call, action: StepFunction, policy: Policy): Promise<unknown> {
     let lastError = "";
     for (let attempt = 1; ; attempt++) {
+      step.tries = attempt;
       let isReplayed = true;
       try {
         return await this.run.enter("step", step.name, (call) => {
@@ -60,7 +62,7 @@ export class Tries {
           return this.#try(call, reported, policy, attempt);
         });
       } catch (error) {
-        if (!(error instanceof TryFailed)) throw error;
+        if (!isInstance(error, TryFailed)) throw error;
         lastError = error.message;
         if (error.sleep)
           await this.run.enter("sleep", error.sleep, (call) => this.#sleep(call, error.pauseMs));
@@ -95,7 +97,7 @@ export class Tries {
     const { run } = this;
     return run.names.use(call, "sleep", [call.name], async () => {
       if (run.names.stored.has(call.name)) return;
-      await run.prepare(call, {});
+      await run.prepare(call);
       // Without a journal, the next pass would begin with the first try again.
       if (run.keepsJournal) await run.waits.wait(call, sleepOf(call.name, "backoff", ms));
       else await this.#pause(call, ms);
@@ -115,7 +117,7 @@ export class Tries {
         span.end({});
         return value;
       } catch (error) {
-        span.end({ reason: error instanceof Suspended ? undefined : failureOf(error).reason });
+        span.end({ reason: isInstance(error, Suspended) ? undefined : failureOf(error).reason });
         throw error;
       }
     });
@@ -130,7 +132,8 @@ export class Tries {
     const own = policy.timeoutMs ? new Deadline(step.name, policy.timeoutMs, step.deadline) : undefined;
     step.innerDeadline = own ?? step.deadline;
     const scope = new Scope(this.run.host.signal, step.innerDeadline?.signal);
-    const work = (async () => await action({ signal: scope.signal, attempt }))();
+    const work = (async () =>
+      await action({ signal: scope.signal, attempt, stepKey: () => this.run.keyOf(step) }))();
     return (own?.limit(work) ?? abortable(work, step.deadline?.signal)).finally(() => scope.release());
   }
 
@@ -141,7 +144,8 @@ export class Tries {
   /** Reports a change of that step to the host, if it is the oldest. */
   #report(step: Call | undefined): void {
     if (step !== this.#oldest) return;
-    const current = step && this.#running.get(step)!;
-    this.run.host.onStep?.(current && { ...current, ms: performance.now() - current.began });
+    if (!step) return this.run.host.onStep?.(undefined);
+    const { name, tryNumber, lastError, began } = this.#running.get(step)!;
+    this.run.host.onStep?.({ name, tryNumber, lastError, ms: performance.now() - began });
   }
 }

@@ -1,7 +1,6 @@
-import { create } from "@bufbuild/protobuf";
 import { quote } from "../../check.js";
 import { EMPTY } from "../../content.js";
-import { StepSchema } from "../../gen/reparto/v1/worker_pb.js";
+import type { Step } from "../../gen/reparto/v1/worker_pb.js";
 import { valueOf } from "../../schema.js";
 import type { Duration } from "../../time.js";
 import type { ValueSchema } from "./api.js";
@@ -35,8 +34,18 @@ export class Values {
       const value = encoded.bytes;
       const durationMs = BigInt(Math.round(performance.now() - began));
       // A value that does not fit is not saved, or no retry could replace it.
-      const decoded = await readValue(name, value, schema);
-      await this.run.save(name, { steps: [create(StepSchema, { name, value, durationMs })] });
+      const decoded = schema ? await readValue(name, value, schema) : (decodeValue(value) as T);
+      // A literal is much faster than `create`.
+      const step: Step = {
+        $typeName: "reparto.v1.Step",
+        name,
+        value,
+        durationMs,
+        replace: false,
+        slept: false,
+        received: false,
+      };
+      await this.run.save(name, { steps: [step] });
       this.#values.set(name, value);
       return decoded;
     });
@@ -49,28 +58,16 @@ export class Values {
       const value = encoded.bytes;
       if (!this.#restored.has(name)) this.#noteChange(name, encoded);
       this.run.host.observer?.passes(call, shortHash(value));
-      const earlier = this.#values.get(name);
-      this.#values.set(name, value); // now, because answers come in any order
-      try {
-        const prepared = this.run.prepare(call, { name, value });
-        if (prepared) await prepared;
-        if (call.nth === 0 && earlier && Buffer.compare(earlier, value) === 0) return; // a replay, as fast as a step's
-        const latest = this.#values.get(name) ?? value; // a later call may have overtaken this one
-        await this.run.save(name, { steps: [create(StepSchema, { name, value: latest, replace: true })] });
-      } catch (error) {
-        if (this.#values.get(name) !== value) throw error;
-        if (earlier) this.#values.set(name, earlier);
-        else this.#values.delete(name);
-        throw error;
-      }
+      await this.run.checkpoints.write(call, value);
     });
   }
 
-  async saved<T>(name: string, schema?: ValueSchema<T>): Promise<T | undefined> {
+  async saved<T>(call: Call, schema?: ValueSchema<T>): Promise<T | undefined> {
+    const { name } = call;
     checkSchema(name, schema);
     const kind = this.run.names.kindOf(name);
     if (kind === "sleep" || kind === "child" || kind === "receive") throw reused(name, kind);
-    const value = this.#values.get(name);
+    const value = this.run.checkpoints.read(call) ?? this.#values.get(name);
     if (schema) this.#restored.add(name);
     if (value && kind === "checkpoint") this.run.host.observer?.resumed(name);
     return value && (await readValue(name, value, schema));
@@ -83,7 +80,7 @@ export class Values {
       if (duration === undefined)
         throw new TypeError(`the sleep ${quote(name)} has no duration: call sleep(name, duration)`);
       const request = sleepOf(name, "duration", duration);
-      await this.run.prepare(call, { name });
+      await this.run.prepare(call, name);
       await this.run.waits.wait(call, request);
       this.#values.set(name, EMPTY);
     });

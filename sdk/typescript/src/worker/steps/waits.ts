@@ -46,7 +46,8 @@ export function timerOf({ timer }: Call, options: TimeoutOptions | undefined): S
 interface WaitingRun {
   readonly host: RunHost;
   readonly closed: AbortSignal;
-  prepare(call: Call, beginning: { name: string }): Promise<void> | undefined;
+  prepare(call: Call, name: string): Promise<void> | undefined;
+  endReplay(): Promise<void> | undefined;
   save(name: string, request: SaveRequest): Promise<Saved>;
 }
 
@@ -80,7 +81,7 @@ export class Waits {
     if (answer.ready) return answer;
     if (timer) {
       this.order.unplace(call);
-      await this.run.prepare(call, { name: timer.sleepName });
+      await this.run.prepare(call, timer.sleepName);
       if ((await this.#ask(timer)).ready) return answer;
     }
     const wait = { ...this.#waitOf(call, request, !!manual), timer };
@@ -142,6 +143,8 @@ export class Waits {
   }
 
   async #ask(wait: Suspend): Promise<Saved> {
+    const written = this.run.endReplay();
+    if (written) await written;
     const answer = await this.run.save(nameOf(wait), { wait });
     this.#logWarning(wait, answer);
     return answer;

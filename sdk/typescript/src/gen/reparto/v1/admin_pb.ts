@@ -1591,6 +1591,8 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    *   manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
    *   reschedule      RescheduleTask, RescheduleTasks
    *   retry-from      RetryTaskRequest.from_name
+   *   failed-steps    RetryTaskRequest.repeat_failed and repeat_steps, Task.failed_steps
+   *   step-keys       AssignTask.key_seed
    *   signals         SendSignal; see also Ack.features, as for the next two
    *   clean-up        Child.on_abort
    *   omit-result     Child.omit_result

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLMAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0Ei4KDXJ1bm5pbmdfc3RlcHMYCCADKAsyFy5yZXBhcnRvLnYxLlJ1bm5pbmdTdGVwIrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIsMDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgSDQoFcGFnZXMYDyABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgioAIKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgSEAoIam91cm5hbHMYCyABKAgSEAoIZmVhdHVyZXMYDCADKAkidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLQBAoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBIPCgdqb3VybmFsGBIgAygMEhgKEGpvdXJuYWxfb3V0ZGF0ZWQYEyABKAgSIwoHc2lnbmFscxgUIAMoCzISLnJlcGFydG8udjEuU2lnbmFsEhEKCW5leHRfcGFnZRgVIAEoDBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi6gIKClRhc2tSZXN1bHQSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEg4KBnJlc3VsdBgEIAEoDBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEhIKCnJlc3VsdF9yZWYYBiABKAkSJAoHc3VzcGVuZBgHIAMoCzITLnJlcGFydG8udjEuU3VzcGVuZBIUCgxvdXRwdXRfaXRlbXMYCCABKAQSDwoHam91cm5hbBgJIAEoDBIYChByZXBsYWNlc19qb3VybmFsGAogASgIEkMKD3Jlc3VsdF9tZXRhZGF0YRgjIAMoCzIqLnJlcGFydG8udjEuVGFza1Jlc3VsdC5SZXN1bHRNZXRhZGF0YUVudHJ5GjUKE1Jlc3VsdE1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI7CghQcm9ncmVzcxINCgV0b2tlbhgBIAEoBhIPCgdwZXJjZW50GAIgASgBEg8KB21lc3NhZ2UYAyABKAkiUgoLUnVubmluZ1N0ZXASDQoFdG9rZW4YASABKAYSDAoEbmFtZRgCIAEoCRISCgp0cnlfbnVtYmVyGAMgASgFEhIKCmxhc3RfZXJyb3IYBCABKAkiPgoGT3V0cHV0Eg0KBXRva2VuGAEgASgGEiUKBWl0ZW1zGAIgAygLMhYucmVwYXJ0by52MS5PdXRwdXRJdGVtIioKCU91dHB1dEFjaxINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKAQi6AEKBFNhdmUSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgNEh8KBXN0ZXBzGAMgAygLMhAucmVwYXJ0by52MS5TdGVwEiMKCGNoaWxkcmVuGAQgAygLMhEucmVwYXJ0by52MS5DaGlsZBIhCgR3YWl0GAUgASgLMhMucmVwYXJ0by52MS5TdXNwZW5kEg8KB2pvdXJuYWwYBiABKAwSJAoHcmVjZWl2ZRgHIAEoCzITLnJlcGFydG8udjEuUmVjZWl2ZRIMCgRwYWdlGAggASgMEhMKC3RyYWNlcGFyZW50GAkgASgJIk0KB1JlY2VpdmUSDAoEbmFtZRgBIAEoCRIOCgZzaWduYWwYAiABKAkSDwoHb3Jfbm9uZRgDIAEoCBITCgtjbG9zZV9pbmJveBgEIAEoCCJKCgZTaWduYWwSDAoEbmFtZRgBIAEoCRIRCglzaWduYWxfaWQYAiABKAkSDQoFdmFsdWUYAyABKAwSEAoIdGFrZW5fYnkYBCABKAkiagoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgSEAoIcmVjZWl2ZWQYBiABKAgicwoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgSEwoLb21pdF9yZXN1bHQYBCABKAgSEAoIb25fYWJvcnQYBSABKAginQIKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQSDwoHZGlnZXN0cxgHIAMoBhIfCgVzdGVwcxgIIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCgdzaWduYWxzGAkgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGAogASgMEg8KB3dhcm5pbmcYCyABKAkiXgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAxIOCgZzaWduYWwYBSABKAkiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLMAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0Ei4KDXJ1bm5pbmdfc3RlcHMYCCADKAsyFy5yZXBhcnRvLnYxLlJ1bm5pbmdTdGVwIrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrItQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgSDQoFcGFnZXMYDyABKAgSDwoHcmVwZWF0cxgQIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCKgAgoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMSDwoHc25vb3plcxgJIAEoCBINCgVzYXZlcxgKIAEoCBIQCghqb3VybmFscxgLIAEoCBIQCghmZWF0dXJlcxgMIAMoCSJ1CgxXb3JrZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSFwoPbWF4X2ZyYW1lX3Rhc2tzGAMgASgFEhYKDm1pbl9ibG9iX2J5dGVzGAQgASgDIo8FCgpBc3NpZ25UYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmdW5jdGlvbhgEIAEoCRIPCgdwYXlsb2FkGAUgASgMEjYKCG1ldGFkYXRhGAYgAygLMiQucmVwYXJ0by52MS5Bc3NpZ25UYXNrLk1ldGFkYXRhRW50cnkSGQoRdGltZV9yZW1haW5pbmdfbXMYByABKAMSHAoUYXR0ZW1wdF9yZW1haW5pbmdfbXMYCCABKAMSLgoQcGF5bG9hZF9kb3dubG9hZBgJIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSFQoNdXBsb2FkX3Jlc3VsdBgKIAEoCBIhCgZpbnB1dHMYCyADKAsyES5yZXBhcnRvLnYxLklucHV0Eh8KBXN0ZXBzGAwgAygLMhAucmVwYXJ0by52MS5TdGVwEhQKDHRha2VzX291dHB1dBgNIAEoCBILCgNrZXkYDiABKAkSEAoIcHJpb3JpdHkYDyABKAUSFAoMbGFzdF9hdHRlbXB0GBAgASgIEhMKC3Rha2VzX3NhdmVzGBEgASgIEg8KB2pvdXJuYWwYEiADKAwSGAoQam91cm5hbF9vdXRkYXRlZBgTIAEoCBIjCgdzaWduYWxzGBQgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGBUgASgMEhUKDXJlcGVhdF9mYWlsZWQYFiABKAgSFAoMcmVwZWF0X3N0ZXBzGBcgAygJEhAKCGtleV9zZWVkGBggASgMGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKxAwoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIkCgdzdXNwZW5kGAcgAygLMhMucmVwYXJ0by52MS5TdXNwZW5kEhQKDG91dHB1dF9pdGVtcxgIIAEoBBIPCgdqb3VybmFsGAkgASgMEhgKEHJlcGxhY2VzX2pvdXJuYWwYCiABKAgSLQoMZmFpbGVkX3N0ZXBzGAsgAygLMhcucmVwYXJ0by52MS5TdGVwRmFpbHVyZRIWCg5yZXBlYXRlZF9zdGVwcxgMIAMoCRJDCg9yZXN1bHRfbWV0YWRhdGEYIyADKAsyKi5yZXBhcnRvLnYxLlRhc2tSZXN1bHQuUmVzdWx0TWV0YWRhdGFFbnRyeRo1ChNSZXN1bHRNZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOwoIUHJvZ3Jlc3MSDQoFdG9rZW4YASABKAYSDwoHcGVyY2VudBgCIAEoARIPCgdtZXNzYWdlGAMgASgJIlIKC1J1bm5pbmdTdGVwEg0KBXRva2VuGAEgASgGEgwKBG5hbWUYAiABKAkSEgoKdHJ5X251bWJlchgDIAEoBRISCgpsYXN0X2Vycm9yGAQgASgJIj4KBk91dHB1dBINCgV0b2tlbhgBIAEoBhIlCgVpdGVtcxgCIAMoCzIWLnJlcGFydG8udjEuT3V0cHV0SXRlbSIqCglPdXRwdXRBY2sSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgEIpcCCgRTYXZlEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRIfCgVzdGVwcxgDIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCghjaGlsZHJlbhgEIAMoCzIRLnJlcGFydG8udjEuQ2hpbGQSIQoEd2FpdBgFIAEoCzITLnJlcGFydG8udjEuU3VzcGVuZBIPCgdqb3VybmFsGAYgASgMEiQKB3JlY2VpdmUYByABKAsyEy5yZXBhcnRvLnYxLlJlY2VpdmUSDAoEcGFnZRgIIAEoDBITCgt0cmFjZXBhcmVudBgJIAEoCRItCgxmYWlsZWRfc3RlcHMYCiADKAsyFy5yZXBhcnRvLnYxLlN0ZXBGYWlsdXJlIk8KC1N0ZXBGYWlsdXJlEgwKBG5hbWUYASABKAkSEgoKZXJyb3JfdHlwZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEg0KBXRyaWVzGAQgASgFIk0KB1JlY2VpdmUSDAoEbmFtZRgBIAEoCRIOCgZzaWduYWwYAiABKAkSDwoHb3Jfbm9uZRgDIAEoCBITCgtjbG9zZV9pbmJveBgEIAEoCCJKCgZTaWduYWwSDAoEbmFtZRgBIAEoCRIRCglzaWduYWxfaWQYAiABKAkSDQoFdmFsdWUYAyABKAwSEAoIdGFrZW5fYnkYBCABKAkiagoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgSEAoIcmVjZWl2ZWQYBiABKAgicwoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgSEwoLb21pdF9yZXN1bHQYBCABKAgSEAoIb25fYWJvcnQYBSABKAginQIKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQSDwoHZGlnZXN0cxgHIAMoBhIfCgVzdGVwcxgIIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCgdzaWduYWxzGAkgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGAogASgMEg8KB3dhcm5pbmcYCyABKAkiXgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAxIOCgZzaWduYWwYBSABKAkiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -280,6 +280,13 @@ export type Register = Message<"reparto.v1.Register"> & {
    * @generated from field: bool pages = 15;
    */
   pages: boolean;
+
+  /**
+   * The worker knows AssignTask.repeat_failed and `repeat_steps`. Only such workers get a task that has them.
+   *
+   * @generated from field: bool repeats = 16;
+   */
+  repeats: boolean;
 };
 
 /**
@@ -631,6 +638,27 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
    * @generated from field: bytes next_page = 21;
    */
   nextPage: Uint8Array;
+
+  /**
+   * As in RetryTaskRequest, until a result has replaced the journal; see JOURNAL.
+   *
+   * @generated from field: bool repeat_failed = 22;
+   */
+  repeatFailed: boolean;
+
+  /**
+   * @generated from field: repeated string repeat_steps = 23;
+   */
+  repeatSteps: string[];
+
+  /**
+   * With `takes_saves`: the idempotency key of a step is the first 32 hex digits of the SHA-256 of these bytes and
+   * its name. They change only with a retry from a name, and for a new task with the same id. Empty: a balancer is
+   * too old.
+   *
+   * @generated from field: bytes key_seed = 24;
+   */
+  keySeed: Uint8Array;
 };
 
 /**
@@ -710,6 +738,18 @@ export type TaskResult = Message<"reparto.v1.TaskResult"> & {
    * @generated from field: bool replaces_journal = 10;
    */
   replacesJournal: boolean;
+
+  /**
+   * See FAILED STEPS. `repeated_steps` is applied first. At most 1,000 and 10,000; the rest is dropped.
+   *
+   * @generated from field: repeated reparto.v1.StepFailure failed_steps = 11;
+   */
+  failedSteps: StepFailure[];
+
+  /**
+   * @generated from field: repeated string repeated_steps = 12;
+   */
+  repeatedSteps: string[];
 
   /**
    * Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
@@ -916,6 +956,13 @@ export type Save = Message<"reparto.v1.Save"> & {
    * @generated from field: string traceparent = 9;
    */
   traceparent: string;
+
+  /**
+   * Only beside `journal`; see FAILED STEPS. At most 1,000; the rest is dropped.
+   *
+   * @generated from field: repeated reparto.v1.StepFailure failed_steps = 10;
+   */
+  failedSteps: StepFailure[];
 };
 
 /**
@@ -924,6 +971,46 @@ export type Save = Message<"reparto.v1.Save"> & {
  */
 export const SaveSchema: GenMessage<Save> = /*@__PURE__*/
   messageDesc(file_reparto_v1_worker, 12);
+
+/**
+ * StepFailure is the error that a step has given its handler. It replaces an earlier one of that name.
+ *
+ * @generated from message reparto.v1.StepFailure
+ */
+export type StepFailure = Message<"reparto.v1.StepFailure"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * As in Failure.
+   *
+   * @generated from field: string error_type = 2;
+   */
+  errorType: string;
+
+  /**
+   * At most 256 bytes; the rest is cut.
+   *
+   * @generated from field: string message = 3;
+   */
+  message: string;
+
+  /**
+   * How many tries have failed.
+   *
+   * @generated from field: int32 tries = 4;
+   */
+  tries: number;
+};
+
+/**
+ * Describes the message reparto.v1.StepFailure.
+ * Use `create(StepFailureSchema)` to create a new message.
+ */
+export const StepFailureSchema: GenMessage<StepFailure> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 13);
 
 /**
  * Receive takes signals from the task's inbox, and saves that under a name. A name that is saved takes no more.
@@ -965,7 +1052,7 @@ export type Receive = Message<"reparto.v1.Receive"> & {
  * Use `create(ReceiveSchema)` to create a new message.
  */
 export const ReceiveSchema: GenMessage<Receive> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 13);
+  messageDesc(file_reparto_v1_worker, 14);
 
 /**
  * Signal is a signal that a Receive has taken.
@@ -1003,7 +1090,7 @@ export type Signal = Message<"reparto.v1.Signal"> & {
  * Use `create(SignalSchema)` to create a new message.
  */
 export const SignalSchema: GenMessage<Signal> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 14);
+  messageDesc(file_reparto_v1_worker, 15);
 
 /**
  * Step is a named value of a task.
@@ -1055,7 +1142,7 @@ export type Step = Message<"reparto.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 15);
+  messageDesc(file_reparto_v1_worker, 16);
 
 /**
  * Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
@@ -1107,7 +1194,7 @@ export type Child = Message<"reparto.v1.Child"> & {
  * Use `create(ChildSchema)` to create a new message.
  */
 export const ChildSchema: GenMessage<Child> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 16);
+  messageDesc(file_reparto_v1_worker, 17);
 
 /**
  * Saved answers a Save.
@@ -1193,7 +1280,7 @@ export type Saved = Message<"reparto.v1.Saved"> & {
  * Use `create(SavedSchema)` to create a new message.
  */
 export const SavedSchema: GenMessage<Saved> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 17);
+  messageDesc(file_reparto_v1_worker, 18);
 
 /**
  * Suspend is a wait: for children, for a time or for a signal.
@@ -1238,7 +1325,7 @@ export type Suspend = Message<"reparto.v1.Suspend"> & {
  * Use `create(SuspendSchema)` to create a new message.
  */
 export const SuspendSchema: GenMessage<Suspend> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 18);
+  messageDesc(file_reparto_v1_worker, 19);
 
 /**
  * CancelTask cancels an assignment.
@@ -1278,7 +1365,7 @@ export type CancelTask = Message<"reparto.v1.CancelTask"> & {
  * Use `create(CancelTaskSchema)` to create a new message.
  */
 export const CancelTaskSchema: GenMessage<CancelTask> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 19);
+  messageDesc(file_reparto_v1_worker, 20);
 
 /**
  * Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -1293,7 +1380,7 @@ export type Heartbeat = Message<"reparto.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 20);
+  messageDesc(file_reparto_v1_worker, 21);
 
 /**
  * Drain announces that its sender is leaving; see LEAVING.
@@ -1322,7 +1409,7 @@ export type Drain = Message<"reparto.v1.Drain"> & {
  * Use `create(DrainSchema)` to create a new message.
  */
 export const DrainSchema: GenMessage<Drain> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 21);
+  messageDesc(file_reparto_v1_worker, 22);
 
 /**
  * WorkerService is for workers: programs that run tasks. A worker connects to the
@@ -1403,6 +1490,15 @@ export const WorkerService: GenService<{
    * - With `journal_outdated`, a retry has removed names that the records may mention. Don't run the handler.
    *   Keep what the records say about the time before the first removed name, replace them with that, and give
    *   the task back.
+   * - With `repeat_failed` or `repeat_steps`, do the same, but remove those failures from the records.
+   *
+   * FAILED STEPS. The balancer can't read the journal, so the worker reports the failures of steps for people to
+   * see. An older balancer ignores that.
+   *
+   * - Report a failure once, after the step's last try: in `failed_steps` of the next save that has a record, or
+   *   else of the result, also if that is a success. Don't report a replayed one, a step that was only cancelled,
+   *   or one that is forgotten before it was reported.
+   * - When a reported failure leaves the journal, name its step in `repeated_steps` of the result.
    *
    * TIMEOUTS. A wait with a timeout is a race with a sleep. The SDKs name that sleep NAME~timeout, and
    * NAME~timeout/2 for the second such wait of one name. The pause after a step's first try is the sleep

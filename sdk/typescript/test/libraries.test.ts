@@ -1,0 +1,103 @@
+// The errors of fetch, axios, pg and the AI SDK, replayed by another process and by another release.
+
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { buildSync } from "esbuild";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { balancer, client, directory, node } from "./setup.js";
+
+const LIBRARIES = ["ai", "axios", "fetch", "pg", "response", "timeout"];
+const TODAY = "@reparto/sdk/node";
+/** The commit of 0.5.0, the first release with a journal. */
+const RELEASE = "c1290973";
+const NOBODY = 65534;
+
+let url: string;
+let postgres: string;
+
+beforeAll(async () => {
+  const server = createServer((request, response) => {
+    if (request.url === "/hang") return;
+    if (request.url === "/cut") return void request.resume().on("end", () => request.socket.end());
+    response.writeHead(402, { "content-type": "application/json", "set-cookie": "id=SECRET" });
+    response.end(JSON.stringify({ error: { message: "no funds" } }));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return () => server.close().closeAllConnections();
+});
+
+beforeAll(async () => {
+  postgres = mkdtempSync(join(tmpdir(), "reparto-pg-"));
+  chmodSync(postgres, 0o777);
+  // Debian does not put these programs on the PATH, and they refuse to run as root.
+  const script =
+    'for bin in /usr/lib/postgresql/*/bin; do PATH="$PATH:$bin"; done; ' +
+    'initdb -D data -A trust -U test --no-sync --locale=C >&2 && exec postgres -D data -F -h "" -p 5432 -k "$PWD"';
+  const server = spawn("sh", ["-c", script], { cwd: postgres, uid: process.getuid!() || NOBODY });
+  const ended = once(server, "close");
+  let log = "";
+  server.stderr.on("data", (chunk) => (log += chunk));
+  await vi.waitUntil(() => log.includes("ready to accept") || server.exitCode !== null, 110_000);
+  expect(log).toContain("ready to accept");
+  return async () => {
+    server.kill("SIGQUIT");
+    await ended;
+    rmSync(postgres, { recursive: true });
+  };
+});
+
+/** Returns the path of the release's SDK, which finds its dependencies among ours. */
+function buildRelease(): string {
+  const path = mkdtempSync(resolve("node_modules/.release-"));
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  execFileSync("git", ["archive", "-o", join(path, "src.tar"), RELEASE, "src"]);
+  execFileSync("tar", ["-xf", "src.tar"], { cwd: path });
+  const outfile = join(path, "node.mjs");
+  const entryPoints = [join(path, "src/node.ts")];
+  buildSync({ entryPoints, outfile, bundle: true, format: "esm", platform: "node", packages: "external" });
+  return outfile;
+}
+
+/** Begins each saga with one SDK, and ends it with another. Returns those that have charged again, and all data. */
+async function replay(first: string, second: string, deployed = "") {
+  const data = directory();
+  const { grpc } = await balancer(`--store=file:${data}`);
+  const c = client(grpc);
+  const before = node("test/library-worker.mjs", first, grpc, url, postgres);
+  for (const id of LIBRARIES) await c.enqueue("saga", "", { id });
+  for (const id of LIBRARIES) {
+    await expect.poll(async () => (await c.get(id)).state).not.toMatch(/queued|running/);
+    expect(before.output()).toContain(`release ${id}`);
+  }
+  before.child.kill("SIGKILL");
+  await before.ended;
+  const after = node("test/library-worker.mjs", second, grpc, url, postgres, deployed);
+  for (const id of LIBRARIES) await c.send(id, "go");
+  for (const id of LIBRARIES) expect((await c.wait(id)).text()).toBe("released");
+  after.child.kill("SIGKILL");
+  await after.ended;
+  const files = readdirSync(data, { recursive: true }).map((name) => join(data, String(name)));
+  const stored = Buffer.concat(
+    files.filter((file) => statSync(file).isFile()).map((file) => readFileSync(file)),
+  );
+  return { charged: LIBRARIES.filter((id) => after.output().includes(`charge ${id}`)), stored };
+}
+
+test("after a deploy, each saga keeps its branch, and the store has no secret", async () => {
+  const { charged, stored } = await replay(TODAY, TODAY, "deployed");
+  expect([charged, stored.includes("t_pkey"), stored.includes("SECRET")]).toEqual([[], true, false]);
+});
+
+test("a journal of 0.5.0 is replayed, and only what its copies lack runs again", async () => {
+  expect((await replay(buildRelease(), TODAY)).charged).toEqual(["ai", "axios", "response"]);
+});
+
+test("0.5.0 replays our journal, and repeats only steps whose classes it can't tell", async () => {
+  expect((await replay(TODAY, buildRelease())).charged).toEqual(["ai", "axios", "pg"]);
+});

@@ -52,15 +52,20 @@ func step[T any](ctx context.Context, name string, o StepOptions, f func(context
 	if err != nil {
 		return zero, err
 	}
-	saved, err := run.Step(ctx, name, steps.Options(o), func(ctx context.Context) ([]byte, error) {
+	var decoded *T // of a value that is new
+	saved, err := run.Step(ctx, name, steps.Options(o), func(ctx context.Context) (encoded []byte, _ error) {
 		value, err := f(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return steps.Encode(run, name, value)
+		encoded, decoded, err = steps.Encode(run, name, value)
+		return encoded, err
 	})
 	if err != nil {
 		return zero, err
+	}
+	if decoded != nil {
+		return *decoded, nil
 	}
 	value, err := steps.Decode[T](name, saved)
 	return value, run.Failed(ctx, name, err)

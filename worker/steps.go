@@ -52,7 +52,7 @@ func Checkpoint[T any](ctx context.Context, name string, value T) error {
 	if err != nil {
 		return err
 	}
-	encoded, err := steps.Encode(run, name, value)
+	encoded, _, err := steps.Encode(run, name, value)
 	if err != nil {
 		return err
 	}

@@ -65,6 +65,9 @@ type slot struct {
 // NewOrder returns the order of a pass that has not begun.
 func NewOrder(mu *sync.Mutex, j *Journal) *Order {
 	o := &Order{mu: mu, journal: j, past: make([]slot, len(j.events)), headStarts: map[bool]int{}}
+	if len(j.events)+len(j.failures) == 0 {
+		return o
+	}
 	o.called = make(map[ID]int, len(j.events)/2)
 	o.gotten = make(map[ID]int, len(j.events)/2)
 	o.within = map[ID][]int{}

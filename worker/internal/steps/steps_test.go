@@ -58,7 +58,7 @@ type receipt struct {
 // roundTrip returns what a step with this value returns, and the detail of its warning.
 func roundTrip[T any](t *testing.T, value T) (_ T, warning string) {
 	r := NewRun(Host{Warn: func(w Warning) { warning = w.Detail }}, State{})
-	encoded, err := Encode(r, "a", value)
+	encoded, _, err := Encode(r, "a", value)
 	if err != nil || !json.Valid(encoded) {
 		t.Fatalf("got %q, %v", encoded, err)
 	}

@@ -9,32 +9,33 @@ import (
 	"reparto/gen/reason"
 )
 
-// Encode returns a value as JSON. It warns if Decode will return something else.
-func Encode[T any](r *Run, name string, value T) ([]byte, error) {
+// Encode returns a value as JSON, and what that decodes to. If that is something else, it warns and returns nil.
+func Encode[T any](r *Run, name string, value T) (encoded []byte, decoded *T, _ error) {
 	encoded, err := json.Marshal(&value)
 	if err != nil {
-		return nil, Misuse(name, reason.StepValueInvalid, "the value can't be encoded: "+err.Error())
+		return nil, nil, Misuse(name, reason.StepValueInvalid, "the value can't be encoded: "+err.Error())
 	}
-	lost := lossesOf(value, encoded)
+	decoded, lost := lossesOf(&value, encoded)
 	if lost.rounds {
 		encoded = append(encoded, exactMark...)
-		lost = lossesOf(value, encoded)
+		decoded, lost = lossesOf(&value, encoded)
 	}
 	if lost.first != "" {
 		r.host.Warn(Warning{Name: name, Detail: lost.first, Message: "a value changes when it is saved as JSON: " +
 			"use exported fields and concrete types"})
+		return encoded, nil, nil
 	}
-	return encoded, nil
+	return encoded, decoded, nil
 }
 
-func lossesOf[T any](value T, encoded []byte) (lost losses) {
-	var decoded T
-	if err := unmarshal(encoded, &decoded); err != nil {
+func lossesOf[T any](value *T, encoded []byte) (decoded *T, lost losses) {
+	decoded = new(T)
+	if err := unmarshal(encoded, decoded); err != nil {
 		lost.note("can't be decoded: %v", err)
-		return lost
+		return nil, lost
 	}
-	lost.compare(reflect.ValueOf(&value).Elem(), reflect.ValueOf(&decoded).Elem())
-	return lost
+	lost.compare(reflect.ValueOf(value).Elem(), reflect.ValueOf(decoded).Elem())
+	return decoded, lost
 }
 
 func unmarshal(saved []byte, to any) error {

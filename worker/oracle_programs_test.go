@@ -190,7 +190,7 @@ func (p *pass) race(ctx context.Context, n *node, seen choices) (choices, error)
 		seen choices
 		err  error
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, inRace{}, true))
 	defer cancel()
 	finishes := make(chan finish, len(n.parts))
 	for _, part := range n.parts {

@@ -17,9 +17,13 @@ func (n *node) has(kind string) bool {
 
 func (p *pass) deployed() bool { return p.trial.deployAt > 0 && p.number >= p.trial.deployAt }
 
-// caught runs the branch that follows an error. A deploy adds a step at its beginning.
+// inRace is the key of a context's value in the branches of a race.
+type inRace struct{}
+
+// caught runs the branch that follows an error. A deploy adds a step at its beginning, but not in a race: a longer
+// branch may lose what it had won.
 func (p *pass) caught(ctx context.Context, n *node, seen choices) (choices, error) {
-	if p.deployed() {
+	if p.deployed() && ctx.Value(inRace{}) == nil {
 		if _, err := p.step(ctx, &node{name: n.name + "/added"}, seen); err != nil {
 			return nil, err
 		}

@@ -1,3 +1,5 @@
+//go:build !race
+
 package workertest
 
 import (
@@ -25,5 +27,13 @@ func tenSteps(tb testing.TB) {
 func BenchmarkPlainSteps(b *testing.B) {
 	for b.Loop() {
 		tenSteps(b)
+	}
+}
+
+// One more allocation in each step is too much. The number includes those of the fake.
+func TestStep_WithoutFailuresOrOverlaps_AllocatesNoMore(t *testing.T) {
+	const recorded, spare = 216, 5
+	if got := testing.AllocsPerRun(20, func() { tenSteps(t) }); got > recorded+spare {
+		t.Errorf("a run of ten steps makes %v allocations, and %d are recorded: keep new bookkeeping out of it", got, recorded)
 	}
 }

@@ -130,19 +130,21 @@ func (r *Run) hold(name string, value []byte) bool {
 	defer r.mu.Unlock()
 	cs := &r.checkpoints
 	u, _ := r.useOf(name)
-	switch {
-	case u.readAt > 0 && !bytes.Equal(value, r.saved[name].value):
+	moves := u.readAt > 0 && !bytes.Equal(value, r.saved[name].value)
+	if moves {
 		r.moveCursor(u)
-	case cs.holds():
-		if u.value == nil {
-			cs.held = append(cs.held, u)
-		}
-		u.value = value
-		r.flushLater()
-		return true
 	}
-	u.value = nil
-	return false
+	// Until the call after a replayed failure has come, this pass may turn out to be void.
+	if !cs.holds() || moves && len(r.sequels.expected) == 0 {
+		u.value = nil
+		return false
+	}
+	if u.value == nil {
+		cs.held = append(cs.held, u)
+	}
+	u.value = value
+	r.flushLater()
+	return true
 }
 
 func (cs *checkpoints) holds() bool { return cs.replays && time.Now().Before(cs.holdUntil) }

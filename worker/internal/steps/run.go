@@ -340,7 +340,7 @@ func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, err
 			name, len(answer.GetChildren()), len(s.GetChildren()))
 	}
 	r.keepSignals(answer.GetSignals())
-	for _, saved := range slices.Concat(s.GetSteps(), answer.GetSteps()) {
+	for _, saved := range append(slices.Clip(s.GetSteps()), answer.GetSteps()...) {
 		r.keepStep(saved)
 		r.advanced = r.advanced || !saved.GetReplace()
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"unicode/utf8"
 
 	"reparto/gen/reason"
 )
@@ -14,6 +15,9 @@ func Encode[T any](r *Run, name string, value T) (encoded []byte, decoded *T, _ 
 	encoded, err := json.Marshal(&value)
 	if err != nil {
 		return nil, nil, Misuse(name, reason.StepValueInvalid, "the value can't be encoded: "+err.Error())
+	}
+	if survives(&value) {
+		return encoded, &value, nil
 	}
 	decoded, lost := lossesOf(&value, encoded)
 	if lost.rounds {
@@ -26,6 +30,17 @@ func Encode[T any](r *Run, name string, value T) (encoded []byte, decoded *T, _ 
 		return encoded, nil, nil
 	}
 	return encoded, decoded, nil
+}
+
+// survives reports whether a value is of a common type that JSON can't change.
+func survives(pointer any) bool {
+	switch value := pointer.(type) {
+	case *bool, *int, *int64, *struct{}:
+		return true
+	case *string:
+		return utf8.ValidString(*value)
+	}
+	return false
 }
 
 func lossesOf[T any](value *T, encoded []byte) (decoded *T, lost losses) {

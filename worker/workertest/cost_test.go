@@ -13,7 +13,8 @@ import (
 func tenSteps(tb testing.TB) {
 	_, err := new(Run).Call(context.Background(), func(ctx context.Context, _ worker.Task) ([]byte, error) {
 		for i := range 10 {
-			if _, err := worker.Step(ctx, "0123456789"[i:i+1], func(context.Context) (int, error) { return i, nil }); err != nil {
+			name := "0123456789"[i : i+1]
+			if _, err := worker.Step(ctx, name, func(context.Context) (int, error) { return i, nil }); err != nil {
 				return nil, err
 			}
 		}
@@ -34,6 +35,6 @@ func BenchmarkPlainSteps(b *testing.B) {
 func TestStep_WithoutFailuresOrOverlaps_AllocatesNoMore(t *testing.T) {
 	const recorded, spare = 216, 5
 	if got := testing.AllocsPerRun(20, func() { tenSteps(t) }); got > recorded+spare {
-		t.Errorf("a run of ten steps makes %v allocations, and %d are recorded: keep new bookkeeping out of it", got, recorded)
+		t.Errorf("ten steps make %v allocations, and %d are recorded: keep new bookkeeping out of it", got, recorded)
 	}
 }

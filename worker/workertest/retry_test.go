@@ -17,7 +17,8 @@ func TestStepKey_ChangesOnlyWithARetryFromANameOrANewTask(t *testing.T) {
 		if _, err := worker.StepKey(ctx); err == nil {
 			t.Error("the handler has a key outside a step")
 		}
-		return errorOf(worker.StepWith(ctx, "charge", worker.StepOptions{Attempts: 2}, func(ctx context.Context) (int, error) {
+		twice := worker.StepOptions{Attempts: 2}
+		return errorOf(worker.StepWith(ctx, "charge", twice, func(ctx context.Context) (int, error) {
 			key, err := worker.StepKey(ctx)
 			keys = append(keys, key)
 			return 0, cmp.Or(err, errDeclined)
@@ -53,7 +54,8 @@ func TestRepeatFailed_RepeatsTheNamedStepsOrAll(t *testing.T) {
 		return cmp.Or(step(ctx, "report", 1, nil), errors.New("a bug"))
 	})
 	var run Run
-	for _, before := range []func(){func() {}, func() {}, func() { run.RepeatFailed("b") }, func() { run.RepeatFailed() }} {
+	plain := func() {}
+	for _, before := range []func(){plain, plain, func() { run.RepeatFailed("b") }, func() { run.RepeatFailed() }} {
 		before()
 		_, _ = run.Call(t.Context(), h, worker.Task{})
 		ran += ";"

@@ -92,7 +92,7 @@ func (r *run) finish() *pb.TaskResult {
 	return result
 }
 
-// advance plays passes until the task has an outcome, asks for a retry, snoozes, or waits for something that is not over.
+// advance plays passes until the task has an outcome, asks for a retry, snoozes, or has a wait that is not over.
 func (r *run) advance() *pb.TaskResult {
 	const mostPasses = 8
 	for range mostPasses {
@@ -120,7 +120,8 @@ func (r *run) apply(save *pb.Save) *pb.Saved {
 	for _, s := range save.GetSteps() {
 		if s.GetReplace() {
 			r.checkpoints = append(r.checkpoints, s.GetName()+"="+strings.Trim(string(s.GetValue()), `"`))
-			r.saved.Steps = slices.DeleteFunc(r.saved.GetSteps(), func(old *pb.Step) bool { return old.GetName() == s.GetName() })
+			replaced := func(old *pb.Step) bool { return old.GetName() == s.GetName() }
+			r.saved.Steps = slices.DeleteFunc(r.saved.GetSteps(), replaced)
 		}
 		r.saved.Steps = append(r.saved.Steps, s)
 	}

@@ -70,6 +70,11 @@ test.each<Case>([
   ["the name of its class", (e) => e.constructor.name === "Declined"],
   ["getters", (e) => e.code === 51 && e.response instanceof Response && !e.response.ok],
   ["a field that the original lacked", (e) => !("errno" in e) && !Reflect.get(e.response, "data")],
+  [
+    "the end of a long message",
+    (e) => e.message.endsWith("no") && e.response.status,
+    { error: () => new Declined("no".padStart(9000)) },
+  ],
   ["its text", print],
   ["the text of a declared class", print, { errors: [Declined] }],
   [
@@ -97,7 +102,7 @@ test.each<Case>([
 ])("a step runs again if its handler needs %s, unless it is a decision", async (_, releases, options) => {
   expect(await saga(releases, options)).toBe("charge release charge");
   expect(await saga(releases, { ...options, decision: true })).toBe(
-    "failed: STEP_VALUE_INVALID charge release",
+    "failed: STEP_OUTCOME_CHANGED charge release",
   );
 });
 

@@ -95,7 +95,7 @@ test("after a deploy, each saga keeps its branch, and the store has no secret", 
 });
 
 test("a journal of 0.5.0 is replayed, and only what its copies lack runs again", async () => {
-  expect((await replay(buildRelease(), TODAY)).charged).toEqual(["ai", "axios", "response"]);
+  expect((await replay(buildRelease(), TODAY, "deployed")).charged).toEqual(["ai", "axios", "response"]);
 });
 
 test("0.5.0 replays our journal, and repeats only steps whose classes it can't tell", async () => {

@@ -72,7 +72,9 @@ export class Packer {
     if (typeof value !== "string" || SECRET.test(name)) return undefined;
     // The user and the query of a URL may be credentials.
     const safe = /^url$/i.test(name) ? value.replace(/(?<=\/\/)[^/]*@|\?.*/gs, "") : value;
-    const text = safe.slice(0, LONGEST_TEXT);
+    // A long message often ends with its reason.
+    const end = name === "message" ? safe.slice(LONGEST_TEXT).slice(-LONGEST_TEXT) : "";
+    const text = safe.slice(0, LONGEST_TEXT) + end;
     if (text !== value) this.cut = true;
     this.#room -= text.length;
     return text;
@@ -137,7 +139,7 @@ export class Packer {
       const isKept = typeof value !== "function" && value !== OMITTED;
       const fits = this.#room - name.length > (rankOf([key, value]) < 2 ? -RESERVE : 0);
       const packed = isKept && fits ? this.pack(value, depth + 1, name) : undefined;
-      if (packed === undefined || (name !== "message" && isShortened(value, packed)))
+      if (packed === undefined || isShortened(value, packed))
         lacks.add(name.length > SHORT_TEXT ? ANY : name);
       if (packed === undefined && typeof value !== "function") this.cut = true;
       if (packed === undefined) continue;

@@ -208,8 +208,8 @@ export class Replay {
       const why = polls
         ? "continued from a later checkpoint: give each round's step its own name, or pass the option decision"
         : `missed a part of its error, and has gone another way: ${remedyFor(copy)}`;
-      if (call.decision && before.handled)
-        return this.run.stop(new Fail("STEP_VALUE_INVALID", `a replay of ${quote(call.name)} has ${why}`));
+      if (call.decision && (before.handled || before.acted))
+        return this.run.stop(new Fail("STEP_OUTCOME_CHANGED", `a replay of ${quote(call.name)} has ${why}`));
       if (before.acted || !polls)
         this.run.warn(why, `the step ${quote(call.name)} runs again, because a replay has ${why}`);
       if (before.acted && !polls) this.failures.note(call, { doubted: true });

@@ -166,7 +166,7 @@ export function shapeOfCopy(object: object): Shape | undefined {
 export function remedyFor({ unknown, needed = new Set() }: Copy): string {
   const members = [...needed].filter((name) => name !== CLASS && name !== "constructor");
   if (unknown && members.length === 0) return `declare its class with new Worker({ errors: [${unknown}] })`;
-  return `use ${members.join(", ") || CLASS} inside the step, and throw an error with small, plain fields`;
+  return `use ${members.join(", ") || "it"} inside the step, and throw an error with small, plain fields`;
 }
 
 /** Returns the names of a prototype's class and of those above it, without Object, which may be of another realm. */

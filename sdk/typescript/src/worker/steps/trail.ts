@@ -46,8 +46,8 @@ export class Trail {
       const hasPaused = !inTurn && !last.failure.then && !last.call.timer && !call.isTry;
       this.#note(last, { again: hasPaused ? Math.ceil(performance.now() - last.time) : 0 });
     }
-    if (call.acts || call.kind === "sleep" || call.kind === "checkpoint") this.#noteOthers(call, "handled");
     if (call.acts) this.#noteOthers(call, "acted");
+    if (call.acts || call.kind === "sleep" || call.kind === "checkpoint") this.#noteOthers(call, "handled");
   }
 
   succeeded({ key }: Call): void {
@@ -64,7 +64,7 @@ export class Trail {
     for (const [key, series] of this.#without[note]) {
       if (key === call.key) continue;
       this.#without[note].delete(key);
-      for (const received of series) this.#note(received, { [note]: true });
+      for (const received of series) if (!received.failure?.acted) this.#note(received, { [note]: true });
     }
   }
 

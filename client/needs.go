@@ -32,7 +32,8 @@ func needs(request any) (s feature.Set) {
 	case *pb.RescheduleTasksRequest:
 		return feature.Reschedule | filterNeeds(r.GetFilter())
 	case *pb.RetryTaskRequest:
-		return feature.Dependents.If(r.GetIncludeDependents()) | feature.RetryFrom.If(r.GetFromName() != "")
+		return feature.Dependents.If(r.GetIncludeDependents()) | feature.RetryFrom.If(r.GetFromName() != "") |
+			feature.FailedSteps.If(r.GetRepeatFailed() || len(r.GetRepeatSteps()) > 0)
 	case *pb.SendSignalRequest:
 		return feature.Signals
 	case *pb.RetryTasksRequest:

@@ -146,7 +146,7 @@ func (r *retrier) one(ctx context.Context, id string) error {
 	if r.did(id) {
 		return nil
 	}
-	t, err := r.backend.RetryUnlessOutdated(ctx, id)
+	t, err := r.backend.RetryTask(ctx, id, dispatch.RetryOptions{UnlessOutdated: true})
 	if err == nil {
 		r.note(t)
 	}

@@ -91,10 +91,8 @@ type DurableTasks interface {
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error)
 	RescheduleTask(ctx context.Context, id string, to task.NewTime) (*task.Record, error)
-	RetryTask(ctx context.Context, id string) (*task.Record, error)
-	RetryFrom(ctx context.Context, id, name string) (*task.Record, error)
+	RetryTask(ctx context.Context, id string, opt dispatch.RetryOptions) (*task.Record, error)
 	SendSignal(ctx context.Context, to dispatch.SignalTarget, s task.Signal) (existed bool, _ error)
-	RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error)
 	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.
 	DeleteTask(ctx context.Context, listed *task.Record) error
 	// Follow passes changes of tasks to f until stop is called. Position returns a time

@@ -186,7 +186,7 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		WorkerID: r.GetWorkerId(), Functions: r.GetFunctions(), Slots: int(r.GetSlots()),
 		Labels: r.GetLabels(), Build: r.GetBuild(), Address: address,
 		MaxPayload: int(max(min(r.GetMaxPayloadBytes(), math.MaxInt32), -1)), Text: r.GetText(), Blobs: r.GetBlobs(), Notes: r.GetNotes(),
-		StopsElsewhere: r.GetStopsElsewhere(), Saves: r.GetSaves(), Pages: r.GetPages(),
+		StopsElsewhere: r.GetStopsElsewhere(), Saves: r.GetSaves(), Pages: r.GetPages(), Repeats: r.GetRepeats(),
 		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(),
 	}
 	for _, t := range r.GetRunning() {

@@ -104,16 +104,21 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 // at the time of the call, not only when the task was enqueued; an administrator may
 // retry any task.
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
-	if err := s.checkFromName(req.GetFromName()); err != nil {
+	opt := dispatch.RetryOptions{
+		From: req.GetFromName(), Repeat: task.Repeat{All: req.GetRepeatFailed(), Steps: req.GetRepeatSteps()},
+	}
+	if err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat)); err != nil {
 		return nil, err
 	}
 	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
+	var failedSteps []*pb.FailedStep
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
 		ctx, cancel := graph.outlasting(ctx)
 		defer cancel()
-		r, err := s.retry(ctx, graph, id, req.GetFromName())
+		r, err := s.retry(ctx, graph, id, opt)
 		if err == nil {
 			graph.note(r)
+			failedSteps = s.failedStepsAfterRetry(ctx, r)
 			resp.Dependents, err = graph.dependents(ctx, func(*task.Record) bool { return false })
 		}
 		return r, err
@@ -121,6 +126,7 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 	if resp.Task = t; err != nil {
 		return nil, err
 	}
+	t.FailedSteps = failedSteps
 	return resp, nil
 }
 
@@ -134,7 +140,7 @@ func (s *Tasks) checkFromName(name string) error {
 	return s.needFeature(feature.RetryFrom)
 }
 
-func (s *Tasks) retry(ctx context.Context, graph *retrier, id, from string) (*task.Record, error) {
+func (s *Tasks) retry(ctx context.Context, graph *retrier, id string, opt dispatch.RetryOptions) (*task.Record, error) {
 	r, err := seen(ctx, s.backend, id)
 	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
@@ -151,11 +157,7 @@ func (s *Tasks) retry(ctx context.Context, graph *retrier, id, from string) (*ta
 	if err != nil {
 		return nil, err
 	}
-	if from == "" {
-		r, err = s.backend.RetryTask(ctx, id)
-	} else {
-		r, err = s.backend.RetryFrom(ctx, id, from)
-	}
+	r, err = s.backend.RetryTask(ctx, id, opt)
 	if !errors.Is(err, dispatch.ErrNotFinished) {
 		return r, err
 	}

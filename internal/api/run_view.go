@@ -26,7 +26,7 @@ func describeRun(to *pb.Task, r *task.Record) {
 
 // completeRun gives t what GetTask reports of a handler's saves and of its signals.
 func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req *pb.GetTaskRequest) (err error) {
-	if !r.HasSaves && r.Run().Inbox.Signals == 0 {
+	if !r.HasSaves && r.Run().Inbox.Signals == 0 && r.Run().Failures.Events == 0 {
 		return nil
 	}
 	if t.AwaitedSignals, err = s.awaitedSignals(ctx, r); err != nil {
@@ -52,6 +52,9 @@ func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req
 	}
 	if req.GetSteps() {
 		t.Steps, t.Signals = stepViews(saves.Steps), signalViews(saves)
+		if t.FailedSteps, err = s.failedSteps(ctx, r, saves.Steps); err != nil {
+			return failed(ctx, s.log.log, err)
+		}
 	}
 	return nil
 }

@@ -35,6 +35,7 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 	for i, f := range all {
 		to := &saves[i]
 		to.Token, to.Number, to.Record = f.GetToken(), f.GetNumber(), f.GetJournal()
+		to.Report = task.NewStepReport(f.GetFailedSteps(), nil)
 		for _, step := range f.GetSteps() {
 			kind := task.PlainStep
 			if step.GetReplace() {

@@ -137,7 +137,9 @@ func signalsToWire(signals []task.TakenSignal) (list []*pb.Signal) {
 // MoreSavesToWire sets the fields of an assignment that dispatch.MoreSaves has. more may be nil.
 func MoreSavesToWire(to *pb.AssignTask, more *dispatch.MoreSaves) {
 	to.Signals, to.NextPage, to.JournalOutdated = nil, nil, false
+	to.RepeatFailed, to.RepeatSteps = false, nil
 	if more != nil {
 		to.Signals, to.NextPage, to.JournalOutdated = signalsToWire(more.Signals), more.NextPage, more.JournalOutdated
+		to.RepeatFailed, to.RepeatSteps = more.Repeat.All, more.Repeat.Steps
 	}
 }

@@ -1297,7 +1297,7 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			}
 			m.RepeatSteps = append(m.RepeatSteps, d.string(v))
 		case 24<<3 | bytes:
-			m.KeySeed = d.payload(v)
+			m.KeySeed = d.seed(v)
 		default:
 			d.useLibrary = true
 			return
@@ -1659,7 +1659,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 38
+	n := 57
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1678,6 +1678,9 @@ func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
 	}
 	n += 2 * baseHint * len(m.Signals)
 	n += len(m.NextPage)
+	for _, e := range m.RepeatSteps {
+		n += 4 + len(e)
+	}
 	return n
 }
 
@@ -1757,6 +1760,18 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if len(m.NextPage) > 0 {
 		w.bytes(47, m.NextPage)
 	}
+	if m.RepeatFailed {
+		w.varint(48, protowire.EncodeBool(m.RepeatFailed))
+	}
+	for _, e := range m.RepeatSteps {
+		w.string(49, e)
+	}
+	if m.KeySeedHigh != 0 {
+		w.fixed64(50, m.KeySeedHigh)
+	}
+	if m.KeySeedLow != 0 {
+		w.fixed64(51, m.KeySeedLow)
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1830,6 +1845,17 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.Signals = append(m.Signals, e)
 		case 47<<3 | bytes:
 			m.NextPage = d.payload(v)
+		case 48<<3 | varint:
+			m.RepeatFailed = n != 0
+		case 49<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.RepeatSteps = append(m.RepeatSteps, d.string(v))
+		case 50<<3 | fixed64:
+			m.KeySeedHigh = n
+		case 51<<3 | fixed64:
+			m.KeySeedLow = n
 		default:
 			d.useLibrary = true
 			return
@@ -1885,7 +1911,7 @@ func (d *decoder) readLinkBids(m *linkpb.Bids, b []byte) {
 }
 
 func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
-	n := 24
+	n := 25
 	n += len(m.TaskId)
 	n += len(m.WorkerId)
 	n += len(m.Output)
@@ -1899,6 +1925,10 @@ func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
 		n += taskHint + w.hintOfLinkSuspend(e)
 	}
 	n += len(m.RunJournal)
+	n += 2 * baseHint * len(m.FailedSteps)
+	for _, e := range m.RepeatedSteps {
+		n += 4 + len(e)
+	}
 	n += hintOfMap(m.Metadata)
 	return n
 }
@@ -1943,6 +1973,15 @@ func (w *writer) writeLinkResult(m *linkpb.Result) {
 	if m.ReplacesRunJournal {
 		w.varint(12, protowire.EncodeBool(m.ReplacesRunJournal))
 	}
+	for _, e := range m.FailedSteps {
+		w.flat(13, e)
+	}
+	for _, e := range m.RepeatedSteps {
+		w.string(14, e)
+	}
+	if m.Reporting {
+		w.varint(15, protowire.EncodeBool(m.Reporting))
+	}
 	if len(m.Metadata) > 0 {
 		w.entries(35, m.Metadata)
 	}
@@ -1982,6 +2021,20 @@ func (d *decoder) readLinkResult(m *linkpb.Result, b []byte) {
 			m.RunJournal = d.payload(v)
 		case 12<<3 | varint:
 			m.ReplacesRunJournal = n != 0
+		case 13<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.StepFailure
+			d.flat(orNew(&e), v)
+			m.FailedSteps = append(m.FailedSteps, e)
+		case 14<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.RepeatedSteps = append(m.RepeatedSteps, d.string(v))
+		case 15<<3 | varint:
+			m.Reporting = n != 0
 		case 35<<3 | bytes:
 			d.entry(&m.Metadata, v)
 		default:

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"strings"
+	"sync"
 	"unicode/utf8"
 	"unsafe"
 
@@ -202,6 +203,26 @@ func (d *decoder) payload(b []byte) []byte {
 	from := len(d.blob)
 	d.blob = append(d.blob, b...)
 	return d.blob[from:len(d.blob):len(d.blob)]
+}
+
+// seedChunks has the unused ends of the chunks from which seeds are cut.
+var seedChunks = sync.Pool{New: func() any { return new([]byte) }}
+
+// seed is like payload, for the few bytes that each durable task has. Successive messages share a chunk, so that a
+// frame with one task needs no allocation for them.
+func (d *decoder) seed(b []byte) []byte {
+	if len(b) == 0 || len(b) > maxChunked {
+		return d.payload(b)
+	}
+	free := seedChunks.Get().(*[]byte)
+	defer seedChunks.Put(free)
+	if len(*free) < len(b) {
+		*free = make([]byte, 2*maxChunked)
+	}
+	n := copy(*free, b)
+	seed := (*free)[:n:n]
+	*free = (*free)[n:]
+	return seed
 }
 
 // string returns b as a string, in memory of its own.

@@ -181,7 +181,10 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
 				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(), OutputItems: r.GetOutputItems(),
 				Suspend: api.SuspendFromWire(r.GetSuspend()),
-				Journal: task.JournalChange{Replace: r.GetReplacesJournal(), Record: r.GetJournal()},
+				Journal: task.JournalChange{
+					Replace: r.GetReplacesJournal(), Record: r.GetJournal(),
+					Report: task.NewStepReport(r.GetFailedSteps(), r.GetRepeatedSteps()),
+				},
 			})
 			if r.GetResultRef() != "" {
 				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
@@ -200,6 +203,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 func clearResults(frame *pb.WorkRequest) {
 	for _, r := range frame.TaskResults {
 		r.Result, r.Failure, r.ResultMetadata, r.Suspend, r.Journal = nil, nil, nil, nil, nil
+		r.FailedSteps, r.RepeatedSteps = nil, nil
 	}
 	frame.Progress, frame.Saves, frame.RunningSteps = nil, nil, nil
 }
@@ -256,7 +260,7 @@ type workFrame struct {
 func (w *workFrame) clear() {
 	for _, a := range w.frame.AssignTasks {
 		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs, a.Steps, a.Journal = nil, nil, nil, nil, nil, nil
-		a.Signals = nil
+		a.Signals, a.RepeatSteps, a.KeySeed = nil, nil, nil
 	}
 	w.frame.Saved = nil
 }
@@ -274,7 +278,10 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.Key, to.Priority, to.LastAttempt = a.Key, int32(a.Priority), a.Last
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs, to.Steps, to.TakesSaves = api.InputsToWire(a.Inputs), api.StepsToWire(a.Steps), a.TakesSaves
-		to.Journal = a.Journal
+		to.Journal, to.KeySeed = a.Journal, nil
+		if a.TakesSaves {
+			to.KeySeed = a.KeySeed.Bytes()
+		}
 		api.MoreSavesToWire(to, a.More)
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0

@@ -81,6 +81,9 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	w.After = e.task.After()
 	w.HasSaves = e.task.HasSaves && e.d != nil
 	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0
+	if e.d != nil {
+		w.KeySeed = e.task.KeySeed(e.origin())
+	}
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size
 	}

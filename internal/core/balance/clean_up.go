@@ -27,10 +27,15 @@ func (s *State) releaseCleanUp(now time.Time, e *entry, parent *task.Ending) (ca
 	return true
 }
 
-// Rewind completes a retry from a name. ref is the result of Revive for a record with w.Run, and no fact has come
+// Rewind completes a retry with a task.Rewind. ref is the result of Revive for a record with w.Run, and no fact has come
 // since. The result is as for LoadSaves.
 func (s *State) Rewind(now time.Time, ref Ref, w *task.Rewind) []OpenChild {
-	s.tasks.get(ref).runNotes().Add(w.Notes...)
+	e := s.tasks.get(ref)
+	e.runNotes().Add(w.Notes...)
+	if w.Saves == nil {
+		s.tasks.recharge(e)
+		return nil
+	}
 	open, _ := s.LoadSaves(now, ref, w.Saves) // w.Run sums these saves up
 	return open
 }

@@ -79,6 +79,8 @@ type Work struct {
 	// HasJournal says likewise that the run's journal has records.
 	HasJournal bool
 	Size       int32
+	// KeySeed is set for a durable task.
+	KeySeed task.KeySeed
 	// After is as in task.Durable. The inputs are only in the store.
 	After *task.After
 	// Origin is set if the session is remote.

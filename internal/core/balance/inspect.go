@@ -219,8 +219,12 @@ func (s *State) KeptSuccess(now time.Time, id string) *task.Record {
 
 // Enqueued returns when a task was accepted, by the wall clock; zero if it is not in the tables.
 func (s *State) Enqueued(ref Ref) time.Time {
-	if e := s.tasks.get(ref); e != nil {
+	switch e := s.tasks.get(ref); {
+	case e == nil:
+		return time.Time{}
+	case e.d != nil:
+		return e.enqueued()
+	default:
 		return s.Clock.At(e.accepted)
 	}
-	return time.Time{}
 }

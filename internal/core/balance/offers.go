@@ -19,6 +19,7 @@ type Offer struct {
 	Notes      bool     // as in Registration
 	Saves      bool     // as in Registration
 	Pages      bool     // as in Registration
+	Repeats    bool     // as in Registration
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -135,6 +136,7 @@ func (s *State) Offers() []Offer {
 		all = append(all, Offer{
 			Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
 			Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
+			Repeats: g.capacity.Repeats(),
 		})
 	}
 	s.Bidding.addReservations(all, places)

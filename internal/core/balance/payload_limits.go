@@ -23,7 +23,8 @@ func sizeOf(t *task.Task) int32 {
 
 // capacity returns which tasks the session accepts.
 func (ses *Session) capacity() ring.Capacity {
-	return ring.NewCapacity(ses.MaxPayload, ring.Features{Inputs: ses.Notes, Saves: ses.Saves, Pages: ses.Pages})
+	has := ring.Features{Inputs: ses.Notes, Saves: ses.Saves, Pages: ses.Pages, Repeats: ses.Repeats}
+	return ring.NewCapacity(ses.MaxPayload, has)
 }
 
 // member returns what the rings of its functions must know of the session.

@@ -36,6 +36,8 @@ type Registration struct {
 	Saves bool
 	// Pages says that the worker can run a task that is task.Task.Paged. It needs Saves.
 	Pages bool
+	// Repeats says that the worker reports failed steps, and can apply a task.Repeat. It needs Saves.
+	Repeats bool
 	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
 	StopsElsewhere bool
 	// Node is the name of the balancer that offers these slots, for a remote session;

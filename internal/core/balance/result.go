@@ -28,7 +28,7 @@ type Result struct {
 	OutputItems uint64
 	// Suspend accompanies a Failure: the task waits until the first of these is over.
 	Suspend []task.Suspend
-	// Journal counts only beside a Failure of the running attempt.
+	// Journal counts only beside a Failure of the running attempt, but its Report also beside a success.
 	Journal task.JournalChange
 }
 
@@ -148,6 +148,7 @@ func (e *entry) wasLost(token uint64) bool {
 }
 
 func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r *Result) {
+	runJournal{s: s, e: e, attempt: int32(attempt)}.report(now, r.Journal.Report)
 	s.finish(now, e, task.Outcome{
 		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Metadata: r.Metadata, Attempt: attempt,
 		WorkerID: workerID,
@@ -171,7 +172,7 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 	}
 	failed := task.Outcome{State: task.Failed, Failure: f, Metadata: r.Metadata, Attempt: attempt, WorkerID: worker}
 	if e.maySave() {
-		runJournal{s, e, int32(attempt)}.end(r.Journal)
+		journalFor(s, e, int32(attempt), r.Journal).end(now, r.Journal)
 	}
 	switch {
 	case e.foreign():

@@ -46,7 +46,7 @@ func (e *entry) addLedger(saves *task.Saves) *ledger.Ledger {
 // openLedger reports whether e has a ledger. It gives one to a task that has no notes for it.
 func (s *State) openLedger(e *entry) bool {
 	if run := e.task.Run(); e.ledger() == nil && !e.task.HasSaves && run.Inbox.Signals == 0 {
-		run.Origin = s.origin(e)
+		run.Origin = e.origin()
 		e.task.SetRun(run)
 		e.addLedger(nil)
 	}

@@ -164,11 +164,11 @@ func (e *entry) outdatePast() {
 }
 
 // origin is task.Record.Origin.
-func (s *State) origin(e *entry) time.Time {
+func (e *entry) origin() time.Time {
 	if at := e.task.Run().Origin; !at.IsZero() {
 		return at
 	}
-	return s.Clock.At(e.accepted)
+	return e.enqueued()
 }
 
 func (s *State) runEffect(kind Kind, e *entry) {
@@ -198,7 +198,7 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	}
 	t := &e.task
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
-	info.Origin = s.origin(e)
+	info.Origin = e.origin()
 	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
 	if h := e.history; e.ledger() != nil {
 		if h.trace == nil && !e.d.absent {

@@ -135,7 +135,7 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 
 // acceptDurable schedules a durable task, or queues it if its RunAt has passed.
 func (s *State) acceptDurable(now time.Time, e *entry) {
-	e.d = &durable{}
+	e.d = &durable{enqueued: s.Clock.At(now).UnixNano()}
 	s.counts.durables++
 	s.counts.resident += e.residentBytes()
 	s.tasks.recharge(e)

@@ -81,6 +81,9 @@ func (r *Record) Cause() *Cause {
 
 // NeedsInputs reports whether only a worker that takes inputs may get the task.
 func (t *Task) NeedsInputs() bool {
+	if t.Repeats() {
+		return true
+	}
 	if a := t.After(); a != nil {
 		return t.HasSaves || !a.Pipe && !a.OmitResults
 	}

@@ -12,6 +12,7 @@ import "errors"
 //	f   the names of the signals for which it is suspended
 //	i   a signal in its inbox
 //	j   a record of the run's journal; see RunJournal
+//	k   an event of the FailureLog
 //	o   items of the output; see package output
 //	p   the latest progress
 type Note struct {

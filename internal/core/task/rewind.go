@@ -9,9 +9,9 @@ import (
 )
 
 // Rewind is what a retry from a name changes in a finished task: it forgets that name and all later ones. Signals
-// stay, and those that a forgotten step has taken are unread again.
+// stay, and those that a forgotten step has taken are unread again. A retry with only a Repeat forgets no name.
 type Rewind struct {
-	// Run replaces that of the task, and Saves is what remains of its saves, without values.
+	// Run replaces that of the task, and Saves is what remains of its saves, without values; nil if all stay.
 	Run   Run
 	Saves *Saves
 	// Notes must be written with the task's record.
@@ -58,10 +58,18 @@ func (s *Saves) CleanUpIDs() (ids []string) {
 // Rewind prepares a retry from a name, or returns a *StepError if the task has no such name or must not continue
 // from it. saves are all of
 // the task's; their values may have been dropped.
-func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
+func (r *Record) Rewind(saves *Saves, failed []FailedStep, name string) (*Rewind, error) {
 	keep, err := r.indexToRewindTo(saves, name)
 	if err != nil {
+		if i := slices.IndexFunc(failed, func(f FailedStep) bool { return f.Name == name }); i >= 0 {
+			return nil, r.errNotSaved(&failed[i], saves.Steps)
+		}
 		return nil, err
+	}
+	if !r.HasSaves { // the name is that of the failed step, and only the KeySeed changes
+		w := &Rewind{Run: r.Run()}
+		w.Run.Rewinds++
+		return w, nil
 	}
 	if err := saves.CheckContinues(r.ID, keep); err != nil {
 		return nil, err
@@ -82,6 +90,7 @@ func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
 		}
 	}
 	w.Notes = append(w.Notes, WaitsNote(nil)) // it may name forgotten children
+	w.Notes = append(w.Notes, w.Run.Failures.addRepeatsAfter(keep)...)
 	w.Run.Names = keep
 	w.Run.Rewinds++
 	w.Run.Journal.Outdated = w.Run.Journal.Records > 0
@@ -97,7 +106,7 @@ func (r *Record) Rewind(saves *Saves, name string) (*Rewind, error) {
 // indexToRewindTo returns how many names stay. The step whose error has ended the task was never saved, nor
 // was a receive that still waited. These count as the last.
 func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
-	if i := slices.IndexFunc(saves.Steps, func(s Step) bool { return s.Name == name }); i >= 0 {
+	if i := indexOfStep(saves.Steps, name); i >= 0 {
 		return i, nil
 	}
 	if f := r.Outcome.Failure; f != nil && f.Step == name {
@@ -112,13 +121,19 @@ func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
 		return 0, StepErrorf(reason.StepNotFound,
 			"the task has saved nothing, so it has no step %.128q: retry it without a name", name)
 	}
-	const listed = 8
 	var last []string
-	for _, s := range saves.Steps[max(len(saves.Steps)-listed, 0):] {
+	for _, s := range saves.Steps[max(len(saves.Steps)-listedNames, 0):] {
 		last = append(last, s.Name)
 	}
 	return 0, StepErrorf(reason.StepNotFound, "the task has saved nothing under the name %.128q: "+
 		"give one of its %d names, of which the last are %s", name, len(saves.Steps), strings.Join(last, ", "))
+}
+
+// listedNames is how many names a refusal offers.
+const listedNames = 8
+
+func indexOfStep(steps []Step, name string) int {
+	return slices.IndexFunc(steps, func(s Step) bool { return s.Name == name })
 }
 
 func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {

@@ -23,6 +23,9 @@ type Run struct {
 	Retried bool
 	// Journal is not part of the Saves: a task may have one without HasSaves.
 	Journal RunJournal
+	// Failures has events only if the Journal is Used, by which older balancers know that the task has notes.
+	Failures FailureLog
+	Repeat   StoredRepeat
 	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it shows
 	// other balancers that the holder may know of a running step.
 	ReportsSteps bool
@@ -30,7 +33,7 @@ type Run struct {
 	Inbox InboxSum
 	// CleanUps counts the names of the kind CleanUp.
 	CleanUps int32
-	// Rewinds counts the retries from a name. The IDs of later children differ by it.
+	// Rewinds counts the retries from a name. The IDs of later children and the KeySeed differ by it.
 	Rewinds int32
 	// TakesPages says that the worker that saved last knows pages, so the task may become Task.Paged.
 	TakesPages bool

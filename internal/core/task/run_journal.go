@@ -31,7 +31,7 @@ type RunJournal struct {
 	Outdated bool
 }
 
-// Used reports whether the task has ever had a record, and so may have notes.
+// Used reports whether the task has ever had a record or a failed step, and so may have notes.
 func (j RunJournal) Used() bool { return j.Attempt != 0 }
 
 // JournalChange is what the result of an attempt does to the journal. Its zero value changes nothing.
@@ -40,10 +40,14 @@ type JournalChange struct {
 	Replace bool
 	// Record is appended, unless it is empty.
 	Record []byte
+	// Report may be nil. Unlike the rest, it also counts beside a success.
+	Report *StepReport
+	// Reporting says that the worker reports its failed steps, which an older one does not.
+	Reporting bool
 }
 
 // IsZero reports whether c changes nothing.
-func (c JournalChange) IsZero() bool { return !c.Replace && len(c.Record) == 0 }
+func (c JournalChange) IsZero() bool { return !c.Replace && len(c.Record) == 0 && c.Report == nil }
 
 // JournalBytes returns what records count against MaxJournalBytes.
 func JournalBytes(records ...[]byte) (n int) {

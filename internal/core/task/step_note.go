@@ -18,6 +18,8 @@ type Saves struct {
 	Signals []Signal
 	// AwaitedSignals are the names of the last suspension for signals.
 	AwaitedSignals []string
+
+	FailureEvents []FailureEvent // see FailedSteps
 }
 
 // ChildWait is a Suspend for children, with the indices of their names.
@@ -72,17 +74,23 @@ func (s *Step) Note(index int) Note {
 	return Note{stepNote(index), append(append(b, s.Name...), s.Value...)}
 }
 
-func (s *Step) decode(b []byte) bool {
-	var n [7]int64
+// readVarints fills n from the beginning of b.
+func readVarints(b []byte, n []int64) (rest []byte, ok bool) {
 	for i := range n {
 		v, size := binary.Varint(b)
 		if size <= 0 {
-			return false
+			return nil, false
 		}
 		n[i], b = v, b[size:]
 	}
+	return b, true
+}
+
+func (s *Step) decode(b []byte) bool {
+	var n [7]int64
+	b, ok := readVarints(b, n[:])
 	kind, name := n[0]&^restartBit, n[6]
-	if kind < int64(PlainStep) || kind >= int64(afterLastKind) || name < 0 || name > int64(len(b)) {
+	if !ok || kind < int64(PlainStep) || kind >= int64(afterLastKind) || name < 0 || name > int64(len(b)) {
 		return false
 	}
 	*s = Step{
@@ -175,6 +183,12 @@ func (s *Saves) add(n Note) (ok bool) {
 		if ok = err == nil && index == len(s.Signals) && signal.decode(n.Body); ok {
 			s.Signals = append(s.Signals, signal)
 		}
+	case 'k':
+		var e FailureEvent
+		if e.decode(n.Body) { // no attempt needs it, so damage loses only this event
+			s.FailureEvents = append(s.FailureEvents, e)
+		}
+		ok = true
 	case 'j': // see RunJournal.RecordsIn
 		ok = true
 	}

@@ -37,6 +37,8 @@ type Task struct {
 	Paged bool
 	// Overdraft lets a new child exceed the limits, because its run has been refused one for long. It is not stored.
 	Overdraft bool
+	// ForeignRepeat says that a Foreign task comes with a Repeat.
+	ForeignRepeat bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and

@@ -32,7 +32,7 @@ func TestAnswerTask_HeldByAnother_EndsItOnce(t *testing.T) {
 		if r, err := b.AnswerTask(t.Context(), no); err != nil || !no.IsOutcomeOf(r) || r.Attempts[0].Principal != "lead" {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		if _, err := a.RetryTask(t.Context(), "t"); err != nil {
+		if _, err := a.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if r, err := b.AnswerTask(t.Context(), no); err != nil || !r.AwaitsAnswer() {

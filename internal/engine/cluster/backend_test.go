@@ -148,7 +148,7 @@ func TestRetryTask_AtBothBalancers_RunsOnce(t *testing.T) {
 		results := make(chan error, 2)
 		for _, x := range []*balancer{a, b} {
 			go func() {
-				r, err := x.RetryTask(t.Context(), "t")
+				r, err := x.RetryTask(t.Context(), "t", dispatch.RetryOptions{})
 				if err == nil && r.State != task.Queued {
 					err = fmt.Errorf("it is %v", r.State)
 				}
@@ -183,7 +183,7 @@ func TestRetryTask_WriteFails_TakesEffectThenOrNever(t *testing.T) {
 			}
 			a.attach(t, "w")
 			fault(a.store).Store(true)
-			if r, err := a.RetryTask(t.Context(), "t"); err == nil {
+			if r, err := a.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); err == nil {
 				t.Fatalf("the retry is acknowledged: %+v", r)
 			}
 			time.Sleep(time.Second)
@@ -210,7 +210,7 @@ func TestRetryTask_UnderKeepLatest_ReplacesOnlyOnceItIsStored(t *testing.T) {
 		<-w.acked
 		for _, fails := range []bool{true, false} {
 			a.store.cut.Store(fails)
-			_, err := a.RetryTask(t.Context(), "retried")
+			_, err := a.RetryTask(t.Context(), "retried", dispatch.RetryOptions{})
 			a.store.cut.Store(false)
 			time.Sleep(5 * time.Second)
 			if waits := a.record(t, "waits"); (err != nil) != fails || waits.State.Terminal() == fails {

@@ -84,7 +84,7 @@ func TestFollow_TaskRetriedAfterItsOutcome_LaterFollowerGetsTheNext(t *testing.T
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		if _, err := a.RetryTask(t.Context(), "t"); err != nil {
+		if _, err := a.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		f := &follower{}

@@ -183,7 +183,7 @@ func TestHome_CallGetsNoAnswer_ErrorBeginsWithTheCause(t *testing.T) {
 		for name, call := range map[string]func(*testing.T, *balancer, *task.Record) (any, error){
 			"enqueue": func(t *testing.T, b *balancer, _ *task.Record) (any, error) { return nil, b.try(t, durable("new")).Err },
 			"retry": func(t *testing.T, b *balancer, _ *task.Record) (any, error) {
-				return b.RetryTask(t.Context(), "cancelled")
+				return b.RetryTask(t.Context(), "cancelled", dispatch.RetryOptions{})
 			},
 			"cancel": func(t *testing.T, b *balancer, r *task.Record) (any, error) { return b.CancelTask(t.Context(), r.ID) },
 			"hold": func(t *testing.T, b *balancer, r *task.Record) (any, error) {
@@ -281,10 +281,10 @@ func TestHome_RetryAtAnotherBalancer_QueuesItThere(t *testing.T) {
 		if _, err := other.CancelTask(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := other.RetryTask(t.Context(), "t"); err != nil || r.State != task.Queued || !home.Holds("t") {
+		if r, err := other.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); err != nil || r.State != task.Queued || !home.Holds("t") {
 			t.Errorf("%+v, %v, want it queued at the home", r, err)
 		}
-		if _, err := other.RetryTask(t.Context(), "t"); !errors.Is(err, dispatch.ErrNotFinished) {
+		if _, err := other.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); !errors.Is(err, dispatch.ErrNotFinished) {
 			t.Errorf("again: %v", err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
+	"reparto/internal/engine/dispatch"
 )
 
 func TestWaitTask_ColdAtAnother_StaysColdAndIsReported(t *testing.T) {
@@ -55,7 +56,7 @@ func TestReports_AnotherRetriesTheTaskDuringAnUnsureWrite_RequestEnds(t *testing
 		brief, cancel = context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		_, _ = a.CancelTask(brief, "t")
-		if _, err := b.RetryTask(t.Context(), "t"); err != nil {
+		if _, err := b.RetryTask(t.Context(), "t", dispatch.RetryOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		a.store.unsure.Store(false)

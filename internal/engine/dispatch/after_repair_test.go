@@ -38,7 +38,7 @@ func failNode(t *testing.T, d *Dispatcher, function, message string) {
 
 func retryNode(t *testing.T, d *Dispatcher, id string) {
 	t.Helper()
-	if _, err := d.RetryTask(t.Context(), id); err != nil {
+	if _, err := d.RetryTask(t.Context(), id, RetryOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -25,7 +25,8 @@ type Assignment struct {
 	Steps []task.Step
 	// Journal has the records of the run's journal.
 	Journal [][]byte
-	More    *MoreSaves // may be nil
+	More    *MoreSaves   // may be nil
+	KeySeed task.KeySeed // zero unless the task is durable
 	// TakesSaves means that the worker may send saves, and HasSaves that an earlier one has.
 	TakesSaves, HasSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
@@ -73,6 +74,10 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
 		TakesSaves: ses.core.Saves && (e.Durable || e.Foreign && d.state.ForeignSaves(ses.core, e.Token).Receiver != nil), HasSaves: e.Task.HasSaves,
+		KeySeed: e.Task.KeySeed,
+	}
+	if e.Foreign {
+		a.KeySeed = d.delivery.seeds[e.Ref]
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps

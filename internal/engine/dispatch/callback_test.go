@@ -90,13 +90,13 @@ func TestCallback_RetriedByHandUntilTheQueueIsFull_EachOutcomeHasOne(t *testing.
 			tk.Owner = owner
 			mustEnqueue(t, d, tk)
 			_, first := d.CancelTask(t.Context(), "t")
-			_, retry := d.RetryTask(t.Context(), "t")
+			_, retry := d.RetryTask(t.Context(), "t", RetryOptions{})
 			_, second := d.CancelTask(t.Context(), "t")
 			_, repeated := d.CancelTask(t.Context(), "t")
 			if err := errors.Join(first, retry, second, repeated); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := d.RetryTask(t.Context(), "t"); !errors.As(err, new(*QueueFullError)) {
+			if _, err := d.RetryTask(t.Context(), "t", RetryOptions{}); !errors.As(err, new(*QueueFullError)) {
 				t.Errorf("a retry beyond the limit: %v", err)
 			}
 			runCallbacks(t, d, 2)

@@ -353,11 +353,7 @@ func (l *launch) retry(ctx context.Context, c *Child) error {
 	}
 	r := seen[0].Stored
 	if r != nil && task.RetryableStates.Has(r.State) {
-		retry := l.d.allTasks().RetryTask
-		if c.Task.Overdraft {
-			retry = l.d.allTasks().RetryWithOverdraft
-		}
-		r, err = retry(ctx, r.ID)
+		r, err = l.d.allTasks().RetryTask(ctx, r.ID, RetryOptions{Overdraft: c.Task.Overdraft})
 	}
 	switch {
 	case errors.Is(err, ErrTaskNotFound):

@@ -176,7 +176,7 @@ func TestBacklog_CallNamesAColdTask_FindsIt(t *testing.T) {
 		if b := enqueue(d, backlogTask(backlogID(154), "other")); !errors.Is(b.Err, ErrIDConflict) {
 			t.Errorf("another task with the ID gives %+v", b)
 		}
-		if _, err := d.RetryTask(t.Context(), backlogID(155)); !errors.Is(err, ErrNotFinished) {
+		if _, err := d.RetryTask(t.Context(), backlogID(155), RetryOptions{}); !errors.Is(err, ErrNotFinished) {
 			t.Errorf("RetryTask returns %v", err)
 		}
 		if _, err := d.CancelTask(t.Context(), "unknown"); !errors.Is(err, ErrTaskNotFound) {

@@ -37,7 +37,7 @@ func TestDeleteTask_DuringRetry_ExactlyOneSucceeds(t *testing.T) {
 				deleted <- d.DeleteTask(t.Context(), failed)
 			}()
 			time.Sleep(-lead)
-			_, retryErr := d.RetryTask(t.Context(), "t")
+			_, retryErr := d.RetryTask(t.Context(), "t", RetryOptions{})
 			deleteErr := <-deleted
 			r, err := s.Get(t.Context(), "t")
 			gone := deleteErr == nil && errors.Is(retryErr, ErrTaskNotFound) && r == nil

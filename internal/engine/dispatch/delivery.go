@@ -3,7 +3,9 @@ package dispatch
 // delivery collects outcomes and assignments while effects are carried out, until flush
 // delivers them. Dispatcher.mu guards it.
 type delivery struct {
-	foreign  foreignInputs
+	foreign foreignInputs
+	// seeds has those of the foreign tasks in one call of Submit, which assigns them.
+	seeds    foreignSeeds
 	waiter   Waiter
 	finished []Finished // the outcomes of waiter
 	toSignal []*session // the sessions with new assignments

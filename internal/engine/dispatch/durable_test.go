@@ -261,7 +261,7 @@ func TestDurableTask_AdminCalls_TakeEffect(t *testing.T) {
 		}
 		storetest.WantSettings(t, s)
 		a := assigned(t, ses)
-		if _, err := d.RetryTask(ctx, "t"); !errors.Is(err, ErrNotFinished) {
+		if _, err := d.RetryTask(ctx, "t", RetryOptions{}); !errors.Is(err, ErrNotFinished) {
 			t.Fatal(err)
 		}
 		if r, err := d.CancelTask(ctx, "t"); err != nil || r.State != task.Cancelled {
@@ -271,7 +271,7 @@ func TestDurableTask_AdminCalls_TakeEffect(t *testing.T) {
 			t.Fatalf("%+v, want the assignment cancelled", f)
 		}
 		ses.Results([]Result{{TaskID: "t", Attempt: 1, Token: a.Token, Failure: &task.Failure{Reason: task.ReasonCancelled}}})
-		if r, err := d.RetryTask(ctx, "t"); err != nil || r.State.Terminal() {
+		if r, err := d.RetryTask(ctx, "t", RetryOptions{}); err != nil || r.State.Terminal() {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		a = assigned(t, ses)

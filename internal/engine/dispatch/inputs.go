@@ -168,3 +168,13 @@ func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
 	d.settle()
 	d.delivery.foreign = foreignInputs{}
 }
+
+// foreignSeeds are apart from foreignInputs, since each durable task has one, and a batch should settle only once.
+type foreignSeeds map[balance.Ref]task.KeySeed
+
+func (s *foreignSeeds) put(ref balance.Ref, seed task.KeySeed) {
+	if *s == nil {
+		*s = foreignSeeds{}
+	}
+	(*s)[ref] = seed
+}

@@ -127,7 +127,7 @@ func TestRetryTask_StrictOrder_GoesToTheEndOfTheLineAlsoAfterARestart(t *testing
 		d := openOrdered(t, Options{Store: s})
 		d.Enqueue(t.Context(), keyed("a1", "a2", "a3"))
 		_, err := d.CancelTask(t.Context(), "a1")
-		if r, again := d.RetryTask(t.Context(), "a1"); err != nil || again != nil || r.State != task.Scheduled {
+		if r, again := d.RetryTask(t.Context(), "a1", RetryOptions{}); err != nil || again != nil || r.State != task.Scheduled {
 			t.Fatalf("%+v after %v and %v", r, err, again)
 		}
 		d.Close()
@@ -167,7 +167,7 @@ func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_KeepsItsPlace(t *testing.T
 				t.Fatalf("%+v, %v; want a task that has not learned of the failure", r, err)
 			}
 			began := time.Now()
-			if _, err := d.RetryTask(t.Context(), "a"); err != nil {
+			if _, err := d.RetryTask(t.Context(), "a", RetryOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			if got := runNode(t, d, "f"); got.TaskID != "a" || time.Since(began) > 0 {

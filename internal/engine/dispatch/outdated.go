@@ -8,12 +8,12 @@ import (
 	"reparto/internal/core/task"
 )
 
-// ErrOutdated is the refusal of RetryUnlessOutdated.
+// ErrOutdated is the refusal of RetryOptions.UnlessOutdated.
 var ErrOutdated = errors.New("the task would run after a newer one of its key")
 
 // Outdated reports whether a newer task of its key has replaced a finished one, or would have under
 // keep-latest, or may replace a child that it would retry. Only a retry of its own ID may revive such a
-// task. A newer task may arrive at any time, so only RetryUnlessOutdated can rely on the answer false.
+// task. A newer task may arrive at any time, so only RetryOptions.UnlessOutdated can rely on the answer false.
 func (d *Dispatcher) Outdated(ctx context.Context, r *task.Record) (bool, error) {
 	n := newerTasks{d}
 	if found, err := n.mayOutdateChild(ctx, r); found || err != nil {

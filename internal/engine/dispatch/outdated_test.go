@@ -96,7 +96,7 @@ func TestRetryUnlessOutdated_NewerTaskIsNotInTheStore_IsRefused(t *testing.T) {
 				synctest.Wait()
 				retried := make(chan error)
 				go func() {
-					_, err := d.RetryUnlessOutdated(t.Context(), "a1")
+					_, err := d.RetryTask(t.Context(), "a1", RetryOptions{UnlessOutdated: true})
 					retried <- err
 				}()
 				switch synctest.Wait(); newer {
@@ -123,7 +123,7 @@ func TestRetry_NotOnDiskYet_IsNotReported(t *testing.T) {
 		_, _ = d.CancelTask(t.Context(), "a1")
 		store.Fail(errors.New("broken"))
 		for range 2 {
-			if r, err := d.RetryTask(t.Context(), "a1"); !errors.As(err, new(*StoreError)) {
+			if r, err := d.RetryTask(t.Context(), "a1", RetryOptions{}); !errors.As(err, new(*StoreError)) {
 				t.Errorf("the retry: %+v, %v", r, err)
 			}
 		}
@@ -168,7 +168,7 @@ func TestRetry_FasterRetrySucceedsMeanwhile_KeepsThatOutcome(t *testing.T) {
 			retryNode(t, d, "a1")
 			answer(ses, assigned(t, ses), "done")
 		})
-		if r, err := d.RetryUnlessOutdated(t.Context(), "a1"); err != nil || r.State != task.Succeeded {
+		if r, err := d.RetryTask(t.Context(), "a1", RetryOptions{UnlessOutdated: true}); err != nil || r.State != task.Succeeded {
 			t.Errorf("got %+v, %v", r, err)
 		}
 	})

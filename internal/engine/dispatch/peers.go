@@ -38,8 +38,7 @@ type Tasks interface {
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	CancelUnless(ctx context.Context, id string, spare Spare) (*task.Record, error)
 	ExplainTask(ctx context.Context, id string) (*Explanation, error)
-	RetryTask(ctx context.Context, id string) (*task.Record, error)
-	RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error)
+	RetryTask(ctx context.Context, id string, opt RetryOptions) (*task.Record, error)
 }
 
 // shared reports whether other balancers may use the store.

@@ -104,7 +104,7 @@ func (p *promoter) rerun(c *promoted) error {
 	}
 	r, err := p.store.Task(c.ctx, c.id)
 	if err == nil && r.Outcome.Failure == nil && r.Durable.Retention == c.Task.Durable.Retention {
-		_, err = p.store.allTasks().RetryTask(c.ctx, c.id)
+		_, err = p.store.allTasks().RetryTask(c.ctx, c.id, RetryOptions{})
 		c.sent, c.retried = err == nil, err == nil
 	}
 	if errors.Is(err, ErrNotFinished) || c.ctx.Err() != nil {

@@ -204,7 +204,7 @@ func TestTaskThatCannotBeStoredAtAll_IsContained(t *testing.T) {
 			t.Errorf("after a restart: %+v, %v", r, err)
 		}
 		refuseTasks(s, func(*task.Record) bool { return false })
-		if r, err := d.RetryTask(ctx, "bad"); err != nil || r.State.Terminal() {
+		if r, err := d.RetryTask(ctx, "bad", RetryOptions{}); err != nil || r.State.Terminal() {
 			t.Fatalf("a retry by hand: %+v, %v", r, err)
 		}
 		answer(p.ses, p.task(), "again")

@@ -9,31 +9,22 @@ import (
 	"reparto/internal/core/task"
 )
 
+// RetryOptions are those of RetryTask. The zero value is a plain retry.
+type RetryOptions struct {
+	// UnlessOutdated is for a task that the caller has not named. The retry fails with ErrOutdated if the task is
+	// Outdated at the moment when it would be queued.
+	UnlessOutdated bool
+	// Overdraft is for a child that is started again with task.Task.Overdraft.
+	Overdraft bool
+	// From is a name that the task forgets, with all that it has saved after it; see task.Rewind.
+	From   string
+	Repeat task.Repeat
+}
+
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
 // on disk. In any other state it returns ErrNotFinished. A task with a callback may be refused
-// with a *QueueFullError, and one with clean-ups is with a *task.StepError.
-func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, error) {
-	return d.retry(ctx, id, retryOptions{})
-}
-
-// RetryUnlessOutdated is RetryTask for a task that the caller has not named. It returns ErrOutdated
-// if the task is Outdated at the moment when it would be queued.
-func (d *Dispatcher) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
-	return d.retry(ctx, id, retryOptions{unlessOutdated: true})
-}
-
-// RetryWithOverdraft is RetryTask for a child that is started again with task.Task.Overdraft.
-func (d *Dispatcher) RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error) {
-	return d.retry(ctx, id, retryOptions{overdraft: true})
-}
-
-type retryOptions struct {
-	unlessOutdated bool
-	overdraft      bool
-	from           string // see RetryFrom; empty: a plain retry
-}
-
-func (d *Dispatcher) retry(ctx context.Context, id string, opt retryOptions) (*task.Record, error) {
+// with a *QueueFullError. A *task.StepError refuses an unknown name, or a retry that clean-ups forbid.
+func (d *Dispatcher) RetryTask(ctx context.Context, id string, opt RetryOptions) (*task.Record, error) {
 	call := d.beginRetry(id)
 	if call == nil {
 		return nil, ErrTaskNotFound
@@ -55,10 +46,10 @@ func (d *Dispatcher) retry(ctx context.Context, id string, opt retryOptions) (*t
 	if r.Damaged() {
 		return nil, ErrDamaged
 	}
-	if call.rewind, err = (holder{d}).planRewind(ctx, r, opt.from); err != nil {
+	if call.rewind, err = (holder{d}).planRewind(ctx, r, opt); err != nil {
 		return nil, err
 	}
-	if opt.unlessOutdated {
+	if opt.UnlessOutdated {
 		newer := newerTasks{d}
 		arrivals, stop := newer.watch(r)
 		defer stop()
@@ -67,7 +58,7 @@ func (d *Dispatcher) retry(ctx context.Context, id string, opt retryOptions) (*t
 		}
 		call.arrivals = arrivals
 	}
-	call.overdraft = opt.overdraft
+	call.overdraft = opt.Overdraft
 	return d.revive(ctx, r, call)
 }
 

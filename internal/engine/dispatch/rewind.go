@@ -10,37 +10,51 @@ import (
 	"reparto/internal/engine/waits"
 )
 
-// RetryFrom is RetryTask for a task that forgets a name and all that it has saved after it; see task.Rewind. It
-// returns a *task.StepError for an unknown name, and while a clean-up of the task has not ended.
-func (d *Dispatcher) RetryFrom(ctx context.Context, id, name string) (*task.Record, error) {
-	return d.retry(ctx, id, retryOptions{from: name})
-}
-
 // planRewind returns nil for a plain retry, if the task may have one.
-func (h holder) planRewind(ctx context.Context, r *task.Record, name string) (*task.Rewind, error) {
-	if name == "" && r.CheckPlainRetry() == nil {
+func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions) (*task.Rewind, error) {
+	refusal := r.CheckPlainRetry()
+	if opt.From == "" && opt.Repeat.IsZero() && refusal == nil {
 		return nil, nil
 	}
-	saves := &task.Saves{}
-	if r.HasNotes() {
-		var err error
-		if saves, err = waits.ReadOutline(ctx, h, task.SaveNotes(r.ID), 0); isDamage(err) {
-			return nil, ErrDamaged
-		} else if err != nil {
-			return nil, err
-		}
+	saves, failed, err := h.readNames(ctx, r)
+	if err != nil {
+		return nil, err
 	}
-	if len(saves.Steps) != r.Run().Names || len(saves.Signals) != int(r.Run().Inbox.Signals) {
-		return nil, ErrDamaged
+	rewind := &task.Rewind{Run: r.Run()}
+	if opt.From != "" {
+		rewind, err = r.Rewind(saves, failed, opt.From)
+	} else if refusal != nil { // the saves may give a more helpful one
+		err = cmp.Or(saves.CheckContinues(r.ID, len(saves.Steps)), refusal)
 	}
-	if name == "" { // the saves may give a more helpful refusal
-		return nil, cmp.Or(saves.CheckContinues(r.ID, len(saves.Steps)), r.CheckPlainRetry())
+	if err != nil {
+		return nil, err
 	}
-	rewind, err := r.Rewind(saves, name)
-	if err != nil || !r.HasSaves { // without saves, the name is that of the failed step, and nothing is forgotten
+	if err := r.CheckRepeat(opt.Repeat.Steps, saves.Steps[:rewind.Run.Names], failed); err != nil {
+		return nil, err
+	}
+	if err := rewind.AddRepeat(opt.Repeat); err != nil {
 		return nil, err
 	}
 	return rewind, h.checkCleanUpsEnded(ctx, saves.CleanUpIDs())
+}
+
+// readNames returns the saves of a finished task without their values, and its failed steps.
+func (h holder) readNames(ctx context.Context, r *task.Record) (saves *task.Saves, _ []task.FailedStep, err error) {
+	run := r.Run()
+	saves, log := &task.Saves{}, &task.Saves{}
+	if r.HasNotes() {
+		saves, err = waits.ReadOutline(ctx, h, task.SaveNotes(r.ID), 0)
+	}
+	if err == nil && run.Failures.Events > 0 {
+		log, err = waits.ReadOutline(ctx, h, run.Failures.Notes(r.ID), 0)
+	}
+	switch {
+	case err != nil && !isDamage(err):
+		return nil, nil, err
+	case err != nil || len(saves.Steps) != run.Names || len(saves.Signals) != int(run.Inbox.Signals):
+		return nil, nil, ErrDamaged
+	}
+	return saves, log.FailedSteps(saves.Steps), nil
 }
 
 // checkCleanUpsEnded returns an error if a clean-up could still undo what the next attempt does.

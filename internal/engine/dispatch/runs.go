@@ -78,10 +78,20 @@ func (s *session) Saves(all []Save) {
 // saver is balance.State.Saver, unless a balancer that may adopt the task could not read its saves.
 func (r *runs) saver(ses *session, token uint64) (balance.Saver, error) {
 	v, err := r.d.state.Saver(r.d.now(), ses.core, token)
-	if takes := r.d.opt.TakesSaves; err == nil && !v.HasSaves() && takes != nil && !takes() {
+	if err == nil && !v.HasSaves() && !r.takesSaves() {
 		err = errNoSaves
 	}
 	return v, err
+}
+
+// takesSaves reports whether the store, and each balancer that may adopt a task, can keep its saves.
+func (r *runs) takesSaves() bool { return r.d.opt.TakesSaves == nil || r.d.opt.TakesSaves() }
+
+// dropUnstorableReport is for any result, since the report of a late success counts too.
+func (r *runs) dropUnstorableReport(result *Result) {
+	if result.Journal.Report != nil && !r.takesSaves() {
+		result.Journal.Report = nil
+	}
 }
 
 // features returns the RunFeatures that each balancer has that may adopt a task.
@@ -111,20 +121,26 @@ func (r *runs) prepareResult(ses *session, result *Result) {
 	if task.JournalBytes(result.Journal.Record) > task.MaxJournalBytes { // it must not burden the link
 		result.Journal.Record = nil
 	}
+	result.Journal.Reporting = result.Journal.Reporting || ses.reportsFailures()
 	if w, number := ses.saveWaiter(result.Token); w != nil {
 		w.EndAttempt(number, result.Suspend, result.Journal)
 	}
 	if _, err := r.saver(ses, result.Token); errors.Is(err, errNoSaves) {
 		result.Suspend, result.Journal = nil, task.JournalChange{}
 	}
+	r.dropUnstorableReport(result)
 	awaitsSignal := func(w task.Suspend) bool { return w.Signal != "" }
 	if slices.ContainsFunc(result.Suspend, awaitsSignal) && r.features()&feature.Signals == 0 {
 		result.Suspend = nil // the task is given back, and its next receive is refused
 	}
 }
 
+// reportsFailures is false for another balancer, which may give a task to a worker of any of its offers.
+func (s *session) reportsFailures() bool { return s.core.Repeats && s.core.Node == "" }
+
 // accept queues a save.
 func (r *runs) accept(ses *session, save *Save) error {
+	save.Reporting = save.Reporting || ses.reportsFailures()
 	if w, number := ses.saveWaiter(save.Token); w != nil {
 		return ses.forwardSave(w, number, save)
 	}
@@ -200,7 +216,8 @@ func (r *runs) advance(h *handlerSaves) {
 		x := h.takeQueued()
 		v.TakePages(h.ses.core.Pages && r.features()&feature.Signals != 0)
 		v.ContinueTrace(x.Traceparent)
-		if err := v.Record(x.Number, x.Record); err != nil {
+		change := task.JournalChange{Record: x.Record, Report: x.Report, Reporting: x.Reporting}
+		if err := v.Record(x.Number, change); err != nil {
 			h.refuse(x, err)
 		} else if err := v.Save(x.Number, x.Steps); err != nil {
 			h.refuse(x, err)

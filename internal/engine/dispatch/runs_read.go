@@ -21,6 +21,8 @@ type MoreSaves struct {
 	NextPage []byte
 	// JournalOutdated is task.RunJournal.Outdated.
 	JournalOutdated bool
+	// Repeat is task.Run.PendingRepeat.
+	Repeat task.Repeat
 }
 
 // bytes returns about what m adds to an assignment. It accepts nil.
@@ -28,7 +30,7 @@ func (m *MoreSaves) bytes() int {
 	if m == nil {
 		return 0
 	}
-	return task.TakenBytes(m.Signals) + len(m.NextPage)
+	return task.TakenBytes(m.Signals) + len(m.NextPage) + m.Repeat.Bytes()
 }
 
 // runFetch is the part of a fetch for a task that has saves or a journal.
@@ -106,8 +108,8 @@ func readWithoutSignalValues(ctx context.Context, h holder, id string) (*task.Sa
 func (r *runs) replay(f *fetch) error {
 	a, run := &f.a, f.run
 	a.Metadata = task.WithTraceparent(a.Metadata, run.info.Traceparent)
-	if run.info.Paged || run.info.Journal.Outdated {
-		a.More = &MoreSaves{JournalOutdated: run.info.Journal.Outdated}
+	if repeat := run.info.PendingRepeat(); run.info.Paged || run.info.Journal.Outdated || !repeat.IsZero() {
+		a.More = &MoreSaves{JournalOutdated: run.info.Journal.Outdated, Repeat: repeat}
 	}
 	if run.inPages {
 		a.More.NextPage = ledger.Selection{}.Encode()

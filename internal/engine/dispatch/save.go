@@ -14,6 +14,10 @@ type Save struct {
 	Number uint32
 	// Record is for the run's journal, unless it is empty.
 	Record []byte
+	// Report counts only beside a Record. It may be nil.
+	Report *task.StepReport
+	// Reporting is as in task.JournalChange. Only another balancer sets it.
+	Reporting bool
 	// Steps have Name, Value, Took, and the Kind PlainStep or Checkpoint.
 	Steps    []task.Step
 	Children []Child
@@ -104,7 +108,7 @@ func (s *Saved) size() int {
 
 // memory returns what the save takes until it is answered: its values are also in their notes.
 func (s *Save) memory() int {
-	n := 512 + len(s.Record) + 2*StepBytes(s.Steps) + 128*len(s.Steps)
+	n := 512 + len(s.Record) + s.Report.Bytes() + 2*StepBytes(s.Steps) + 128*len(s.Steps)
 	for i := range s.Children {
 		n += 512 + s.Children[i].Task.Bytes()
 	}

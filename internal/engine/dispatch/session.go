@@ -143,6 +143,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	r.SessionID = newID()
 	r.Notes = r.Notes || r.Saves
 	r.Pages = r.Pages && r.Saves
+	r.Repeats = r.Repeats && r.Saves
 	if err := r.Check(); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,8 @@ type Submission struct {
 	Steps   []task.Step
 	Journal [][]byte
 	More    *MoreSaves
+	// KeySeed is that of a Foreign task with TakesSaves.
+	KeySeed task.KeySeed
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -125,6 +127,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		}
 		if b.TakesSaves {
 			d.state.ForwardSaves(ref)
+			d.delivery.seeds.put(ref, b.KeySeed)
 		}
 		if len(b.Inputs)+len(b.Steps)+len(b.Journal) > 0 || b.More != nil {
 			d.settleWithInputs(ref, b)
@@ -134,6 +137,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		}
 	}
 	d.settle()
+	clear(d.delivery.seeds)
 }
 
 // wait adds a waiter to a task in the state. The caller holds d.mu.

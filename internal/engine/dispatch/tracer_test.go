@@ -278,7 +278,7 @@ func TestTracer_MetadataFromStore_CarriesTrace(t *testing.T) {
 		n.want(t, d, "u waits for 1m10s", "u assigned 2 w", "u answered BAD", "u FAILED")
 
 		n.lines = nil
-		if _, err := d.RetryTask(context.Background(), "u"); err != nil {
+		if _, err := d.RetryTask(context.Background(), "u", RetryOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		answer(ses, assigned(t, ses), "y")

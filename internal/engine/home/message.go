@@ -26,10 +26,12 @@ type request struct {
 	Refresh bool      // apply the stored limits and homes; the answer has none
 
 	// Older balancers ignore these.
-	UnlessOutdated                  bool   // a condition of Retry
-	Overdraft                       bool   // Retry is RetryWithOverdraft
-	EvenRunning, UnlessAcknowledged bool   // the conditions of Cancel
-	From                            string // the name of RetryFrom; it needs the feature retry-from
+	UnlessOutdated                  bool     // a condition of Retry
+	Overdraft                       bool     // an option of Retry
+	EvenRunning, UnlessAcknowledged bool     // the conditions of Cancel
+	From                            string   // an option of Retry; it needs the feature retry-from
+	RepeatFailed                    bool     // likewise, with the feature failed-steps
+	RepeatSteps                     []string // likewise
 }
 
 // newTask is the input of a dispatch.Enqueuing.

@@ -9,26 +9,11 @@ import (
 )
 
 // RetryTask is like the dispatcher's, but queues the task at the home of its function.
-func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error) {
-	return r.retry(ctx, request{Retry: id})
-}
-
-// RetryUnlessOutdated is like the dispatcher's, but the home of the function decides.
-func (r *Router) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
-	return r.retry(ctx, request{Retry: id, UnlessOutdated: true})
-}
-
-// RetryWithOverdraft is like the dispatcher's, at the home of the function.
-func (r *Router) RetryWithOverdraft(ctx context.Context, id string) (*task.Record, error) {
-	return r.retry(ctx, request{Retry: id, Overdraft: true})
-}
-
-// RetryFrom is like the dispatcher's, at the home of the function.
-func (r *Router) RetryFrom(ctx context.Context, id, name string) (*task.Record, error) {
-	return r.retry(ctx, request{Retry: id, From: name})
-}
-
-func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
+func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOptions) (*task.Record, error) {
+	q := request{
+		Retry: id, UnlessOutdated: opt.UnlessOutdated, Overdraft: opt.Overdraft, From: opt.From,
+		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps,
+	}
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
 	for {
@@ -46,16 +31,10 @@ func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
 }
 
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
-	if q.UnlessOutdated {
-		return r.Dispatcher.RetryUnlessOutdated(ctx, q.Retry)
-	}
-	if q.Overdraft {
-		return r.Dispatcher.RetryWithOverdraft(ctx, q.Retry)
-	}
-	if q.From != "" {
-		return r.Dispatcher.RetryFrom(ctx, q.Retry, q.From)
-	}
-	return r.Dispatcher.RetryTask(ctx, q.Retry)
+	return r.Dispatcher.RetryTask(ctx, q.Retry, dispatch.RetryOptions{
+		UnlessOutdated: q.UnlessOutdated, Overdraft: q.Overdraft, From: q.From,
+		Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps},
+	})
 }
 
 func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.Record, error) {

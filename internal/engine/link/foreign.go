@@ -31,6 +31,8 @@ type foreign struct {
 	lost   *linkpb.Lost
 	worker string
 	answer linkpb.Result
+	// reportBytes is the task.StepReport.Bytes of answer.
+	reportBytes int
 }
 
 // maxUnusedTasks is how many foreign values are kept for reuse.
@@ -103,6 +105,7 @@ func (o *owner) run(m *linkpb.Assign) {
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
+		batch[len(batch)-1].KeySeed = seedFromWire(t)
 		addMoreSaves(&batch[len(batch)-1], t)
 		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}
@@ -298,7 +301,7 @@ func (f *foreign) resultAfter(worker string) *linkpb.Result {
 func (o *owner) fill(m *linkpb.Results) (n int) {
 	size, worker := 0, ""
 	for _, f := range o.ended {
-		content := len(f.result.GetOutput()) + len(f.result.GetRunJournal())
+		content := len(f.result.GetOutput()) + len(f.result.GetRunJournal()) + f.reportBytes
 		if n == dispatch.MaxLinkTasks || n > 0 && size+content > dispatch.MaxFrameBytes {
 			break
 		}

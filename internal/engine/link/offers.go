@@ -57,7 +57,7 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages, f.Repeats)
 		known := o.known[key]
 		if known == nil {
 			o.last++
@@ -68,6 +68,7 @@ func (l *Link) readOffers() {
 				Notes:           f.Notes,
 				Saves:           f.Saves,
 				Pages:           f.Pages,
+				Repeats:         f.Repeats,
 				MaxPayloadBytes: int64(f.MaxPayload),
 				MaxBlobBytes:    int64(f.MaxPayload),
 			}

@@ -130,6 +130,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
 		t.RunJournal = a.Journal
+		t.KeySeedHigh, t.KeySeedLow = seedToWire(a.KeySeed)
 		moreSavesToWire(t, a.More)
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
@@ -204,9 +205,13 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata, OutputItems: x.OutputItems, Suspend: waitsFromWire(x.Suspend),
-				Journal: task.JournalChange{Replace: x.ReplacesRunJournal, Record: x.RunJournal},
+				Journal: task.JournalChange{
+					Replace: x.ReplacesRunJournal, Record: x.RunJournal,
+					Report: task.NewStepReport(x.FailedSteps, x.RepeatedSteps), Reporting: x.Reporting,
+				},
 			})
 			x.Output, x.Suspend, x.RunJournal = nil, nil, nil // l.reader keeps the message
+			x.FailedSteps, x.RepeatedSteps = nil, nil
 		}
 	}
 	for _, x := range m.Returned {

@@ -43,7 +43,7 @@ func (o *owner) refusalOf(s *dispatch.Save) error {
 	return o.noSaves
 }
 
-// request is a save of a foreign task's handler, or else what accompanies its failure.
+// request is a save of a foreign task's handler, or else what accompanies its result.
 type request struct {
 	number  uint64 // in Link.running
 	save    *dispatch.ForeignSave
@@ -84,6 +84,9 @@ func (l *Link) keepRequests(all []request) {
 			answer := &(*f).answer
 			answer.Suspend = waitsToWire(r.waits)
 			answer.RunJournal, answer.ReplacesRunJournal = r.journal.Record, r.journal.Replace
+			answer.FailedSteps, answer.RepeatedSteps = reportToWire(r.journal.Report)
+			answer.Reporting = r.journal.Reporting
+			(*f).reportBytes = r.journal.Report.Bytes()
 		case r.save != nil:
 			r.save.Refuse(errEnded)
 		}
@@ -152,6 +155,7 @@ func (o *owner) fillSaves(m *linkpb.Results) int {
 		}
 		x := &linkpb.Save{Token: key.token, Offer: f.share.offer.Id, Number: key.number}
 		x.Request, x.Refusals = f.saves[key.number].Encode()
+		x.Reporting = f.saves[key.number].Reporting
 		if size += len(x.Request) + len(x.Refusals); len(m.Saves) == dispatch.MaxLinkTasks || len(m.Saves) > 0 && size > dispatch.MaxFrameBytes {
 			return n
 		}
@@ -182,7 +186,7 @@ func (r *remote) applySaves() {
 		if save, err := codec.DecodeSave(x.Request, x.Refusals); err != nil {
 			r.send(&dispatch.Frame{Saved: []dispatch.Saved{{Token: x.Token, Number: x.Number, Err: err}}})
 		} else {
-			save.Token = x.Token
+			save.Token, save.Reporting = x.Token, x.Reporting
 			saves = append(saves, save)
 		}
 		x.Request, x.Refusals = nil, nil // l.reader keeps the message

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"encoding/binary"
 	"slices"
 	"time"
 
@@ -66,10 +67,12 @@ func waitBytes(waits []*linkpb.Suspend) (n int) {
 // moreSavesToWire sets the fields of t that dispatch.MoreSaves has. more may be nil.
 func moreSavesToWire(t *linkpb.Task, more *dispatch.MoreSaves) {
 	t.Signals, t.NextPage, t.RunJournalOutdated = nil, nil, false
+	t.RepeatFailed, t.RepeatSteps = false, nil
 	if more == nil {
 		return
 	}
 	t.NextPage, t.RunJournalOutdated = more.NextPage, more.JournalOutdated
+	t.RepeatFailed, t.RepeatSteps = more.Repeat.All, more.Repeat.Steps
 	for _, s := range more.Signals {
 		t.Signals = append(t.Signals, &linkpb.Signal{Name: s.Name, SignalId: s.ID, Value: s.Value, TakenBy: s.By})
 	}
@@ -79,13 +82,37 @@ func moreSavesToWire(t *linkpb.Task, more *dispatch.MoreSaves) {
 func addMoreSaves(to *dispatch.Submission, t *linkpb.Task) {
 	receives := slices.ContainsFunc(to.Steps, func(s task.Step) bool { return s.Kind.TakesSignals() })
 	to.Task.Paged = receives || len(t.NextPage) > 0
-	if !to.Task.Paged && !t.RunJournalOutdated {
+	repeat := task.Repeat{All: t.RepeatFailed, Steps: t.RepeatSteps}
+	to.Task.ForeignRepeat = !repeat.IsZero()
+	if !to.Task.Paged && !t.RunJournalOutdated && repeat.IsZero() {
 		return
 	}
-	to.More = &dispatch.MoreSaves{NextPage: t.NextPage, JournalOutdated: t.RunJournalOutdated}
+	to.More = &dispatch.MoreSaves{NextPage: t.NextPage, JournalOutdated: t.RunJournalOutdated, Repeat: repeat}
 	for _, s := range t.Signals {
 		to.More.Signals = append(to.More.Signals, task.TakenSignal{Name: s.Name, ID: s.SignalId, Value: s.Value, By: s.TakenBy})
 	}
 	to.Task.ForeignInputs += int32(task.TakenBytes(to.More.Signals))
-	t.Signals, t.NextPage = nil, nil // l.reader keeps the message
+	t.Signals, t.NextPage, t.RepeatSteps = nil, nil, nil // l.reader keeps the message
+}
+
+func seedToWire(seed task.KeySeed) (high, low uint64) {
+	return binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])
+}
+
+func seedFromWire(t *linkpb.Task) (seed task.KeySeed) {
+	binary.BigEndian.PutUint64(seed[:8], t.GetKeySeedHigh())
+	binary.BigEndian.PutUint64(seed[8:], t.GetKeySeedLow())
+	return seed
+}
+
+// reportToWire accepts nil.
+func reportToWire(r *task.StepReport) (failed []*linkpb.StepFailure, repeated []string) {
+	if r == nil {
+		return nil, nil
+	}
+	for _, f := range r.Failed {
+		to := &linkpb.StepFailure{Name: f.Name, ErrorType: f.ErrorType, Message: f.Message, Tries: f.Tries}
+		failed = append(failed, to)
+	}
+	return failed, r.Repeated
 }

@@ -62,6 +62,10 @@ func runFields(c *coder, run *task.Run) {
 	flag(c, 32|maySkip, &run.TakesPages)
 	text(c, 33|maySkip, &run.Traceparent)
 	text(c, 34|maySkip, &run.KeyHolder)
+	number(c, 41|maySkip, &run.Failures.Events)
+	number(c, 42|maySkip, &run.Failures.Covered)
+	number(c, 43|maySkip, &run.Repeat.Attempt)
+	text(c, 44|maySkip, &run.Repeat.Steps)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

@@ -22,6 +22,8 @@ type Emitter struct {
 	Task *pb.AssignTask
 	// Disconnect breaks its stream.
 	Disconnect func()
+	// NoRepeats makes Connect register without Register.repeats.
+	NoRepeats bool
 
 	t      testing.TB
 	id     string
@@ -41,6 +43,7 @@ func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *E
 func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	e.t.Helper()
 	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true, Pages: true}
+	r.Repeats = !e.NoRepeats
 	if a := e.Task; a != nil {
 		r.Running = []*pb.RunningTask{{TaskId: a.GetTaskId(), Attempt: a.GetAttempt(), Token: a.GetToken()}}
 	}

@@ -86,6 +86,8 @@ func (g *generator) readScalar(f *protogen.Field) string {
 		return g.qualified(f.Enum.GoIdent) + "(n)"
 	case f.Desc.Kind() == protoreflect.StringKind && isInterned(f):
 		return "d.interned(v)"
+	case f.Desc.FullName() == "reparto.v1.AssignTask.key_seed":
+		return "d.seed(v)"
 	}
 	return scalars[f.Desc.Kind()].read
 }

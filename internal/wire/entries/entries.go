@@ -47,6 +47,10 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.v1.TaskResult.suspend":                 {most: 1 << 17},
 	"reparto.v1.Suspend.children":                   {most: 1 << 19},
 	"reparto.v1.AssignTask.inputs":                  {most: 1 << 16},
+	"reparto.v1.AssignTask.repeat_steps":            {most: 1 << 17},
+	"reparto.v1.Save.failed_steps":                  {most: 1 << 17},
+	"reparto.v1.TaskResult.failed_steps":            {most: 1 << 17},
+	"reparto.v1.TaskResult.repeated_steps":          {most: 1 << 19},
 	"reparto.v1.AssignTask.journal":                 {most: 1 << 17},
 
 	"reparto.link.v1.Report.offers":    {most: 1 << 17},
@@ -61,6 +65,10 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.link.v1.Assign.acked":     {most: 1 << 20},
 	"reparto.link.v1.Offer.functions":  {most: 1 << 21},
 	"reparto.link.v1.Offer.repeatable": {most: 1 << 21},
+
+	"reparto.link.v1.Task.repeat_steps":     {most: 1 << 17},
+	"reparto.link.v1.Result.failed_steps":   {most: 1 << 15},
+	"reparto.link.v1.Result.repeated_steps": {most: 1 << 17},
 
 	"reparto.link.v1.Description.functions": {most: 1 << 17},
 	// These have an entry for each task that a peer runs. Its token and offer take 13 bytes.

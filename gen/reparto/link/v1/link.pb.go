@@ -288,7 +288,9 @@ type Offer struct {
 	// They take tasks with `has_saves`.
 	Saves bool `protobuf:"varint,41,opt,name=saves,proto3" json:"saves,omitempty"`
 	// They and their balancer know PAGES and SIGNALS of reparto.v1.
-	Pages         bool `protobuf:"varint,42,opt,name=pages,proto3" json:"pages,omitempty"`
+	Pages bool `protobuf:"varint,42,opt,name=pages,proto3" json:"pages,omitempty"`
+	// They and their balancer know FAILED STEPS of reparto.v1, and Task.repeat_failed and `repeat_steps`.
+	Repeats       bool `protobuf:"varint,43,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,6 +384,13 @@ func (x *Offer) GetSaves() bool {
 func (x *Offer) GetPages() bool {
 	if x != nil {
 		return x.Pages
+	}
+	return false
+}
+
+func (x *Offer) GetRepeats() bool {
+	if x != nil {
+		return x.Repeats
 	}
 	return false
 }
@@ -995,8 +1004,14 @@ type Task struct {
 	RunJournalOutdated bool      `protobuf:"varint,45,opt,name=run_journal_outdated,json=runJournalOutdated,proto3" json:"run_journal_outdated,omitempty"`
 	Signals            []*Signal `protobuf:"bytes,46,rep,name=signals,proto3" json:"signals,omitempty"`
 	NextPage           []byte    `protobuf:"bytes,47,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// As in reparto.v1.AssignTask. Only for an offer with `repeats`.
+	RepeatFailed bool     `protobuf:"varint,48,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
+	RepeatSteps  []string `protobuf:"bytes,49,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
+	// The halves of reparto.v1.AssignTask.key_seed, big-endian. As numbers, they need no memory of their own.
+	KeySeedHigh   uint64 `protobuf:"fixed64,50,opt,name=key_seed_high,json=keySeedHigh,proto3" json:"key_seed_high,omitempty"`
+	KeySeedLow    uint64 `protobuf:"fixed64,51,opt,name=key_seed_low,json=keySeedLow,proto3" json:"key_seed_low,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -1197,6 +1212,34 @@ func (x *Task) GetNextPage() []byte {
 	return nil
 }
 
+func (x *Task) GetRepeatFailed() bool {
+	if x != nil {
+		return x.RepeatFailed
+	}
+	return false
+}
+
+func (x *Task) GetRepeatSteps() []string {
+	if x != nil {
+		return x.RepeatSteps
+	}
+	return nil
+}
+
+func (x *Task) GetKeySeedHigh() uint64 {
+	if x != nil {
+		return x.KeySeedHigh
+	}
+	return 0
+}
+
+func (x *Task) GetKeySeedLow() uint64 {
+	if x != nil {
+		return x.KeySeedLow
+	}
+	return 0
+}
+
 // Signal is as reparto.v1.Signal.
 type Signal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1338,7 +1381,9 @@ type Save struct {
 	Request []byte `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
 	// A reparto.v1.Saved, with an error for each child that the peer refuses. Only the peer knows the
 	// worker's rights.
-	Refusals      []byte `protobuf:"bytes,5,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	Refusals []byte `protobuf:"bytes,5,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	// The worker has reparto.v1.Register.repeats, and so reports its failed steps.
+	Reporting     bool `protobuf:"varint,6,opt,name=reporting,proto3" json:"reporting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1406,6 +1451,13 @@ func (x *Save) GetRefusals() []byte {
 		return x.Refusals
 	}
 	return nil
+}
+
+func (x *Save) GetReporting() bool {
+	if x != nil {
+		return x.Reporting
+	}
+	return false
 }
 
 // Saved answers a Save.
@@ -2110,6 +2162,11 @@ type Result struct {
 	// As reparto.v1.TaskResult.journal and replaces_journal.
 	RunJournal         []byte `protobuf:"bytes,11,opt,name=run_journal,json=runJournal,proto3" json:"run_journal,omitempty"`
 	ReplacesRunJournal bool   `protobuf:"varint,12,opt,name=replaces_run_journal,json=replacesRunJournal,proto3" json:"replaces_run_journal,omitempty"`
+	// As in reparto.v1.TaskResult.
+	FailedSteps   []*StepFailure `protobuf:"bytes,13,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
+	RepeatedSteps []string       `protobuf:"bytes,14,rep,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
+	// As in Save.
+	Reporting bool `protobuf:"varint,15,opt,name=reporting,proto3" json:"reporting,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -2230,11 +2287,101 @@ func (x *Result) GetReplacesRunJournal() bool {
 	return false
 }
 
+func (x *Result) GetFailedSteps() []*StepFailure {
+	if x != nil {
+		return x.FailedSteps
+	}
+	return nil
+}
+
+func (x *Result) GetRepeatedSteps() []string {
+	if x != nil {
+		return x.RepeatedSteps
+	}
+	return nil
+}
+
+func (x *Result) GetReporting() bool {
+	if x != nil {
+		return x.Reporting
+	}
+	return false
+}
+
 func (x *Result) GetMetadata() map[string]string {
 	if x != nil {
 		return x.Metadata
 	}
 	return nil
+}
+
+// StepFailure is as reparto.v1.StepFailure.
+type StepFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	ErrorType     string                 `protobuf:"bytes,2,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Tries         int32                  `protobuf:"varint,4,opt,name=tries,proto3" json:"tries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepFailure) Reset() {
+	*x = StepFailure{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepFailure) ProtoMessage() {}
+
+func (x *StepFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
+func (*StepFailure) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *StepFailure) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StepFailure) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *StepFailure) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *StepFailure) GetTries() int32 {
+	if x != nil {
+		return x.Tries
+	}
+	return 0
 }
 
 // Failure is why an attempt failed.
@@ -2255,7 +2402,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2414,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2427,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Failure) GetReason() string {
@@ -2350,7 +2497,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2509,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2522,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -2406,7 +2553,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2565,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2578,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -2480,7 +2627,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2639,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2652,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -2579,7 +2726,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2738,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2751,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -2645,7 +2792,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2804,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2817,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -2689,7 +2836,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2848,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2861,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -2729,7 +2876,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2888,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2901,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -2783,7 +2930,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2942,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2955,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{32}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -2849,7 +2996,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xfd\x01\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\x97\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -2861,7 +3008,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"repeatable\x12\x14\n" +
 	"\x05notes\x18( \x01(\bR\x05notes\x12\x14\n" +
 	"\x05saves\x18) \x01(\bR\x05saves\x12\x14\n" +
-	"\x05pages\x18* \x01(\bR\x05pages\"\xa7\x01\n" +
+	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
+	"\arepeats\x18+ \x01(\bR\arepeats\"\xa7\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -2908,7 +3056,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x9b\a\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xa9\b\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2937,7 +3085,12 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"runJournal\x120\n" +
 	"\x14run_journal_outdated\x18- \x01(\bR\x12runJournalOutdated\x121\n" +
 	"\asignals\x18. \x03(\v2\x17.reparto.link.v1.SignalR\asignals\x12\x1b\n" +
-	"\tnext_page\x18/ \x01(\fR\bnextPage\x1a;\n" +
+	"\tnext_page\x18/ \x01(\fR\bnextPage\x12#\n" +
+	"\rrepeat_failed\x180 \x01(\bR\frepeatFailed\x12!\n" +
+	"\frepeat_steps\x181 \x03(\tR\vrepeatSteps\x12\"\n" +
+	"\rkey_seed_high\x182 \x01(\x06R\vkeySeedHigh\x12 \n" +
+	"\fkey_seed_low\x183 \x01(\x06R\n" +
+	"keySeedLow\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +
@@ -2949,13 +3102,14 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\x80\x01\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x9e\x01\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\rR\x06number\x12\x18\n" +
 	"\arequest\x18\x04 \x01(\fR\arequest\x12\x1a\n" +
-	"\brefusals\x18\x05 \x01(\fR\brefusals\"M\n" +
+	"\brefusals\x18\x05 \x01(\fR\brefusals\x12\x1c\n" +
+	"\treporting\x18\x06 \x01(\bR\treporting\"M\n" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
@@ -3015,7 +3169,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06begins\x18\x05 \x01(\bR\x06begins\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb2\x04\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb8\x05\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3031,11 +3185,20 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	" \x03(\v2\x18.reparto.link.v1.SuspendR\asuspend\x12\x1f\n" +
 	"\vrun_journal\x18\v \x01(\fR\n" +
 	"runJournal\x120\n" +
-	"\x14replaces_run_journal\x18\f \x01(\bR\x12replacesRunJournal\x12A\n" +
+	"\x14replaces_run_journal\x18\f \x01(\bR\x12replacesRunJournal\x12?\n" +
+	"\ffailed_steps\x18\r \x03(\v2\x1c.reparto.link.v1.StepFailureR\vfailedSteps\x12%\n" +
+	"\x0erepeated_steps\x18\x0e \x03(\tR\rrepeatedSteps\x12\x1c\n" +
+	"\treporting\x18\x0f \x01(\bR\treporting\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
+	"\vStepFailure\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x02 \x01(\tR\terrorType\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
+	"\x05tries\x18\x04 \x01(\x05R\x05tries\"\xd8\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -3092,7 +3255,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
@@ -3118,18 +3281,19 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*OutputItem)(nil),   // 21: reparto.link.v1.OutputItem
 	(*OutputAck)(nil),    // 22: reparto.link.v1.OutputAck
 	(*Result)(nil),       // 23: reparto.link.v1.Result
-	(*Failure)(nil),      // 24: reparto.link.v1.Failure
-	(*Returned)(nil),     // 25: reparto.link.v1.Returned
-	(*Lost)(nil),         // 26: reparto.link.v1.Lost
-	(*Progress)(nil),     // 27: reparto.link.v1.Progress
-	(*Slots)(nil),        // 28: reparto.link.v1.Slots
-	(*Resume)(nil),       // 29: reparto.link.v1.Resume
-	(*Describe)(nil),     // 30: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 31: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 32: reparto.link.v1.Description
-	nil,                  // 33: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 34: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 35: reparto.link.v1.Result.MetadataEntry
+	(*StepFailure)(nil),  // 24: reparto.link.v1.StepFailure
+	(*Failure)(nil),      // 25: reparto.link.v1.Failure
+	(*Returned)(nil),     // 26: reparto.link.v1.Returned
+	(*Lost)(nil),         // 27: reparto.link.v1.Lost
+	(*Progress)(nil),     // 28: reparto.link.v1.Progress
+	(*Slots)(nil),        // 29: reparto.link.v1.Slots
+	(*Resume)(nil),       // 30: reparto.link.v1.Resume
+	(*Describe)(nil),     // 31: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 32: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 33: reparto.link.v1.Description
+	nil,                  // 34: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 35: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 36: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
@@ -3137,9 +3301,9 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
 	19, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	29, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	30, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	31, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	30, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	31, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	32, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
 	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
@@ -3150,33 +3314,34 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	22, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
 	14, // 16: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
 	9,  // 17: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
-	28, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
-	33, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	29, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	34, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
 	17, // 20: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
 	16, // 21: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
 	12, // 22: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
 	11, // 23: reparto.link.v1.Task.signals:type_name -> reparto.link.v1.Signal
 	17, // 24: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	34, // 25: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	24, // 26: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	35, // 25: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	25, // 26: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
 	23, // 27: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	25, // 28: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	26, // 29: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	27, // 30: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	28, // 31: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	26, // 28: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	27, // 29: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	28, // 30: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	29, // 31: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
 	20, // 32: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
 	13, // 33: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
 	21, // 34: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
-	24, // 35: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	25, // 35: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
 	17, // 36: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
 	15, // 37: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
-	35, // 38: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	32, // 39: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	24, // 38: reparto.link.v1.Result.failed_steps:type_name -> reparto.link.v1.StepFailure
+	36, // 39: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	33, // 40: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -3190,7 +3355,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,8 +7,8 @@ type Notes struct {
 	notes   []task.Note // changed, and not known to be on disk
 	saving  int         // how many of them the last Take returned
 	written uint64      // counts those that were before them
-	// journalBytes is the memory of those notes that belong to the journal. The others are counted with
-	// their saves, but the record of a result has none.
+	// journalBytes is the memory of those notes that belong to the journal or to its failed steps. The others are
+	// counted with their saves, but the record of a result has none.
 	journalBytes int
 }
 
@@ -17,8 +17,17 @@ const queuedNoteBytes = 64
 
 // AddRecord queues the note of a record of the journal. An empty record deletes it.
 func (q *Notes) AddRecord(index int, record []byte) {
-	q.notes = append(q.notes, task.Note{Name: task.JournalNote(index), Body: record})
-	q.journalBytes += queuedNoteBytes + len(record)
+	q.Add(task.Note{Name: task.JournalNote(index), Body: record})
+}
+
+// journalBytes returns what notes add to Notes.journalBytes.
+func journalBytes(notes []task.Note) (bytes int) {
+	for _, n := range notes {
+		if n.InJournal() || n.InFailureLog() {
+			bytes += queuedNoteBytes + len(n.Body)
+		}
+	}
+	return bytes
 }
 
 // Take appends the notes that must be written. It does so again until Saved is called.
@@ -32,19 +41,18 @@ func (q *Notes) Saved() bool {
 	if q.saving == 0 {
 		return false
 	}
-	for _, n := range q.notes[:q.saving] {
-		if n.InJournal() {
-			q.journalBytes -= queuedNoteBytes + len(n.Body)
-		}
-	}
+	q.journalBytes -= journalBytes(q.notes[:q.saving])
 	q.written += uint64(q.saving)
 	q.notes = append([]task.Note(nil), q.notes[q.saving:]...)
 	q.saving = 0
 	return true
 }
 
-// Add queues notes of the ledger.
-func (q *Notes) Add(notes ...task.Note) { q.notes = append(q.notes, notes...) }
+// Add queues notes.
+func (q *Notes) Add(notes ...task.Note) {
+	q.notes = append(q.notes, notes...)
+	q.journalBytes += journalBytes(notes)
+}
 
 // Untaken reports whether notes were added since the last Take.
 func (q *Notes) Untaken() bool { return len(q.notes) > q.saving }

@@ -10,10 +10,10 @@ import "reparto/internal/core/task"
 type Capacity int64
 
 // The other bits are the limit of bytes.
-const noInputs, noSaves, noPages Capacity = 1 << 62, 1 << 61, 1 << 60
+const noInputs, noSaves, noPages, noRepeats Capacity = 1 << 62, 1 << 61, 1 << 60, 1 << 59
 
 // Features are what a session knows; see the methods of Capacity.
-type Features struct{ Inputs, Saves, Pages bool }
+type Features struct{ Inputs, Saves, Pages, Repeats bool }
 
 // NewCapacity returns that of a session with a limit on payloads, which may be 0, and these features.
 func NewCapacity(bytes int, has Features) Capacity {
@@ -27,11 +27,14 @@ func NewCapacity(bytes int, has Features) Capacity {
 	if !has.Pages {
 		c |= noPages
 	}
+	if !has.Repeats {
+		c |= noRepeats
+	}
 	return c
 }
 
 // Bytes returns the limit on payloads; 0: none.
-func (c Capacity) Bytes() int { return int(c &^ noInputs &^ noSaves &^ noPages) }
+func (c Capacity) Bytes() int { return int(c &^ noInputs &^ noSaves &^ noPages &^ noRepeats) }
 
 // Inputs reports whether the session takes the outcomes of dependencies.
 func (c Capacity) Inputs() bool { return c&noInputs == 0 }
@@ -42,9 +45,13 @@ func (c Capacity) Saves() bool { return c&noSaves == 0 }
 // Pages reports whether the session can continue a task that is task.Task.Paged.
 func (c Capacity) Pages() bool { return c&noPages == 0 }
 
+// Repeats reports whether the session can apply a task.Repeat.
+func (c Capacity) Repeats() bool { return c&noRepeats == 0 }
+
 // Knows reports whether the session has the features that a task needs.
 func (c Capacity) Knows(t *task.Task) bool {
-	return (c.Inputs() || !t.NeedsInputs()) && (c.Saves() || !t.HasSaves) && (c.Pages() || !t.Paged)
+	return (c.Inputs() || !t.NeedsInputs()) && (c.Saves() || !t.HasSaves) && (c.Pages() || !t.Paged) &&
+		(c.Repeats() || !t.Repeats())
 }
 
 // Accepts reports whether the session may get a task of this size.

@@ -145,7 +145,7 @@ func (k *Shelf) CancelTask(ctx context.Context, id string) (*task.Record, error)
 }
 
 // RetryTask implements api.Backend.
-func (k *Shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+func (k *Shelf) RetryTask(ctx context.Context, id string, _ dispatch.RetryOptions) (*task.Record, error) {
 	r, _, err := k.get(ctx, id)
 	if err != nil {
 		return nil, err
@@ -157,11 +157,6 @@ func (k *Shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) 
 	c.State = task.Queued
 	k.Put(c)
 	return c, nil
-}
-
-// RetryUnlessOutdated implements api.Backend.
-func (k *Shelf) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
-	return k.RetryTask(ctx, id)
 }
 
 // ListTasks implements api.Backend.

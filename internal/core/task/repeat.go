@@ -1,0 +1,122 @@
+package task
+
+import (
+	"slices"
+	"strings"
+
+	"reparto/gen/reason"
+)
+
+// MaxRepeatSteps limits Repeat.Steps.
+const MaxRepeatSteps = 100
+
+// Repeat selects the failed steps that a retry calls again, although the handler has dealt with their errors.
+type Repeat struct {
+	All   bool
+	Steps []string // valid names
+}
+
+// IsZero reports whether r selects nothing.
+func (r Repeat) IsZero() bool { return !r.All && len(r.Steps) == 0 }
+
+// Bytes returns about what r adds to an assignment.
+func (r Repeat) Bytes() (n int) {
+	const overhead = 16
+	for _, name := range r.Steps {
+		n += overhead + len(name)
+	}
+	return n
+}
+
+// StoredRepeat is a Repeat that a worker has yet to apply to the journal.
+type StoredRepeat struct {
+	// Steps has a name in each line. Empty: all steps.
+	Steps string
+	// Attempt is RunJournal.Attempt at the retry; 0: there is no Repeat. An older balancer keeps these fields while it
+	// runs the task, and the Repeat must not apply to the failures that follow.
+	Attempt int32
+}
+
+func (s *StoredRepeat) appliesTo(j *RunJournal) bool { return s.Attempt != 0 && s.Attempt == j.Attempt }
+
+// PendingRepeat returns what the next worker must apply to the journal.
+func (r Run) PendingRepeat() Repeat {
+	switch {
+	case !r.Repeat.appliesTo(&r.Journal):
+		return Repeat{}
+	case r.Repeat.Steps == "":
+		return Repeat{All: true}
+	}
+	return Repeat{Steps: strings.Split(r.Repeat.Steps, "\n")}
+}
+
+// Repeats reports whether only a worker that can apply a Repeat may get the task.
+func (t *Task) Repeats() bool {
+	if t.Durable == nil || t.Durable.Run == nil {
+		return t.ForeignRepeat
+	}
+	return t.Durable.Run.Repeat.appliesTo(&t.Durable.Run.Journal)
+}
+
+// CheckRepeat returns a *StepError for a name that is known to be of no failed step. saved are the steps that the
+// retry keeps.
+func (r *Record) CheckRepeat(names []string, saved []Step, failed []FailedStep) error {
+	var known []string
+	for i := range failed {
+		known = append(known, failed[i].Name)
+	}
+	if f := r.Outcome.Failure; f != nil && f.Step != "" && !slices.Contains(known, f.Step) {
+		known = append(known, f.Step)
+	}
+	for _, name := range names {
+		switch {
+		case indexOfStep(saved, name) >= 0:
+			return StepErrorf(reason.StepNotFound, "%q is saved, so it is no failed step: to repeat it and all "+
+				`that followed, use "client retry %s --from %s"`, name, r.ID, name)
+		case slices.Contains(known, name) || !r.Run().ListsAllFailures():
+		case len(known) == 0:
+			return StepErrorf(reason.StepNotFound,
+				"the task has no failed step, so it can't repeat %q: retry it without a name", name)
+		default:
+			return StepErrorf(reason.StepNotFound, "the task has no failed step %q: give one of its %d, such as %s",
+				name, len(known), strings.Join(known[max(len(known)-listedNames, 0):], ", "))
+		}
+	}
+	return nil
+}
+
+// AddRepeat makes the retry repeat failed steps, beside those of an earlier retry that no worker has applied yet. It
+// returns a *StepError if these are too many.
+func (w *Rewind) AddRepeat(repeat Repeat) error {
+	if repeat.IsZero() {
+		return nil
+	}
+	stored := StoredRepeat{Attempt: w.Run.Journal.Attempt}
+	if earlier := w.Run.PendingRepeat(); repeat.All || earlier.All {
+		w.Notes = append(w.Notes, w.Run.Failures.addRepeatsAfter(0)...)
+	} else {
+		names := slices.Concat(earlier.Steps, repeat.Steps)
+		slices.Sort(names)
+		names = slices.Compact(names)
+		if len(names) > MaxRepeatSteps {
+			return StepErrorf(reason.TooManySteps, "with those of an earlier retry, %d steps are to be repeated: "+
+				"name at most %d, or repeat all failed steps", len(names), MaxRepeatSteps)
+		}
+		stored.Steps = strings.Join(names, "\n")
+		w.Notes = append(w.Notes, w.Run.Failures.AddRepeats(repeat.Steps)...)
+	}
+	if w.Run.Journal.Records > 0 { // else any worker calls these steps
+		w.Run.Repeat = stored
+	}
+	return nil
+}
+
+// errNotSaved refuses a retry from a failed step, which has no place among the saved names.
+func (r *Record) errNotSaved(f *FailedStep, saved []Step) error {
+	advice := ""
+	if f.Names >= 0 && f.Names < len(saved) {
+		advice = `, and add "--from ` + saved[f.Names].Name + `" to forget what the task has saved since`
+	}
+	return StepErrorf(reason.StepNotFound, "step %q has failed, so nothing is saved under its name: "+
+		`to call it again, use "client retry %s --repeat %s"%s`, f.Name, r.ID, f.Name, advice)
+}

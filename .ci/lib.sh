@@ -20,7 +20,11 @@ export CGO_ENABLED=0
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/reparto-ci
 [ "$(id -u)" != 0 ] || cache=/var/cache/reparto-ci
 cache=${REPARTO_CI_CACHE:-$cache}
-mkdir -p "$cache"
+mkdir -p "$cache/linked"
+
+# The stages share what they link. The cache keeps as many programs as one run of the gate needs.
+[[ $GOFLAGS == *-toolexec* ]] || GOFLAGS+=" '-toolexec=\"$root/.ci/toolexec\" \"$cache/linked\"'"
+(cd "$cache/linked" && ls -t | tail -n +401 | xargs rm -f) 2>/dev/null || true # another stage may do the same
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -43,6 +47,13 @@ locked() (
 
 # modules prints the directories of the Go modules that have packages.
 modules() { git ls-files -- go.mod '*/go.mod' ':!sdk' ':!internal/tools/pinned' | xargs -n1 dirname; }
+
+# begin_with PACKAGE... copies its input, and moves the lines about these packages to the front. Slow packages must
+# begin early, or they run alone at the end.
+begin_with() {
+  awk -v names="$*" 'BEGIN { n = split(names, first) }
+    { for (rank = 1; rank <= n && $1 != "./" first[rank]; rank++); print rank, $0 }' | sort -s -n -k 1,1 | cut -d ' ' -f 2-
+}
 
 # debian PACKAGE... installs the missing ones of these packages. Other systems must have them.
 debian() {

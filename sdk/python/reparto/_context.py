@@ -432,13 +432,13 @@ class Context(_Steps):
         assert self._sink
         await pages.complete(self._assignment, functools.partial(self._sink.save, self))
         if needs_revision(self._assignment):
-            self._durable().course.revise()
+            self._durable().course.ending.revise(self._assignment)
 
     def _running_step(self) -> pb.RunningStep | None:
         return self._run.running_step() if self._run else self._relayed_step
 
     def _failed_step(self, error: BaseException) -> str:
-        return clip(self._run.course.blame(error), 128) if self._run else ""
+        return clip(self._run.course.ending.blame(error), 128) if self._run else ""
 
     def _suspension(self) -> list[pb.Suspend]:
         """Return what the task waits for, if its handler is suspended."""
@@ -447,20 +447,20 @@ class Context(_Steps):
     def _raise_if_unwound(self, error: BaseException | None) -> None:
         """Raise what takes the place of the handler's result or error, such as `Suspended`."""
         if self._run and not self._reason:
-            self._run.course.raise_if_unwound(error)
+            self._run.course.ending.raise_if_unwound(error)
 
     def _settle(self, error: BaseException | None) -> None:
         """Like `_raise_if_unwound`, once that result or error is final."""
         if self._run and not self._reason:
-            self._run.course.settle(error)
+            self._run.course.ending.settle(error)
 
     async def _finish(self, error: BaseException | None) -> None:
         """Like `_settle`, but first wait for the steps that still run."""
         if self._run:
-            await self._run.course.finish(error, lambda: bool(self._reason))
+            await self._run.course.ending.finish(error, lambda: bool(self._reason))
 
     def _last_record(self) -> pb.TaskResult | None:
-        return self._run.course.last_record if self._run else None
+        return self._run.course.ending.last_record if self._run else None
 
     def _tries(self) -> int:
         """Return the number of this attempt, without those that may have ended in a wait."""

@@ -1,13 +1,16 @@
 """The journal's records, its cost, and what happens when they are refused or don't fit the code."""
 
 import asyncio
+import gc
+import sys
+from collections import Counter
 
 import pytest
 from conftest import until
 from oracle.clock import VirtualLoop
 from oracle.world import Down, World
 
-from reparto import Context, Retry, Worker
+from reparto import Context, Retry, Worker, testing
 from reparto._steps import records
 from reparto._steps.contents import digest_of
 from reparto._steps.saves import answered
@@ -101,6 +104,31 @@ def test_sequential_handler_without_failures_sends_no_journal(limited):
     assert len(world.saves) == 3 + 3 + 1 and len(world.results) == 2
     assert not any(each.journal for each in world.saves + world.results)
     assert not any(result.replaces_journal for result in world.results)
+
+
+async def load():
+    return {"id": 1}
+
+
+@pytest.mark.parametrize("function", [int, load])
+def test_plain_step_makes_few_calls_and_takes_two_turns_of_the_loop(function):
+    """Release 0.4.0, which had no journal, made 155 and 163 calls in Python 3.11."""
+    calls = Counter()
+
+    def count(frame, event, _):
+        calls[frame.f_code.co_name] += event == "call"
+
+    async def main(ctx: Context) -> None:
+        gc.collect()
+        sys.setprofile(count)
+        try:
+            for i in range(100):
+                await ctx.step(f"{i}", function)
+        finally:
+            sys.setprofile(None)
+
+    testing.call(main)
+    assert 100 <= calls["_run_once"] <= 2 * 100 and calls.total() <= 190 * 100
 
 
 def test_steps_after_a_gather_need_no_further_records():

@@ -167,6 +167,40 @@ async def test_branch_reaches_its_step_beside_an_approval_or_is_named(app, effec
     assert effects == {"mail": 1, "late": 1}
 
 
+async def test_background_task_reaches_its_step_beside_an_approval(app, effects, monkeypatch):
+    async def main(ctx: Context) -> None:
+        async def mail():
+            await until(lambda: ctx._run.activity._waits)
+            await ctx.step("mail", effects.of("mail"))
+
+        background = asyncio.create_task(mail())
+        await ctx.call("ask", "approve", manual=True)
+        await background
+
+    monkeypatch.setattr("reparto._steps.activity._LINGER_SECONDS", 10_000)
+    await app.start(main)
+    await app.suspended()
+    assert effects == {"mail": 1}
+
+
+@needs_groups
+async def test_error_outside_steps_in_a_group_lets_a_running_step_finish(app):
+    async def main(ctx: Context) -> None:
+        async def charge():
+            began.set()
+            await until(asyncio.current_task().cancelling)
+
+        async def validate():
+            await began.wait()
+            raise ValueError
+
+        began = asyncio.Event()
+        await in_group(ctx.step("charge", charge), validate())
+
+    assert await reason_of(app.run(main)) == "PANIC"
+    assert [step.name for step in (await app.client.get("main", steps=True)).steps] == ["charge"]
+
+
 async def test_sequential_handler_does_not_linger(app, monkeypatch):
     async def main(ctx: Context) -> None:
         await ctx.call("ask", "approve", manual=True)

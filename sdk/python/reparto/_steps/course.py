@@ -6,10 +6,10 @@ import contextvars
 import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, NoReturn, TypeVar
+from typing import Any, TypeVar
 
-from .._errors import Fail, Snooze, Suspended
-from .._raised import attribute, is_a
+from .._errors import Fail, Suspended
+from .._raised import is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
 from . import revision
@@ -17,7 +17,7 @@ from .activity import Activity
 from .blocking import now
 from .call import Call
 from .checkpoints import Checkpoints
-from .ending import AT_ONCE, Ending
+from .ending import Ending
 from .host import Host
 from .journal import Journal
 from .names import Names
@@ -39,20 +39,16 @@ class Course:
         self.activity = Activity(host)
         self.names = Names(task)
         self.journal = Journal(task, host.send if host.knows_journals else None)
-        #: What the attempt's result must store, after `finish`; None for nothing.
-        self.last_record: pb.TaskResult | None = None
-        self._task, self._host, self._values = task, host, values
+        self._host, self._values = host, values
         began = now() - (time.monotonic() - host.began)
         self._pass = Pass(self.journal, self.activity, host, began)
         if task.attempt_remaining_ms and task.journal:
             revision.forget_open_loops(self.journal, values)
         self._top = Scope(self._pass, "", host.main)
         self._inner: dict[Call, Scope] = {}  # of the steps whose functions have made calls
-        self._ending = Ending(self._pass, values)
         replays = self.names.has_calls or any(entry.failed for entry in self._top.order.past)
         self.checkpoints = Checkpoints(self._pass, values, replays)
-        # For each cursor, how many of the handler's failures need no `moved` for it.
-        self._unmoved: dict[str, int] = {}
+        self.ending = Ending(self._pass, self._top, self.checkpoints, values)
         self._newest: dict[str, pb.Step] = {}  # of each checkpoint
 
     def enclosing(self) -> Sequence[Call]:
@@ -124,35 +120,31 @@ class Course:
     def note_handling(self) -> None:
         """Call it where the handler asks for a call, which may then run in another task."""
         if self._pass.copied:
-            self._ending.check_reads(sys.exc_info()[1])
+            self.ending.check_reads(sys.exc_info()[1])
 
     def note_read(self, name: str) -> None:
         self.names.check_read(name)
+        self._top.failures.note_read(name)
         self.checkpoints.note_read(name)
-        self._unmoved.setdefault(name, len(self._top.failures.all))
 
     async def checkpoint(self, name: str, encode: Callable[[], bytes]) -> None:
         call, step = Call(Kind.CHECKPOINT, name, [name]), pb.Step(replace=True)
 
         def prepare() -> None:
             step.name, step.value = name, encode()
-            if name in self._unmoved:
+            if name in self.checkpoints.cursors:
                 call.key = cursor_key(name, step.value)
             if self._host.observer and not call.outer:
                 self._host.observer.called(call.kind, name, step.value)
 
         async def work() -> None:
-            failures = self._top.failures
             with self.journal.lock:
-                doubted = {f for f in failures.unfollowed.values() if f.past and f.past.next_call}
-                if name in self._unmoved and step.value != self._values.get(name):
-                    for failure in failures.all[self._unmoved[name] :]:
-                        if failure.entry and failure.entry.failed and failure not in doubted:
-                            self.journal.update(failure.entry, moved=True)
-                    self._unmoved[name] = len(failures.all)
+                if name in self.checkpoints.cursors and step.value != self._values.get(name):
+                    self._top.failures.note_move(name)
+                in_doubt = bool(self._top.failures.in_doubt())
                 self._newest[name] = step  # a later one may overtake it during the commit
             await self._commit(self.scope_of(call), call)
-            await self.checkpoints.write(self._newest[name], bool(doubted))
+            await self.checkpoints.write(self._newest[name], in_doubt)
 
         await self.make(call, work, lambda: None, prepare)
 
@@ -174,12 +166,12 @@ class Course:
         try:
             value = await function()
         except Exception as error:
-            self._end_function(step, error)
+            self.ending.end_function(step, self._inner.get(step), self.scope_of(step), error)
             raise
         finally:
             with contextlib.suppress(ValueError):  # the garbage collector has closed the call
                 _within.reset(before)
-        self._end_function(step, None)
+        self.ending.end_function(step, self._inner.get(step), self.scope_of(step), None)
         return value
 
     async def before_saving(self, step: Call) -> None:
@@ -202,71 +194,12 @@ class Course:
             self.activity.abort(Fail(message, reason="STEP_OUTCOME_CHANGED"))
             raise Suspended from None
 
-    def blame(self, error: BaseException) -> str:
-        """Return the name of the call whose error has ended the handler; empty if there is none."""
-        if not (call := self._top.failures.behind(error)):
-            return ""
-        if call.kind is Kind.WAIT:
-            return str(attribute(call.error, "name") or call.name)  # one of its children
-        return call.name.removesuffix("/") if call.kind is Kind.START else call.name
-
-    def revise(self) -> NoReturn:
-        """Call it in place of the handler, if a retry changes the journal. It ends the attempt."""
-        revision.revise(self.journal, self._task)
-        self.last_record = self.journal.last_record(self._values, suspended=False)
-        self.last_record.replaces_journal = True
-        raise Snooze(AT_ONCE)
-
-    def end(self) -> None:
-        self.activity.end()
-        self._top.order.relax()
-
-    def raise_if_unwound(self, error: BaseException | None) -> None:
-        """Raise what takes the place of the handler's result or error, if it was unwound."""
-        if self.activity.suspension and self._top.failures.behind(error):  # that came first
-            self.activity.suspension = []
-        if self.activity.verdict:
-            raise self.activity.verdict from None
-        self.activity.raise_if_suspended()
-
-    def settle(self, error: BaseException | None) -> None:
-        """Like `raise_if_unwound`, once the handler's outcome is final. It may be called again."""
-        self.raise_if_unwound(error)
-        if self._top.failures.all:
-            self._ending.check_reads(error)
-            self._ending.check_end(self._top, error, None)
-            self.raise_if_unwound(error)
-
-    async def finish(self, error: BaseException | None, cancelled: Callable[[], bool]) -> None:
-        """Call it after the handler. It waits for running steps, and raises as `settle` does."""
-        self.end()
-        if not cancelled():
-            await self.activity.idle()
-        if cancelled():
-            return self.checkpoints.close()
-        try:
-            self.settle(error)
-            await self.checkpoints.end_replay()
-            self.raise_if_unwound(error)
-            if error is not None:
-                self.journal.drop_unsent()
-                self._top.tidy()
-                self._ending.forget(self._top, error, None)
-        finally:
-            self.checkpoints.close()
-            if suspended := bool(self.activity.suspension):
-                self._top.tidy()
-            if error is not None or suspended or self.activity.verdict:
-                self.last_record = self.journal.last_record(self._values, suspended)
-            else:
-                self.last_record = self.journal.last_reports()
-
     def _follow_failures(self, scope: Scope, call: Call) -> None:
         with self.journal.lock:
             call.failures_before = len(scope.failures.all)
             strayed = scope.failures.note_call(call)
         for failure in strayed:
-            self._ending.check_stray(scope, failure, call)
+            self.ending.check_stray(scope, failure, call)
         self.activity.raise_if_suspended()
 
     async def _commit(self, scope: Scope, call: Call) -> None:
@@ -278,26 +211,3 @@ class Course:
             check_answer(call.name, await self.journal.commit())
         if self._host.observer and not call.outer:
             self._host.observer.begins(call.kind, call.name)
-
-    def _end_function(self, step: Call, error: Exception | None) -> None:
-        self.activity.detach(step)
-        scope = self._inner.get(step)
-        if (
-            error is not None
-            and scope
-            and self.activity.suspension
-            and scope.failures.behind(error)
-        ):
-            with self.journal.lock:  # a failure that escapes prevails over the suspension
-                self.scope_of(step).failures.add(step, error)
-        elif step.unwound:
-            self.activity.raise_if_over()
-        verdict = self.activity.verdict
-        if error is not None:
-            self._ending.check_reads(error)
-        if scope:
-            self._ending.check_end(scope, error, step)
-        if self.activity.verdict is not verdict:
-            raise Suspended from None
-        if scope and error is not None:
-            self._ending.forget(scope, error, step)

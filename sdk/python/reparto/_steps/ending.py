@@ -1,20 +1,23 @@
 """Decides what the end of a handler, or of a step's function, does to the journal."""
 
 import logging
-from collections.abc import Container
+from collections.abc import Callable, Collection
+from typing import NoReturn
 
-from .._errors import Snooze
-from .._raised import chain_of, is_a
+from .._errors import Snooze, Suspended
+from .._raised import attribute, chain_of, is_a
 from .._text import quote
+from ..v1 import worker_pb2 as pb
+from . import revision
 from .call import Call
+from .checkpoints import Checkpoints
 from .forgetting import Ruling
 from .records import Event, Kind
 from .scope import Pass, Scope
 
 log = logging.getLogger("reparto")
 
-#: Seconds until an attempt that does not count is repeated.
-AT_ONCE = 0.001
+_AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
 _MOST_NAMES = 20  # in a warning
 
 
@@ -24,14 +27,103 @@ class Ending:
     A `check` may abort the activity, so that the handler runs again without a failed attempt.
     """
 
-    def __init__(self, shared: Pass, saved: Container[str]) -> None:
+    def __init__(
+        self, shared: Pass, top: Scope, checkpoints: Checkpoints, saved: Collection[str]
+    ) -> None:
         self._pass, self._journal, self._host = shared, shared.journal, shared.host
-        self._saved = saved
+        self._activity, self._top = shared.activity, top
+        self._checkpoints, self._saved = checkpoints, saved
+        #: What the attempt's result must store, after `finish`; None for nothing.
+        self.last_record: pb.TaskResult | None = None
+
+    def blame(self, error: BaseException) -> str:
+        """Return the name of the call whose error has ended the handler; empty if there is none."""
+        if not (call := self._top.failures.source_of(error)):
+            return ""
+        if call.kind is Kind.WAIT:
+            return str(attribute(call.error, "name") or call.name)  # one of its children
+        return call.name.removesuffix("/") if call.kind is Kind.START else call.name
+
+    def revise(self, task: pb.AssignTask) -> NoReturn:
+        """Call it in place of the handler, if a retry changes the journal. It ends the attempt."""
+        revision.revise(self._journal, task)
+        self.last_record = self._journal.last_record(self._saved, suspended=False)
+        self.last_record.replaces_journal = True
+        raise Snooze(_AT_ONCE)
+
+    def stop(self) -> None:
+        self._activity.end()
+        self._top.order.relax()
+
+    def raise_if_unwound(self, error: BaseException | None) -> None:
+        """Raise what takes the place of the handler's result or error, if it was unwound."""
+        if self._activity.suspension and self._top.failures.source_of(error):  # that came first
+            self._activity.suspension = []
+        if self._activity.verdict:
+            raise self._activity.verdict from None
+        self._activity.raise_if_suspended()
+
+    def settle(self, error: BaseException | None) -> None:
+        """Like `raise_if_unwound`, once the handler's outcome is final. It may be called again."""
+        self.raise_if_unwound(error)
+        if self._top.failures.all:
+            self.check_reads(error)
+            self._check_end(self._top, error, None)
+            self.raise_if_unwound(error)
+
+    async def finish(self, error: BaseException | None, cancelled: Callable[[], bool]) -> None:
+        """Call it after the handler. It waits for running steps, and raises as `settle` does."""
+        self.stop()
+        if not cancelled():
+            await self._activity.idle()
+        if cancelled():
+            return self._checkpoints.close()
+        try:
+            self.settle(error)
+            await self._checkpoints.end_replay()
+            self.raise_if_unwound(error)
+            if error is not None:
+                self._journal.drop_unsent()
+                self._top.tidy()
+                self._forget(self._top, error, None)
+        finally:
+            self._checkpoints.close()
+            if suspended := bool(self._activity.suspension):
+                self._top.tidy()
+            if error is not None or suspended or self._activity.verdict:
+                self.last_record = self._journal.last_record(self._saved, suspended)
+            else:
+                self.last_record = self._journal.last_reports()
+
+    def end_function(
+        self, step: Call, scope: Scope | None, outer: Scope, error: Exception | None
+    ) -> None:
+        """Call it after a step's function. `scope` has the calls within that, if it has made any."""
+        self._activity.detach(step)
+        if (
+            error is not None
+            and scope
+            and self._activity.suspension
+            and scope.failures.source_of(error)
+        ):
+            with self._journal.lock:  # a failure that escapes prevails over the suspension
+                outer.failures.add(step, error)
+        elif step.unwound:
+            self._activity.raise_if_over()
+        verdict = self._activity.verdict
+        if error is not None:
+            self.check_reads(error)
+        if scope:
+            self._check_end(scope, error, step)
+        if self._activity.verdict is not verdict:
+            raise Suspended from None
+        if scope and error is not None:
+            self._forget(scope, error, step)
 
     def check_reads(self, error: BaseException | None) -> None:
         """Check whether an error comes from the read of something that a copy lacks."""
         for each in chain_of(error):
-            if is_a(each, AttributeError, KeyError):
+            if is_a(each, AttributeError, KeyError) and not self._top.failures.has_raised(each):
                 for call in list(self._pass.copied):
                     if call.copy and call.copy.explains(each):
                         self._need_original(call)
@@ -55,21 +147,21 @@ class Ending:
         elif failure.copy and failure.copy.class_is_loaded and not failure.copy.has_class:
             self._need_original(failure)
 
-    def check_end(self, scope: Scope, error: BaseException | None, step: Call | None) -> None:
+    def _check_end(self, scope: Scope, error: BaseException | None, step: Call | None) -> None:
         """Check the result or error of the handler, or of the function of `step`."""
         for failure in list(scope.failures.unfollowed.values()):
             if (copy := failure.copy) and not copy.has_class and failure.entry:
-                is_unmatched = copy.class_is_loaded or failure is scope.failures.behind(error)
+                is_unmatched = copy.class_is_loaded or failure is scope.failures.source_of(error)
                 if is_unmatched and failure.entry.next_call:  # the original had matched an `except`
                     self._need_original(failure)
-        if error is None or self._pass.activity.verdict:
+        if error is None or self._activity.verdict:
             return
         if any(call.entry and call.entry.old for call in scope.failures.all):
             if (ruling := self._judge(scope, error, step)).is_stale:
                 self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
                 self._run_again()
 
-    def forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:
+    def _forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:
         """Forget the failures that a retry repeats after this error, and mark those that stay."""
         if not (entries := self._journal.entries(scope.key)):
             return
@@ -119,7 +211,7 @@ class Ending:
         self._run_again()
 
     def _run_again(self) -> None:
-        self._pass.activity.abort(Snooze(AT_ONCE))
+        self._activity.abort(Snooze(_AT_ONCE))
 
     def _warn(self, calls: list[Call], message: str) -> None:
         if names := [quote(call.name) for call in calls if call.kind is Kind.STEP]:

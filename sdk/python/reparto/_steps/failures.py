@@ -30,6 +30,7 @@ class Failures:
         # The entries that still lack `acted` (by key), and `paused`.
         self._unacted: dict[str, list[Entry]] = {}
         self._unpaused: list[Entry] = []
+        self._unmoved: dict[str, int] = {}  # by cursor, the first in `all` that it has to mark
 
     def add(self, call: Call, error: BaseException) -> None:
         call.error = error
@@ -66,10 +67,27 @@ class Failures:
                 self._note_acted(key)
         return strayed
 
+    def in_doubt(self) -> set[Call]:
+        """Return the replayed failures whose next call is still to be compared."""
+        return {call for call in self.unfollowed.values() if call.past and call.past.next_call}
+
+    def note_read(self, cursor: str) -> None:
+        self._unmoved.setdefault(cursor, len(self.all))
+
+    def note_move(self, cursor: str) -> None:
+        """Mark the failures since the read of a checkpoint, which now gets another value."""
+        for call in set(self.all[self._unmoved[cursor] :]) - self.in_doubt():
+            if call.entry and call.entry.failed:
+                self._journal.update(call.entry, moved=True)
+        self._unmoved[cursor] = len(self.all)
+
     def note_success(self, key: str) -> None:
         """Let the earlier failures of a name stay, since its value may depend on them."""
         self._note_acted(key)
         self.settled.update(call.entry for call in self.open.pop(key, ()))
+
+    def has_raised(self, error: BaseException) -> bool:
+        return id(error) in self._by_error
 
     def wrapped_by(
         self, error: BaseException | None, *, implicit: bool = False
@@ -94,7 +112,7 @@ class Failures:
                 if implicit or is_timeout and is_a(context, asyncio.CancelledError):
                     waiting.append((context, links + 1))
 
-    def behind(self, error: BaseException | None) -> Call | None:
+    def source_of(self, error: BaseException | None) -> Call | None:
         """Return a failure that has led to an error, also if that was raised in its `except`."""
         return next((calls[-1] for calls in self.wrapped_by(error, implicit=True)), None)
 

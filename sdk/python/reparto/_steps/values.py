@@ -15,6 +15,7 @@ import contextlib
 import functools
 import inspect
 import json
+import math
 import types
 import typing
 from collections.abc import Callable, Iterator
@@ -30,7 +31,6 @@ from .._text import quote, shorten
 from . import nested, zones
 
 _PLAIN = type(None), bool, int, float, str, list, dict
-_EXACT = type(None), bool, int, str  # JSON keeps every value of these
 _NESTED = "reparto:nested"
 _HINTED = b'{"$class":{'
 
@@ -46,9 +46,9 @@ def kind_of(returns: Any, function: Any = None) -> Any:
     if "return" not in getattr(function, "__annotations__", ()):
         return Any
     with contextlib.suppress(AttributeError, KeyError, NameError, TypeError):
-        holder: Any = types.SimpleNamespace(
-            __annotations__={"value": function.__annotations__["return"]}
-        )
+        if (annotation := function.__annotations__["return"]) in _PLAIN:
+            return annotation
+        holder: Any = types.SimpleNamespace(__annotations__={"value": annotation})
         names = inspect.unwrap(function).__globals__
         return kind_of(typing.get_type_hints(holder, names, include_extras=True)["value"])
     return Any
@@ -62,7 +62,7 @@ def encode(
     `on_change` gets a description of any other difference in what `decode` would return.
     """
     try:
-        if type(value) in _EXACT and (kind is Any or kind is type(value)):
+        if (kind is Any or kind is type(value)) and _is_json(value):
             return _json.encode(value)
         if loads := _own_decoder(kind):
             own = kind.dumps(value) if hasattr(kind, "dumps") else value.SerializeToString()
@@ -88,6 +88,16 @@ def decode(name: str, data: bytes, kind: Any) -> Any:
 
 def invalid(what: str, why: object) -> Fail:
     return Fail(f"{what}: {shorten(str(why))}", reason="STEP_VALUE_INVALID")
+
+
+def _is_json(value: Any) -> bool:
+    """Report whether plain JSON certainly keeps a value, which then needs no trial."""
+    if type(value) is dict:
+        has_names = "$class" not in value and {str}.issuperset(map(type, value))
+        return has_names and all(map(_is_json, value.values()))
+    if type(value) is list:
+        return all(map(_is_json, value))
+    return math.isfinite(value) if type(value) is float else type(value) in _PLAIN
 
 
 def _best_form(value: Any, kind: Any) -> tuple[bytes, str]:

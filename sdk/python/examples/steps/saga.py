@@ -16,7 +16,8 @@ class CardDeclined(Exception):
     pass
 
 
-def charge() -> None:
+def charge(key: str) -> None:
+    """A real one would pass the key to its provider, which then charges once for it."""
     answer = next(answers)
     print("card", answer)
     if answer == "declined":
@@ -34,7 +35,7 @@ def ship() -> None:
 @worker.task("checkout")
 async def checkout(ctx: Context, order: str) -> str:
     try:
-        await ctx.step("charge", charge)
+        await ctx.step("charge", lambda: charge(ctx.step_key()), decision=True)
     except CardDeclined:
         await ctx.step("release", release)
         return await ctx.call("sorry", "apologize", order, returns=str)

@@ -14,8 +14,9 @@ async def mail(user: str, text: str) -> None:
     print(f"to {user}: {text}")
 
 
-async def charge(user: str, plan: str) -> str:
-    return f"{user} has paid for {plan}"  # a real one may raise ConnectionError
+async def charge(user: str, plan: str, key: str) -> str:
+    """A real one would pass the key to its provider, and may raise ConnectionError."""
+    return f"{user} has paid for {plan}"
 
 
 @worker.task("trial")
@@ -31,7 +32,7 @@ async def trial(ctx: Context, user: str) -> str:
             return f"the trial of {user} has ended"
     return await ctx.step(
         "charge",
-        lambda: charge(user, plan),
+        lambda: charge(user, plan, ctx.step_key()),
         attempts=5,
         backoff="2s",
         timeout="30s",

@@ -17,7 +17,7 @@ from agents import Agent, function_tool
 from conftest import SDK
 from runs import error_of, runs_fixture
 
-from reparto import Context, Fail, Worker, testing
+from reparto import Context, Fail, Worker, current_context, testing
 from reparto.openai_agents import child_tool, run_agent
 
 from .scripted_agent import Scripted, call, message
@@ -104,6 +104,32 @@ async def test_model_gets_what_it_would_without_the_adapter(runs, value):
 def status_error(status, code=None):
     response = httpx.Response(status, request=httpx.Request("POST", "http://127.0.0.1/"))
     return openai.APIStatusError("refused", response=response, body={"code": code})
+
+
+async def test_each_call_of_a_tool_has_a_key_of_its_own(runs):
+    @function_tool
+    def pay() -> str:
+        return current_context().step_key()
+
+    agent = Agent("a", model=Scripted([call("pay", "1"), call("pay", "2")]), tools=[pay])
+    assert len(set(re.findall("[0-9a-f]{32}", await answer_of(runs, agent)))) == 2
+
+
+async def test_refused_request_stays_refused_after_a_fallback(runs):
+    class Refusing(Scripted):
+        async def get_response(self, *args, **kwargs):
+            self.requests.append(0)
+            raise status_error(400, "too_long")
+
+    async def main(ctx: Context) -> object:
+        try:
+            await run_agent(ctx, "a", Agent("a", model=model), "hello", stream=False)
+        except openai.APIStatusError as error:
+            await ctx.sleep_durably("replay", "1ms")
+            return [error.response.status_code, error.code]
+
+    model = Refusing()
+    assert await runs.run(main) == [400, "too_long"] and model.requests == [0]
 
 
 def failing_once(error):

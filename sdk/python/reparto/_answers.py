@@ -96,6 +96,9 @@ class Answers:
     def _fit(self, frame: bytes) -> bytes:
         """Replace a result that is too large for this balancer with a failure."""
         answer = pb.WorkRequest.FromString(frame).task_results[0]
+        if len(frame) > self.max_message:  # these are only for people to see
+            del answer.failed_steps[:], answer.repeated_steps[:]
+            frame = pb.WorkRequest(task_results=[answer]).SerializeToString()
         size = len(answer.result)
         most = max(0, min(self.max_result, self.max_message - (len(frame) - size)))
         if size <= most:

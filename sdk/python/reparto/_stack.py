@@ -5,6 +5,7 @@ import re
 import traceback
 from types import TracebackType
 
+from ._raised import attribute
 from ._text import shorten
 
 _MOST = 8192  # bytes
@@ -15,7 +16,7 @@ _CALLERS = re.compile(rf'\n  File "{re.escape(_SDK)}_(handler|executor)\.py".*(\
 
 def user_frames(error: BaseException) -> TracebackType | None:
     """Return a copy of the traceback without the SDK's frames before the user's last one."""
-    entries, entry = [], error.__traceback__
+    entries, entry = [], attribute(error, "__traceback__")
     while entry:
         entries.append(entry)
         entry = entry.tb_next

@@ -96,6 +96,16 @@ class Refused(Exception):
 SENTINEL = Refused(402)
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Card:
+    limit: Decimal
+
+
+def test_object_with_only_plain_fields_is_copied_whole():
+    copied = copy_of(Refused(card := Card(Decimal(5)))).response
+    assert type(copied) is Card and copied == card
+
+
 def test_sentinel_is_itself_unless_its_variable_now_holds_another_error(monkeypatch):
     saved = json.loads(json.dumps(describe(SENTINEL)))
     assert Copy(saved).error is SENTINEL
@@ -117,16 +127,17 @@ def test_secrets_are_not_stored(holder):
     [
         (lambda error: error.headers, True),  # its class has a default
         (lambda error: error.response.raw, True),
-        (lambda error: error.request["body"], True),
+        (lambda error: error.request["body"][0], True),
+        (lambda error: error.args[0].raw, True),
+        (lambda error: len(error.response), True),
         (lambda error: error.typo, False),
         (lambda error: error.response.typo, False),
-        (lambda error: {}["headers"], False),
         (lambda error: object().headers, False),
     ],
 )
 def test_only_the_read_of_what_the_original_had_is_a_proof(read, is_proof):
     copy = Copy(describe(Refused(SimpleNamespace(raw=object()), {"body": "x"}, {"a": "b"})))
-    with pytest.raises((AttributeError, KeyError)) as raised:
+    with pytest.raises(AttributeError) as raised:
         read(copy.error)
     assert copy.explains(raised.value) == is_proof
 

@@ -8,10 +8,10 @@ import types
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from .._raised import attribute, is_a, text_of
+from .._raised import attribute
 from .._text import clip
 from . import nested
-from .descriptions import SAVED, class_name, describe, is_harmless
+from .descriptions import LEFT_OUT, SAVED, class_name, describe, is_harmless
 
 
 class Copy:
@@ -27,12 +27,7 @@ class Copy:
         self.has_class = len(found) == 1 and class_name(type(self.error)) == name
 
     def explains(self, error: BaseException) -> bool:
-        """Report whether an error comes from the read of something that only the original had."""
-        if id(error) in self._gaps:
-            return False
-        if is_a(error, KeyError):
-            lacking = (name for _, lacks in self._gaps.values() for name in lacks or ())
-            return f"[{text_of(error)}]" in lacking
+        """Report whether an AttributeError comes from the read of what only the original had."""
         if not (gap := self._gaps.get(id(attribute(error, "obj")))):
             return False
         (owner, lacks), name = gap, str(attribute(error, "name"))
@@ -82,21 +77,28 @@ class Copy:
         if isinstance(written, list):
             return [self._read(item, owner) for item in written]
         if not isinstance(written, dict):
-            return written
+            return self._part({"class": "", "text": written}) if written == LEFT_OUT else written
         if not nested.names_class(written):
             return {key: self._read(item, owner) for key, item in written.items()}
         kind, saved = written["$class"], written["value"]
         if kind == "part":
-            is_known = (part := _Part(saved)).__class__ is not _Part
-            self._fill(part, saved, saved.get("lacks") if is_known else None)
-            return part
+            return self._part(saved)
         if kind == "error":
             return self._error(saved)
         return owner if kind == "self" else nested.read(written, is_harmless)
 
+    def _part(self, saved: dict[str, Any]) -> object:
+        part: object = _Part(saved)
+        lacks = None if part.__class__ is _Part else saved.get("lacks")
+        if lacks == [] and not hasattr(part.__class__, "__del__"):
+            with contextlib.suppress(TypeError):  # the class of an extension refuses it
+                part = object.__new__(part.__class__)
+        self._fill(part, saved, lacks)
+        return part
+
 
 class _Part:
-    """Stands for an object in a field. The methods of its class work on the fields that it has."""
+    """Stands for an object that lacks fields. The methods of its class work on the others."""
 
     __slots__ = "__saved", "__misses", "__dict__"
 
@@ -125,8 +127,10 @@ class _Part:
         own = getattr(self.__class__, "__bool__", None)  # a failed response of requests is false
         return own in (None, _Part.__bool__) or bool(self.__borrow("__bool__", own))
 
-    def __getitem__(self, key: object) -> NoReturn:
-        self.__miss("__getitem__" if hasattr(self.__class__, "__getitem__") else "__iter__")
+    def __operate(self, *args: object) -> NoReturn:
+        self.__miss("__class__")  # a name that the original had
+
+    __getitem__ = __len__ = __int__ = __float__ = __lt__ = __le__ = __gt__ = __ge__ = __operate
 
     def __repr__(self) -> str:
         return str(self.__saved.get("text", f"<copy of {self.__saved['class']}>"))

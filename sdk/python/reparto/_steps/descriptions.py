@@ -2,8 +2,7 @@
 
 A description has the names of the error's `classes`, the nearest first, and its `text`; where they
 exist, its `args`, its `fields`, its `cause`, a group's `members`, and the `global` variable that
-holds it. If something was left out it is `lossy`, and `lacks` has the names of such fields, and
-the keys of dicts in brackets.
+holds it. If something was left out it is `lossy`, and `lacks` has the names of such fields.
 
 Values are in the format of `nested`, with three more classes: "error" has a description, "self" is
 the error itself, and "part" is another object, with its `class`, `fields` and `lacks`.
@@ -26,6 +25,9 @@ from . import nested
 
 #: The field in which a copy may keep its description.
 SAVED = "_reparto_description"
+
+#: Stands for an argument or an item of a dict that was left out.
+LEFT_OUT = "<not saved>"
 
 _VALUE_BYTES = 1024  # of one plain argument or field
 _TOTAL_BYTES = 3072  # of all these in one error, with its causes and members
@@ -93,44 +95,43 @@ class _Describer:
         with contextlib.suppress(Exception):
             if is_a(value, BaseException):
                 return self._errors_in(value, None)
-            return self._plain(value, [])
+            return self._plain(value)
         self._lossy = True
-        is_shown = is_a(value, str) or not is_a(value, Collection)  # that may hold headers
-        text = clip(text_of(value), 512) if is_shown and self._bytes > 512 else ""
-        self._bytes -= len(text)
-        return text
+        if type(value) is not str or self._bytes < 512:
+            return LEFT_OUT
+        self._bytes -= 512
+        return clip(value, 512)
 
     def _add_fields(self, saved: dict[str, Any], owner: object, role: str) -> None:
         """`role` is the name of the field that holds a part; empty for an error."""
         fields: dict[str, object] = {}
-        lacks: list[str] = []
         found = _fields_of(owner)
         if role == "response" and "_content" in found:  # httpx would take it from the headers
             found["encoding"] = attribute(owner, "encoding")
         allowed = [name for name in found if _may_keep(name, role)][:_MOST_FIELDS]
         for name in allowed:
             with contextlib.suppress(Exception):
-                fields[name] = self._field(name, found[name], owner, role, lacks)
+                fields[name] = self._field(name, found[name], owner, role)
         for name in () if self._brief else allowed:  # plain fields get the room first
             if name not in fields and (not role or name.strip("_") in ("request", "url")):
                 with contextlib.suppress(Exception):
                     fields[name] = self._part(found[name], name.strip("_"))
-        self._lossy |= bool(lacks or len(fields) < len(found))
-        lacks += (name for name in found if name not in fields)
+        lacks = [name for name in found if name not in fields]
+        self._lossy |= bool(lacks)
         if fields:
             saved["fields"] = fields
         if len(lacks) <= _MOST_FIELDS:  # otherwise it may lack any name
             saved["lacks"] = lacks
 
-    def _field(self, name: str, value: Any, owner: object, role: str, lacks: list[str]) -> object:
+    def _field(self, name: str, value: Any, owner: object, role: str) -> object:
         if role and name == "url" and is_a(value, str):
             value = _URL_SECRETS.sub("", value)
         elif name == "_info" and hasattr(value, "error_field"):
             # psycopg reads `diag` from this result of libpq, or from such a dict.
             value = {code: text for code in b"SVCMDHstcdn" if (text := value.error_field(code))}
         with contextlib.suppress(Exception):
-            return self._plain(value, lacks, name)
-        return self._errors_in(value, None if role else owner)
+            return self._errors_in(value, None if role else owner)
+        return self._plain(value, name)
 
     def _errors_in(self, value: Any, error: object) -> object:
         """Write an error, or a short list or dict of errors."""
@@ -140,12 +141,16 @@ class _Describer:
             return {"$class": "error", "value": self.describe(value)}
         if type(value) is list and len(value) <= _MOST_ERRORS:
             return [self._errors_in(item, error) for item in value]
-        if type(value) is dict and all(type(key) is str for key in value):
+        if (
+            type(value) is dict
+            and len(value) <= _MOST_ERRORS
+            and all(type(key) is str for key in value)
+        ):
             return {key: self._errors_in(item, error) for key, item in value.items()}
         raise ValueError("it is no error")
 
-    def _plain(self, value: object, lacks: list[str], name: str = "") -> object:
-        written = nested.write(_without_secrets(value, name, lacks), is_harmless)
+    def _plain(self, value: object, name: str = "") -> object:
+        written = nested.write(_without_secrets(value, name), is_harmless)
         if (size := len(json.dumps(written))) > min(_VALUE_BYTES, self._bytes):
             raise ValueError("it is too large")
         self._bytes -= size + 16  # for its name
@@ -172,18 +177,17 @@ def _may_keep(name: str, role: str) -> bool:
     return not (_SECRET.search(name) or role and (name.startswith("_") or name in _BODIES))
 
 
-def _without_secrets(value: Any, name: str, lacks: list[str]) -> object:
+def _without_secrets(value: Any, name: str) -> object:
     if type(value) in (list, tuple):
-        return type(value)(_without_secrets(item, name, lacks) for item in value)
+        return type(value)(_without_secrets(item, name) for item in value)
     if not is_a(value, dict):
         return value
     kept = value.copy()
     for key, item in value.items():
         if _may_keep(str(key), "request" if name == "request" else ""):
-            kept[key] = _without_secrets(item, str(key), lacks)
+            kept[key] = _without_secrets(item, str(key))
         else:
-            del kept[key]
-            lacks.append(f"[{key!r}]")
+            kept[key] = item and LEFT_OUT
     return kept
 
 
@@ -192,10 +196,12 @@ def _fields_of(owner: Any) -> dict[str, Any]:
     fields = {}
     for kind in type(owner).__mro__:
         for name, slot in vars(kind).items():
-            if isinstance(slot, types.MemberDescriptorType) and not name.startswith("__"):
+            if isinstance(slot, types.MemberDescriptorType) and name not in vars(BaseException):
                 value = attribute(owner, name)
                 if kind.__module__ != "builtins" or value is not None and not members_of(owner):
                     fields[name] = value
+    if is_a(owner, AttributeError):
+        fields.pop("obj", None)  # it may be anything, such as the settings
     return fields | dict(attribute(owner, "__dict__") or {})
 
 

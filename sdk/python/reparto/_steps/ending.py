@@ -98,7 +98,7 @@ class Ending:
     def end_function(
         self, step: Call, scope: Scope | None, outer: Scope, error: Exception | None
     ) -> None:
-        """Call it after a step's function. `scope` has the calls within that, if it has made any."""
+        """Call it after a step's function. `scope` has the calls within that, if any."""
         self._activity.detach(step)
         if (
             error is not None
@@ -123,7 +123,7 @@ class Ending:
     def check_reads(self, error: BaseException | None) -> None:
         """Check whether an error comes from the read of something that a copy lacks."""
         for each in chain_of(error):
-            if is_a(each, AttributeError, KeyError) and not self._top.failures.has_raised(each):
+            if is_a(each, AttributeError):
                 for call in list(self._pass.copied):
                     if call.copy and call.copy.explains(each):
                         self._need_original(call)

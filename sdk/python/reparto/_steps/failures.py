@@ -86,9 +86,6 @@ class Failures:
         self._note_acted(key)
         self.settled.update(call.entry for call in self.open.pop(key, ()))
 
-    def has_raised(self, error: BaseException) -> bool:
-        return id(error) in self._by_error
-
     def wrapped_by(
         self, error: BaseException | None, *, implicit: bool = False
     ) -> Iterator[list[Call]]:

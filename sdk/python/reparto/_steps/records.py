@@ -55,7 +55,7 @@ class Entry:
     event: Event = Event.ENDED
     #: Other branches existed, so the handler may have acted on the order.
     raced: bool = True
-    #: From `descriptions.describe`. None for an error that a replay gets anyway, as that of a child.
+    #: From `descriptions.describe`. None for an error that a replay gets anyway, as a child's.
     error: dict[str, Any] | None = None
     #: Whole seconds that the timer behind a MADE or CANCELLED may have run.
     patience: int = 0

@@ -9,7 +9,7 @@ import inspect
 import json
 import logging
 import uuid
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from datetime import datetime
 from datetime import timezone as zones
 from typing import Any
@@ -29,6 +29,7 @@ from .._failure import cancellation, ends_task, failure_of
 from .._handler import Handler
 from .._hooks import PlainNext
 from .._info import TaskInfo
+from .._raised import is_a
 from .._retry_policy import RetryPolicy
 from .._stack import stack_of
 from .._threads import post
@@ -47,6 +48,24 @@ def is_no_repeat(record: logging.LogRecord) -> bool:
     return not (record.exc_info and getattr(record.exc_info[1], _LOGGED, False))
 
 
+class _Policy(RetryPolicy):
+    """That of the running task. `options` returns that task's."""
+
+    def __init__(self, options: Callable[[], Mapping[str, Any]]) -> None:
+        super().__init__(self._is_transient)
+        self._options = options
+
+    def names(self, error: BaseException) -> bool:
+        """Leave out the default for database errors: an outage must repeat no handled step."""
+        return bool(current.get(None)) and RetryPolicy(self._options()["retry_on"]).names(error)
+
+    def _is_transient(self, error: BaseException) -> bool:
+        options = self._options()
+        if options["retry_database_errors"] and is_a(error, OperationalError, InterfaceError):
+            return True
+        return RetryPolicy(options["retry_on"]).matches(error)
+
+
 class Attempts:
     """Runs the tasks of all functions of one worker. Any number of threads may call it.
 
@@ -60,7 +79,7 @@ class Attempts:
         self._backend, self._worker_id, self._in_threads = backend, worker_id, in_threads
         self._tasks = catalog.former | catalog.current
         self._started: dict[Context, TaskResult] = {}  # from task_started to the end of `finish`
-        self.policy = RetryPolicy(self._retries)
+        self.policy = _Policy(self._options)
         self._handler = Handler(self.run, policy=self.policy)
 
     def run(self, ctx: Context, payload: bytes) -> bytes:
@@ -139,13 +158,8 @@ class Attempts:
         except ImportError as error:  # during a deploy, the next worker may have it
             raise Retry("can't import the task", reason="UNKNOWN_FUNCTION") from error
 
-    def _retries(self, error: BaseException) -> bool:
-        options = self._backend.config.options_of(self._task(current.get()))
-        if options["retry_database_errors"] and isinstance(
-            error, OperationalError | InterfaceError
-        ):
-            return True
-        return RetryPolicy(options["retry_on"]).matches(error)
+    def _options(self) -> Mapping[str, Any]:
+        return self._backend.config.options_of(self._task(current.get()))
 
     def _begin(self, ctx: Context, payload: bytes) -> TaskResult:
         task = self._task(ctx)

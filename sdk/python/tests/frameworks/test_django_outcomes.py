@@ -55,6 +55,18 @@ def deferred():
 def fragile():
     raise OperationalError
 
+@task(retry_on=TimeoutError)
+async def saga(is_named):
+    ctx = current_context()
+    try:
+        await ctx.step("charge", lambda: 1 / (ctx.attempt - 1))
+        return "charged"
+    except ZeroDivisionError:
+        await ctx.step("release", int)
+    if ctx.attempt == 1:
+        raise TimeoutError if is_named else OperationalError
+    return "released"
+
 def configure(worker):
     @worker.middleware
     def commit(ctx, payload, call_next):
@@ -120,6 +132,12 @@ def test_signal_and_log_report_what_happens_after_the_return(shop, sync, enqueue
         assert last_signal(shop, id) == "FAILED"
         assert len(sync.get(id).attempts) == 1
     assert "SUCCESSFUL" not in shop.log()
+
+
+def test_outage_of_the_database_repeats_no_handled_step(shop, sync, enqueue):
+    shop.start(*WORKER)
+    ids = enqueue("saga.enqueue(False)", "saga.enqueue(True)")
+    assert sync.wait_many(ids) == [b'"released"', b'"charged"']
 
 
 def test_large_result_is_uploaded_once(shop, enqueue, tmp_path):

@@ -67,7 +67,7 @@ def insert_twice():
 
 
 def validate():
-    raise ValidationError({"card": ValidationError("%(n)s is short", "short", {"n": 7})})
+    raise ValidationError({"password": ValidationError("%(n)s is short", "short", {"n": 7})})
 
 
 def of_response(error):
@@ -100,7 +100,7 @@ CASES = {
         lambda e: (type(e.__cause__), e.__cause__.diag.constraint_name),
     ),
     "django-missing": (lambda: Order.objects.none().get(), lambda e: e.args),
-    "django-invalid": (validate, lambda e: (e.message_dict, e.error_dict["card"][0].code)),
+    "django-invalid": (validate, lambda e: (e.message_dict, e.error_dict["password"][0].code)),
     # No copy has these.
     "urllib-body": (lambda: urllib.request.urlopen(URL, b"x"), lambda e: e.read()),
     "httpx-headers": (

@@ -46,6 +46,20 @@ def saga(ctx: Context) -> str:
     return "shipped"
 
 
+@worker.task("batch", retry_on=KeyError)
+def batch(ctx: Context) -> str:
+    try:
+        return ctx.step("mail", lambda: 1 / (ctx.attempt - 1) and ctx.step_key())
+    except ZeroDivisionError:
+        ctx.step("log", int)
+    raise Unreadable
+
+
+class Unreadable(KeyError):
+    def __getattribute__(self, name):
+        raise OSError(name)
+
+
 @worker.task("listen")
 def listen(ctx: Context) -> int:
     def reply() -> None:

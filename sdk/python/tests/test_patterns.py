@@ -36,7 +36,7 @@ def patterns(balancer, monkeypatch, effects):
     async def notify(who: str, about: str) -> None:
         effects.append((who, about))
 
-    async def begin_payment(order: str, reference: str) -> None:
+    async def begin_payment(order: str, reference: str, key: str) -> None:
         effects.append(reference)
 
     async def check_feed(cursor: int) -> int:

@@ -405,6 +405,13 @@ async def test_child_gets_signals_and_pages_and_names_its_step(serve, client, tm
     assert [(item.step, item.text) async for item in client.output("a")] == [("reply", "part")]
 
 
+async def test_child_repeats_and_reports_a_failure_after_an_unreadable_error(serve, client):
+    serve("--processes=1")
+    assert len(await client.run("batch", id="a")) == 32
+    [failed] = (await client.get("a", steps=True)).failed_steps
+    assert (failed.name, failed.error_type, failed.kept) == ("mail", "ZeroDivisionError", False)
+
+
 async def test_caught_failure_stays_after_a_wait(serve, client):
     serve("--processes=1")
     assert await client.run("saga", id="a") == b"released, True"

@@ -91,7 +91,6 @@ async def test_old_decline_ends_the_task_once_its_release_has_succeeded(runs, ef
 @pytest.mark.parametrize(
     ("options", "repeated"), [({}, ""), ({"repeat": ["b"]}, "b"), ({"repeat_failed": True}, "ab")]
 )
-@pytest.mark.parametrize("app", ["fake"], indirect=True)
 async def test_operator_sees_and_repeats_caught_failures(app, effects, options, repeated):
     async def main(ctx: Context) -> None:
         for name in "ab":
@@ -103,6 +102,8 @@ async def test_operator_sees_and_repeats_caught_failures(app, effects, options, 
             await ctx.step("last", effects.of("last", 1, KeyError))
 
     await error_of(app.run(main))
+    for names, reason in (["typo"], "STEP_NOT_FOUND"), (list(map(str, range(101))), "INVALID_STEP"):
+        assert (await error_of(app.client.retry("main", repeat=names))).reason == reason
     failed = (await app.client.retry("main", **options)).failed_steps
     shown = [(each.name, each.error_type, each.message, each.tries) for each in failed]
     assert shown == [("a", "OSError", "a is down", 2), ("b", "OSError", "b is down", 2)]
@@ -118,7 +119,6 @@ async def test_invalid_names_to_repeat_are_refused(repeat):
         await testing.FakeClient(Worker()).retry("main", repeat=repeat)
 
 
-@pytest.mark.parametrize("app", ["fake"], indirect=True)
 async def test_operator_keeps_the_key_of_a_step_unless_the_retry_is_from_a_name(app):
     keys = []
 
@@ -179,7 +179,11 @@ async def test_read_of_a_missing_field_is_a_proof_also_if_it_is_caught(app, effe
         except Exception:
             return await ctx.step("give up", int)
 
-    assert (await app.run(main), effects["charge"]) == ((0, 1) if where == "decision" else (402, 2))
+    if where == "decision":
+        assert (await error_of(app.run(main))).reason == "STEP_OUTCOME_CHANGED"
+        assert effects["charge"] == 1
+    else:
+        assert (await app.run(main), effects["charge"]) == (402, 2)
 
 
 def test_poller_that_logs_each_round_gets_past_its_failure(effects, caplog, monkeypatch):
@@ -232,4 +236,5 @@ async def test_attempt_is_answered_whatever_its_error_does(app, effects, kind, h
     app.worker.on_error(lambda ctx, error: str(error))
     error = await error_of(app.run(main))
     assert error.reason == ("OWN" if how == "cause" else "PANIC") and effects["fail"] == 1
-    assert how == "cause" or error.error_type.endswith(kind.__name__)
+    if how != "cause" and kind is not Unreadable:  # contextlib itself may trip over that one
+        assert error.error_type.endswith(kind.__name__)

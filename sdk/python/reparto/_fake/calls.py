@@ -10,7 +10,7 @@ from .._info import State
 from ..v1 import task_pb2 as pb
 from . import signals
 from .new_time import NewTime
-from .rewind import repeat, rewind
+from .rewind import check_repeat, repeat, rewind
 from .tasks import RETRYABLE, Record, Tasks, invalid, refusal
 
 
@@ -64,6 +64,7 @@ class TaskService:
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
         if _is_retryable(record):
+            check_repeat(record, request.repeat_steps, request.from_name)
             rewind(record, request.from_name)
             repeat(record, request.repeat_failed, request.repeat_steps)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]

@@ -1,13 +1,15 @@
 """What a retry does to the saves of a fake's task. Callers hold `Tasks.lock`."""
 
+import itertools
 import os
 import re
 from collections.abc import Collection, Iterable
 
 from .._steps.names import derived
 from .._text import quote
-from .tasks import Record, refusal
+from .tasks import Record, invalid, refusal
 
+_MOST_REPEATS = 100
 _TIMEOUT = re.compile(r"~timeout(/[0-9]+)?$")
 
 
@@ -35,6 +37,17 @@ def rewind(record: Record, from_name: str) -> None:
     record.revision.journal_outdated = bool(record.journal)
     record.key_seed = os.urandom(16)
     record.begun = []
+
+
+def check_repeat(record: Record, names: Collection[str], from_name: str) -> None:
+    if len(names) > _MOST_REPEATS:
+        raise invalid(
+            "INVALID_STEP", f"repeat has {len(names)} names: give at most {_MOST_REPEATS}"
+        )
+    kept = set(itertools.takewhile(lambda name: name != from_name, record.sizes))
+    for name in names:
+        if name in kept or name not in (record.task.failure.step, *record.failed_steps):
+            raise refusal(record, "STEP_NOT_FOUND", f"has no failed step {quote(name)}")
 
 
 def repeat(record: Record, everything: bool, names: Collection[str]) -> None:

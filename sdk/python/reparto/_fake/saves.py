@@ -34,6 +34,8 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
         entry = _add_step(record, step.name, kind, began=-step.duration_ms)
         entry.value, entry.value_bytes = step.value, len(step.value)
         record.saved_seq = len(tasks.changes) + 1
+        if failed := record.failed_steps.get(step.name):
+            failed.kept = False
     if save.HasField("receive"):
         _receive(record, save.receive, saved)
     for child in save.children:
@@ -88,7 +90,8 @@ def end_journal(record: Record, last: worker_pb2.TaskResult) -> None:
 def _note_failures(record: Record, reports: Iterable[worker_pb2.StepFailure]) -> None:
     for report in reports:
         fields = {field.name: value for field, value in report.ListFields()}
-        failed = pb.FailedStep(**fields, attempt=record.task.attempt, kept=True)
+        failed = pb.FailedStep(**fields, attempt=record.task.attempt)
+        failed.kept = report.name not in record.steps
         failed.fail_time.GetCurrentTime()
         record.failed_steps.pop(report.name, None)
         record.failed_steps[report.name] = failed

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Collection
 from typing import NoReturn
 
-from .._errors import Snooze, Suspended
+from .._errors import Fail, Snooze, Suspended
 from .._raised import attribute, chain_of, is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
@@ -196,14 +196,14 @@ class Ending:
         assert call.entry and call.entry.error
         kind = call.entry.error.get("classes", [""])[0]
         outlook = "is a decision and can't run again, but" if call.decision else "runs again, since"
-        self._host.note_flaw(
-            f"copy of {kind}",
+        message = (
             f"the step {quote(call.name)} {outlook} the handler needs a part of its {kind} that "
             "can't be saved: catch that inside the step, and return a value or raise a class with "
-            "plain fields",
+            "plain fields"
         )
+        self._host.note_flaw(f"copy of {kind}", message)
         if call.decision:
-            return
+            return self._activity.abort(Fail(message, reason="STEP_OUTCOME_CHANGED"))
         if call.kind is Kind.STEP and call.name not in self._saved:
             self._journal.update(call.entry, rerun=True)
         else:

@@ -194,6 +194,8 @@ def _written(entry: Entry | None) -> object:
         for letter, name in _LETTERS.items()
         if (value := getattr(entry, name)) != getattr(_DEFAULTS, name)
     }
+    if entry.next_call == entry.then:
+        fields.pop("j", None)
     return [entry.key, fields] if fields else entry.key
 
 
@@ -209,5 +211,5 @@ def _read(written: Any) -> Entry | None:
         kind: Any = dict if name == "error" else type(getattr(_DEFAULTS, name))
         setattr(entry, name, kind(fields[letter]))
     if not entry.next_call and not entry.then.startswith((Kind.CHECKPOINT, Kind.CURSOR)):
-        entry.next_call = entry.then  # release 0.5.0 has only the latter
+        entry.next_call = entry.then
     return entry

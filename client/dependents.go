@@ -15,6 +15,9 @@ type RetryOptions struct {
 	// saved after it, so its handler repeats these. An unknown name gets STEP_NOT_FOUND. A task with clean-ups
 	// can only be retried in this way, once they have ended; otherwise it gets CLEAN_UP_BEGUN.
 	From string
+	// Repeat selects failed steps that the handler calls again, although it has dealt with their errors. With nil,
+	// those that are FailedStep.Kept give it the same errors again.
+	Repeat *Repeat
 }
 
 // Dependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of retried ones.
@@ -31,6 +34,9 @@ type Dependents struct {
 // RetryTaskWith is RetryTask with options. It also counts the task's dependents; nil if none was cancelled.
 func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (TaskInfo, *Dependents, error) {
 	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents, FromName: o.From}
+	if o.Repeat != nil {
+		req.RepeatFailed, req.RepeatSteps = o.Repeat.All, o.Repeat.Steps
+	}
 	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, req)
 	return infoOf(resp.GetTask()), addDependents(nil, resp.GetDependents()), err
 }

@@ -261,6 +261,12 @@ var harmless = map[protoreflect.FullName]string{
 
 	"reparto.v1.Step.received":  "only the balancer sends it",
 	"reparto.v1.Register.pages": ability, "reparto.v1.Save.page": "it follows a next_page",
+
+	"reparto.v1.Register.repeats":          ability,
+	"reparto.v1.Save.failed_steps":         "it is only shown to people",
+	"reparto.v1.TaskResult.failed_steps":   "it is only shown to people",
+	"reparto.v1.TaskResult.repeated_steps": "it is only shown to people",
+
 	"reparto.v1.Save.receive": acknowledged, "reparto.v1.Suspend.signal": acknowledged,
 	"reparto.v1.Child.on_abort": acknowledged, "reparto.v1.Child.omit_result": acknowledged,
 	"reparto.v1.Save.traceparent":          "the run then has several traces",

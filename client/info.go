@@ -63,6 +63,9 @@ type TaskInfo struct {
 	HasSaves bool         `json:"has_saves,omitempty"`
 	Children []StateCount `json:"children,omitempty"`
 	Steps    []Step       `json:"steps,omitempty"`
+	// FailedSteps are those whose errors the handler has caught, oldest first. Only Get with WithSteps and a retry
+	// return them.
+	FailedSteps []FailedStep `json:"failed_steps,omitempty"`
 	// RunningStep is the step that the handler is in, if that takes some time. Only Get returns it.
 	RunningStep StepTry `json:"running_step,omitzero"`
 	// Signals are those that were sent to the task, oldest first; only Get with WithSteps returns them.
@@ -256,6 +259,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
 		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),
+		FailedSteps: failedStepsOf(t.GetFailedSteps()),
 	}
 	for _, a := range t.GetAttempts() {
 		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), AnsweredBy: a.GetAnsweredBy(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}

@@ -8,8 +8,8 @@ import (
 	"reparto/internal/wire/convert"
 )
 
-// WithSteps makes Get return what the task's handler has saved, and its signals. The values come only
-// together with WithPayload.
+// WithSteps makes Get return what the task's handler has saved, its failed steps and its signals. The values
+// come only together with WithPayload.
 func WithSteps() GetOption {
 	return func(o *getOptions) { o.steps = true }
 }

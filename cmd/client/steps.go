@@ -89,17 +89,24 @@ func (c *caller) savedValue(value []byte, size int64) string {
 	return c.data(value, nil, false)
 }
 
+// beginSteps prints what precedes a table of so many steps, and returns how many of the first it must leave out.
+func (c *caller) beginSteps(steps int) (earlier int) {
+	c.printf("\n")
+	if steps <= maxShownSteps || c.wide {
+		return 0
+	}
+	earlier = steps - maxShownSteps
+	c.printf("%s left out; --wide shows all\n", count(earlier, "earlier step is", "earlier steps are"))
+	return earlier
+}
+
 // printSteps prints the latest steps of a task.
 func (c *caller) printSteps(t *client.TaskInfo) error {
 	steps := t.Steps
 	if len(steps) == 0 {
 		return nil
 	}
-	c.printf("\n")
-	if earlier := len(steps) - maxShownSteps; earlier > 0 && !c.wide {
-		c.printf("%s left out; --wide shows all\n", count(earlier, "earlier step is", "earlier steps are"))
-		steps = steps[earlier:]
-	}
+	steps = steps[c.beginSteps(len(steps)):]
 	var rows [][]string
 	taken := map[string][]string{}
 	for _, s := range t.Signals {

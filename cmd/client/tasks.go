@@ -67,12 +67,15 @@ func newRetry() *cobra.Command {
 	cmd = aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
 		defer c.noteDependents(cmd.Flags(), dependents, false)
+		defer c.noteKeptFailures(id, t.FailedSteps)
+		t.FailedSteps = nil // like the saved steps, they are only in the JSON of get
 		if err == nil && o.From == "" {
 			defer c.noteKeptSteps(ctx, &t)
 		}
 		return c.printState(t, err)
 	})
-	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n  client retry --all --reason WORKER_LOST"
+	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n" +
+		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
 	withoutVariables(cmd.Flags(), "from")
@@ -87,6 +90,7 @@ func newRetry() *cobra.Command {
 	}
 	withAll(cmd, c, "queued again", retryAll, states...)
 	cmd.Args = cobra.MatchAll(checkFrom, cmd.Args)
+	o.Repeat = addRepeatFlags(cmd)
 	return cmd
 }
 
@@ -177,6 +181,9 @@ func (c *caller) show(t client.TaskInfo) error {
 	}
 	c.fields(all)
 	if err := c.printSteps(&t); err != nil {
+		return err
+	}
+	if err := c.printFailedSteps(t.FailedSteps); err != nil {
 		return err
 	}
 	if err := c.printSignals(t.Signals); err != nil {

@@ -21,7 +21,7 @@ func newTree() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "tree [flags] ID", Short: "Show the run of a task, with its children, steps and dependencies", Args: cobra.ExactArgs(1), DisableFlagsInUseLine: true,
 		Long: "Show the run of a task: all tasks that parents, children and dependencies\nconnect it to, with their steps.\n\n" +
-			"In the timeline, █ is work, x a failed attempt and · a wait. A large run is\nfolded by function, except in JSON.",
+			"In the timeline, █ is work, x a failure and · a wait. A large run is\nfolded by function, except in JSON.",
 		Example: "  client tree order-7\n  client tree --watch order-7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.withView(cmd, func(ctx context.Context) error { return c.tree(ctx, args[0], all || c.asJSON()) })
@@ -132,6 +132,8 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		name, details = string(r.Kind)+" "+r.Name, tryText(int(r.Try.GetTryNumber()), r.Try.GetLastError())
 	case runs.ReceiveRow, runs.CloseInboxRow:
 		name, details = string(r.Kind)+" "+r.Name, takenText(r.Signals)
+	case runs.FailedStepRow:
+		name = "step " + r.Name
 	case runs.SignalRow:
 		name = "signal " + r.Name
 	case runs.SignalsRow:
@@ -147,7 +149,11 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		}
 		details = inStep(f.GetStep()) + details
 	}
-	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, took, t.bars(r.Spans), t.short(details, 100)})
+	details = t.short(details, 100)
+	if r.Caught != nil {
+		took, details = "", t.failedStep(r.Caught)
+	}
+	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, took, t.bars(r.Spans), details})
 	for i, below := range r.Rows {
 		if i < len(r.Rows)-1 {
 			t.add(below, indent+"├─ ", indent+"│  ")

@@ -28,6 +28,9 @@ type rowObject struct {
 	CleanUp bool     `json:"clean_up,omitempty"`
 	Signals []string `json:"signals,omitempty"`
 	Try     int32    `json:"try_number,omitempty"`
+	// Tries and Kept are those of a failed step.
+	Tries int32 `json:"tries,omitempty"`
+	Kept  bool  `json:"kept,omitempty"`
 	runs.Period
 	Spans []runs.Span `json:"spans"`
 	Rows  []rowObject `json:"rows"`
@@ -42,6 +45,7 @@ func rowObjects(rows []*runs.Row) (all []rowObject) {
 			o.CleanUp = n.CleanUp
 		}
 		o.Signals, o.Try = r.Signals, r.Try.GetTryNumber()
+		o.Tries, o.Kept = r.Caught.GetTries(), r.Caught.GetKept()
 		if f := r.Failure; f != nil {
 			o.Failure = &failureObject{Reason: f.GetReason(), Message: f.GetMessage(), ErrorType: f.GetErrorType(), Step: f.GetStep()}
 		}

@@ -10,8 +10,23 @@ import (
 // A retry in the console includes the dependents. While the store has no index of them, that is refused
 // before anything has changed, and the console retries the tasks alone.
 
-func (p *page) retryTask(id, from string) error {
-	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: p.hasCancelledDependents(id), FromName: from}
+// retryByForm retries a task with the options of the posted form.
+func (p *page) retryByForm(id string) error {
+	req := &pb.RetryTaskRequest{TaskId: id, FromName: p.r.PostFormValue("from_name")}
+	switch p.r.PostFormValue("repeat") {
+	case "all":
+		req.RepeatFailed = true
+	case "selected":
+		req.RepeatSteps = p.r.PostForm["repeat_steps"]
+		if len(req.GetRepeatSteps()) == 0 {
+			return status.Error(codes.InvalidArgument, p.T["NoStepSelected"])
+		}
+	}
+	return p.retryTask(req)
+}
+
+func (p *page) retryTask(req *pb.RetryTaskRequest) error {
+	req.IncludeDependents = p.hasCancelledDependents(req.GetTaskId())
 	_, err := p.tasks.RetryTask(p.r.Context(), req)
 	return err
 }

@@ -146,7 +146,7 @@ func (p *page) mayRetryInBulk(t *pb.Task) bool {
 // retryRuns retries tasks, and skips those that have changed meanwhile.
 func (p *page) retryRuns(roots []*pb.Task) (retried int64, _ error) {
 	for _, t := range roots {
-		err := p.retryTask(t.GetTaskId(), "")
+		err := p.retryTask(&pb.RetryTaskRequest{TaskId: t.GetTaskId()})
 		if code := status.Code(err); err == nil {
 			retried++
 		} else if code != codes.FailedPrecondition && code != codes.NotFound {

@@ -30,6 +30,7 @@ type taskData struct {
 	Signal                 *signalForm
 	Cause                  *causeData
 	Run                    *runData
+	FailedSteps            *failedStepsData
 	// Version changes with the state, when an attempt ends, at the first step, and with the unread signals.
 	Version  string
 	NoRetry  string
@@ -107,6 +108,7 @@ func (p *page) task() (any, error) {
 	notNeeded := t.Failure.GetReason() == string(reason.ParentSucceeded)
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
 	d.RunNow, d.Signal = waitsOnlyForTime(x), p.signalForm(t)
+	d.FailedSteps = p.failedSteps(t, d.offersPlainRetry())
 	d.Harmless = d.Run.Handled || notNeeded
 	if d.Run.Handled {
 		d.State = p.handledState(runs.StateOf(t, p.now()))
@@ -131,7 +133,8 @@ func (p *page) task() (any, error) {
 
 // hasHistory reports whether a timeline of the task would show more than its first attempt.
 func hasHistory(t *pb.Task) bool {
-	return t.HasSaves || t.RunningStep != nil || t.UnreadSignals > 0 || t.FailedAttempts+t.LostAttempts > 0
+	return t.HasSaves || t.RunningStep != nil || t.UnreadSignals > 0 || t.FailedAttempts+t.LostAttempts > 0 ||
+		len(t.FailedSteps) > 0
 }
 
 // waitWords has the key of the words for each name in ExplainTaskResponse.waits_for.

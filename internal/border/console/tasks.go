@@ -153,7 +153,7 @@ func (p *page) changeSelected() (next string, err error) {
 func (p *page) changeOne(id, do string) (err error) {
 	switch do {
 	case "retry":
-		err = p.retryTask(id, p.r.PostFormValue("from_name"))
+		err = p.retryByForm(id)
 	case "cancel":
 		_, err = p.tasks.CancelTask(p.r.Context(), &pb.CancelTaskRequest{TaskId: id})
 	default:

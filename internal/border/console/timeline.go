@@ -70,7 +70,7 @@ func (p *page) timeline(o *runs.Outline, focus *runs.Node) *timelineData {
 		for _, r := range rows {
 			row := p.timelineRow(r, focus)
 			row.Indent, row.Bars = make([]struct{}, depth), p.bars(r, a, o.Start)
-			if own := stretchOf(r.Period, o.Start, p.now()); len(r.Spans) > 0 && !r.Start.IsZero() {
+			if own := stretchOf(r.Period, o.Start, p.now()); len(r.Spans) > 0 && row.Took != "" {
 				row.Zoom = p.zoomPath(stretch{own.from - own.length()/20, own.to + own.length()/20}, whole)
 			}
 			d.Rows = append(d.Rows, row)
@@ -91,6 +91,9 @@ func (p *page) bars(r *runs.Row, a *axis, start time.Time) []barData {
 			continue
 		}
 		x, title := a.x(own.from), p.T[phaseWords[s.Phase]]+": "+p.duration(own.length())
+		if r.Caught != nil {
+			title = p.T["FailedAt"] + ": " + r.Start.UTC().Format(timeFormat)
+		}
 		if width := a.x(own.to) - x; s.Phase.Waits() {
 			waits = append(waits, barData{"wait " + string(s.Phase), percent(x), percent(width), title})
 		} else {
@@ -157,6 +160,13 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		row.Name, row.Path = fmt.Sprintf(p.T["EarlierSteps"], p.number(int64(r.Number))), p.unfoldPath(r.Fold)
 	case runs.AttemptRow:
 		row.Name = fmt.Sprint(p.T["Attempt"], " ", r.Number)
+	case runs.FailedStepRow:
+		row.Class, row.Name, row.Took = string(runs.StepRow), clean(r.Name), ""
+		row.Sub = p.T["StepRow"] + " · " + p.counted(int64(r.Caught.GetTries()), "OneTry", "SoManyTries")
+		row.Reason = short(r.Caught.GetErrorType(), 128)
+		if r.Name != n.Failure.GetStep() {
+			row.States[0] = p.handledState(r.State)
+		}
 	case runs.SignalsRow:
 		row.Name = fmt.Sprintf(p.T["FurtherSignals"], p.number(int64(r.Number)))
 	case runs.StepRow, runs.CheckpointRow, runs.SleepRow, runs.ReceiveRow, runs.CloseInboxRow, runs.SignalRow:

@@ -56,6 +56,26 @@ var runWords = map[string]text{
 		"Sus limpiezas pueden haber deshecho algunos pasos, así que un reintento necesita el primer paso que se repite.",
 	},
 
+	// Failed steps.
+	"FailedSteps":    {"Failed steps", "Pasos fallidos"},
+	"FailedStep":     {"Step", "Paso"},
+	"FailedAt":       {"Failed at", "Momento del fallo"},
+	"StepError":      {"Error", "Error"},
+	"Tries":          {"Tries", "Intentos"},
+	"OneTry":         {"1 try", "1 intento"},
+	"SoManyTries":    {"%s tries", "%s intentos"},
+	"FailureKept":    {"kept", "se conserva"},
+	"FailureNotKept": {"not kept", "no se conserva"},
+	"RepeatSelected": {"Retry, and repeat the selected", "Reintentar y repetir los elegidos"},
+	"RepeatFailed":   {"Retry, and repeat all", "Reintentar y repetir todos"},
+	"NoStepSelected": {
+		"No step is selected: go back and select one.", "No hay ningún paso elegido: vuelve atrás y elige uno.",
+	},
+	"RetryKeepsFailures": {
+		"A plain retry keeps these failures: %s. Repeat a step only if the task has not done its work in another way.",
+		"Un reintento normal conserva estos fallos: %s. Repite un paso solo si la tarea no lo ha suplido de otro modo.",
+	},
+
 	// The timeline.
 	"Zoom":           {"Zoom", "Zoom"},
 	"ZoomIn":         {"Zoom in", "Acercar"},

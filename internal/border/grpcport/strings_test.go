@@ -403,8 +403,8 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 18 {
-		t.Errorf("%d strings, want 18: look whether the new one is cut", seen)
+	if seen != 22 {
+		t.Errorf("%d strings, want 22: look whether the new one is cut", seen)
 	}
 }
 
@@ -450,7 +450,8 @@ func TestStrings_OverlongInASave_AreRefused(t *testing.T) {
 		} else {
 			save.Receive = nil
 		}
-		if !refused(save) && f.path != "traceparent" { // that is ignored unless it is valid
+		// A traceparent is ignored unless it is valid, and failed steps are cut.
+		if !refused(save) && f.path != "traceparent" && !strings.HasPrefix(f.path, "failed_steps.") {
 			t.Errorf("%s was not refused in a few words", f.path)
 		}
 	}

@@ -91,7 +91,7 @@ paths:
       summary: Get a durable task.
       parameters:
         - {$ref: "#/components/parameters/Wait"}
-        - {name: steps, in: query, schema: {type: boolean}, description: "Include what its handler has saved."}
+        - {name: steps, in: query, schema: {type: boolean}, description: "Include what its handler has saved, and its failed steps."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
@@ -185,6 +185,8 @@ paths:
       parameters:
         - {name: include_dependents, in: query, schema: {type: boolean}, description: "Also retry the tasks that are cancelled because of this one."}
         - {name: from_name, in: query, schema: {type: string}, description: "The task forgets this step, sleep, receive or child, and all that it has saved after it."}
+        - {name: repeat_failed, in: query, schema: {type: boolean}, description: "Call all failed steps again, also those whose errors the handler has caught."}
+        - {name: repeat_steps, in: query, schema: {type: array, maxItems: 100, items: {type: string}}, description: "Like repeat_failed, for one step. May be repeated."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
@@ -295,6 +297,19 @@ components:
               end_time: {type: string, format: date-time}
               value: {type: string, contentEncoding: base64, description: Needs the right payloads.}
               value_bytes: {type: string, format: int64}
+        failed_steps:
+          type: array
+          description: The steps whose errors its handler has caught, oldest first.
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              error_type: {type: string}
+              message: {type: string}
+              tries: {type: integer}
+              fail_time: {type: string, format: date-time}
+              attempt: {type: integer}
+              kept: {type: boolean, description: "Later attempts get the same error, and don't call the step."}
         no_retry:
           type: string
           description: Why no attempt followed the last one, if the task has failed or expired.

@@ -33,6 +33,12 @@ func TestSignalsAndRetry_EachRequest_GetsItsAnswer(t *testing.T) {
 		{"POST c/retry?from_name=charge", "", "", 400, "STEP_NOT_FOUND"},
 		{"POST c/retry?from_name=", "", "", 400, "give the name"},
 		{"POST c/retry?from=charge", "", "", 400, "from_name"},
+		{"POST c/retry?repeat_steps=charge", "", "", 400, "STEP_NOT_FOUND"},
+		{"POST c/retry?repeat_steps=charge&repeat_steps=", "", "", 400, "give the name"},
+		{"POST c/retry?repeat_steps=%ff", "", "", 400, "UTF-8"},
+		{"POST c/retry?repeat=charge", "", "", 400, "repeat_steps"},
+		{"POST c/retry?repeat_failed=maybe", "", "", 400, "repeat_failed"},
+		{"POST c/retry?repeat_failed=true", "", "", 200, "QUEUED"},
 	} {
 		method, path, _ := strings.Cut(c.request, " ")
 		got := p.do(method, "/v1/tasks/"+path, c.body, "Idempotency-Key: "+c.key)

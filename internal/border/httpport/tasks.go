@@ -172,13 +172,14 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 			t = whole
 		}
 	}
-	if steps && (t.GetHasSaves() || t.GetUnreadSignals() > 0) {
+	if steps && (t.GetHasSaves() || t.GetUnreadSignals() > 0 || len(t.GetAttempts()) > 0) {
 		req := &pb.GetTaskRequest{TaskId: t.GetTaskId(), View: pb.TaskView_TASK_VIEW_FULL, Blobs: true, Steps: true}
 		resp, err := do[*pb.GetTaskResponse](r.Context(), b, r, pb.TaskService_GetTask_FullMethodName, req)
 		if err != nil {
 			return err
 		}
 		t.Steps, t.Signals = resp.GetTask().GetSteps(), resp.GetTask().GetSignals()
+		t.FailedSteps = resp.GetTask().GetFailedSteps()
 	}
 	return writeTask(w, http.StatusOK, t)
 }
@@ -204,8 +205,29 @@ var dependentsParameter = option[pb.RetryTaskRequest]{"include_dependents", func
 	return err
 }}
 
+var repeatFailedParameter = option[bool]{"repeat_failed", func(to *bool, v string) (err error) {
+	*to, err = parse.Bool(v)
+	return err
+}}
+
+// readRepeat reads which failed steps a retry repeats. A name may have commas, so each has its own parameter.
+func readRepeat(req *pb.RetryTaskRequest, r *http.Request) error {
+	query := r.URL.Query()
+	if _, err := repeatFailedParameter.apply(&req.RepeatFailed, query[repeatFailedParameter.name]); err != nil {
+		return badParameter(repeatFailedParameter.name, err.Error())
+	}
+	for _, name := range query["repeat_steps"] {
+		if !utf8.ValidString(name) {
+			return badParameter("repeat_steps", "give the name of a failed step in UTF-8")
+		}
+		req.RepeatSteps = append(req.RepeatSteps, name)
+	}
+	return nil
+}
+
 var retryNames = names{
-	query: []string{dependentsParameter.name, "from_name"}, misplaced: []string{"from", "from_step"},
+	query:     []string{dependentsParameter.name, "from_name", "repeat_steps", repeatFailedParameter.name},
+	misplaced: []string{"from", "from_step", "repeat", "repeat_step"},
 }
 
 func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
@@ -218,6 +240,9 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 			return badParameter("from_name", "give the name of one step, sleep, receive or child, or leave the parameter out")
 		}
 		req.FromName = from[0]
+	}
+	if err := readRepeat(req, r); err != nil {
+		return err
 	}
 	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, req)
 	if err != nil {

@@ -31,6 +31,7 @@ const (
 	TasksRow      Kind = "tasks" // of one function, started together; the most notable of them are below it
 	AttemptRow    Kind = "attempt"
 	StepRow       Kind = "step"
+	FailedStepRow Kind = "failed-step" // one whose error the handler has caught
 	CheckpointRow Kind = "checkpoint"
 	SleepRow      Kind = "sleep"
 	ReceiveRow    Kind = "receive"
@@ -61,6 +62,8 @@ type Row struct {
 	Signals []string
 	// Try is set for a StepRow that is Running.
 	Try *pb.StepTry
+	// Caught is set for a FailedStepRow.
+	Caught *pb.FailedStep
 	Period
 	Spans []Span
 	Rows  []*Row
@@ -160,7 +163,7 @@ func (o *outliner) task(ctx context.Context, n *Node) *Row {
 	attempts := attemptsOf(n, t)
 	n.lastSave = lastSave(n, t)
 	row := &Row{Kind: TaskRow, Node: n, State: n.State, Failure: n.Failure, Period: Period{n.Enqueued, n.Finished}, Spans: taskSpans(n, attempts)}
-	row.Rows = append(attemptRows(attempts), o.steps(n, t)...)
+	row.Rows = slices.Concat(attemptRows(attempts), o.failedSteps(n, t), o.steps(n, t))
 	row.Rows = append(row.Rows, o.unreadSignals(n, t)...)
 	o.rows += 1 + len(row.Rows)
 	row.Rows = append(row.Rows, o.siblings(ctx, byStart(n.Children))...)
@@ -169,12 +172,13 @@ func (o *outliner) task(ctx context.Context, n *Node) *Row {
 	return row
 }
 
-// details returns a task with its attempts and steps; nil if its node tells all, or it can't be read.
+// details returns a task with its attempts and steps; nil if it can't be read. No listing shows whether a task has
+// failed steps.
 func (o *outliner) details(ctx context.Context, n *Node) *pb.Task {
 	if n == o.run.Nodes[0] {
 		return o.run.focus
 	}
-	if n.attempt == 1 && !n.saves && (n.State == Running || n.State == Succeeded) || n.Function == "" || o.err != nil {
+	if n.Function == "" || o.err != nil {
 		return nil
 	}
 	t, err := Get(ctx, o.from, n.ID, pb.TaskView_TASK_VIEW_BASIC)
@@ -196,14 +200,40 @@ var stepKinds = map[pb.StepKind]Kind{
 	pb.StepKind_STEP_KIND_RECEIVE: ReceiveRow, pb.StepKind_STEP_KIND_CLOSE_INBOX: CloseInboxRow,
 }
 
+// shownSteps returns how many of so many steps of a task get rows, and the Fold of the others.
+func (o *outliner) shownSteps(n *Node, steps int) (shown int, fold string) {
+	fold = "steps of " + n.ID // no function has a space in its name
+	switch {
+	case o.All || steps <= fewSteps:
+		return steps, fold
+	case o.Unfold == fold:
+		return min(steps, unfoldedRows), fold
+	}
+	return lastSteps, fold
+}
+
+func (o *outliner) failedSteps(n *Node, t *pb.Task) (rows []*Row) {
+	failed := t.GetFailedSteps()
+	shown, fold := o.shownSteps(n, len(failed))
+	earlier := len(failed) - shown
+	if earlier > 0 {
+		period := Period{timeOf(failed[0].GetFailTime()), timeOf(failed[earlier-1].GetFailTime())}
+		rows = append(rows, &Row{Kind: StepsRow, Node: n, Number: earlier, State: Failed, Fold: fold, Period: period})
+	}
+	for _, f := range failed[earlier:] {
+		at := timeOf(f.GetFailTime())
+		rows = append(rows, &Row{
+			Kind: FailedStepRow, Node: n, Name: f.GetName(), Number: int(f.GetAttempt()), State: Failed, Caught: f,
+			Failure: &pb.Failure{ErrorType: f.GetErrorType(), Message: f.GetMessage()},
+			Period:  Period{at, at}, Spans: []Span{{Broke, Period{at, at}}},
+		})
+	}
+	return rows
+}
+
 func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
 	steps, waits := t.GetSteps(), waitsOf(n, t)
-	fold, shown := "steps of "+n.ID, lastSteps // no function has a space in its name
-	if o.All || len(steps) <= fewSteps {
-		shown = len(steps)
-	} else if o.Unfold == fold {
-		shown = unfoldedRows
-	}
+	shown, fold := o.shownSteps(n, len(steps))
 	for i, s := range steps {
 		row := stepRow(n, s, o.run.now)
 		waits.complete(row)

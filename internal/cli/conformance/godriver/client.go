@@ -44,7 +44,8 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	case "send":
 		_, err = d.client.Send(ctx, op.ID, client.Signal{Name: op.Signal, Value: []byte(op.Payload), ID: op.SignalID})
 	case "retry":
-		_, _, err = d.client.RetryTaskWith(ctx, op.ID, client.RetryOptions{From: op.From})
+		repeat := &client.Repeat{All: op.RepeatFailed, Steps: op.Repeat}
+		_, _, err = d.client.RetryTaskWith(ctx, op.ID, client.RetryOptions{From: op.From, Repeat: repeat})
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
 		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID

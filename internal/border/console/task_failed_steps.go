@@ -1,0 +1,57 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// failedStepsData is the data of the template "failedSteps".
+type failedStepsData struct {
+	Rows []failedStepRow
+	// Earlier says how many have no row; empty if all have.
+	Earlier string
+	// Keeps names those that a plain retry keeps. It is empty unless the page offers to repeat them.
+	Keeps string
+}
+
+type failedStepRow struct {
+	// Name is for the form, and Shown for people.
+	Name, Shown, ErrorType, Message string
+	Failed                          template.HTML
+	Tries                           int32
+	Kept                            bool
+}
+
+func (d *taskData) offersPlainRetry() bool {
+	return d.Changes && d.Retry && d.Run.Ancestor == nil && (d.Run.Again == nil || !d.Run.Again.NeedsName)
+}
+
+// failedSteps returns nil for a task without any.
+func (p *page) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
+	all := t.GetFailedSteps()
+	if len(all) == 0 {
+		return nil
+	}
+	d, earlier := &failedStepsData{}, max(len(all)-offeredNames, 0)
+	if earlier > 0 {
+		d.Earlier = fmt.Sprintf(p.T["EarlierSteps"], p.number(int64(earlier)))
+	}
+	for _, f := range all[earlier:] {
+		d.Rows = append(d.Rows, failedStepRow{
+			Name: f.GetName(), Shown: clean(f.GetName()), ErrorType: clean(f.GetErrorType()),
+			Message: clean(f.GetMessage()), Failed: moment(f.GetFailTime()), Tries: f.GetTries(), Kept: f.GetKept(),
+		})
+	}
+	var kept []string
+	for _, f := range all {
+		if f.GetKept() {
+			kept = append(kept, clean(f.GetName()))
+		}
+	}
+	if mayRetry && len(kept) > 0 {
+		d.Keeps = fmt.Sprintf(p.T["RetryKeepsFailures"], p.someNames(kept))
+	}
+	return d
+}

@@ -322,6 +322,7 @@ func (p *pass) stepWith(ctx context.Context, n *node, seen choices, o worker.Ste
 		if !lives {
 			return "", errors.New("the worker is dead")
 		}
+		p.trial.checkKey(ctx, n.name)
 		select {
 		case <-time.After(p.trial.duration()):
 		case <-ctx.Done():

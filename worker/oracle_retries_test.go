@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"reparto/worker"
 )
 
 // deployedFunction is the name under which passes run after a deploy. As a new process would, the worker has seen no
@@ -60,4 +62,13 @@ func (p *pass) collect(ctx context.Context, n *node, seen choices) (first error)
 		first = cmp.Or(first, err)
 	}
 	return first
+}
+
+// checkKey verifies that a step has one key in all its calls, and that no other step has it.
+func (t *trial) checkKey(ctx context.Context, step string) {
+	key, err := worker.StepKey(ctx)
+	if err != nil {
+		t.report("the step %s has no key: %v", step, err)
+	}
+	t.locked(func() { t.act(choices{"the key of " + step: key, "the step of " + key: step}) })
 }

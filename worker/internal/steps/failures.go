@@ -139,6 +139,10 @@ func (r *Run) handle(c *call) {
 		r.journal.Changed(f.call.id)
 	}
 	fs := &r.failures
+	if n := len(fs.unacted); n > 0 && !r.journal.Parallel() &&
+		fs.unacted[0].call.group == c.group && fs.unacted[n-1].call.group == c.group {
+		return // a loop over one name, which may have thousands of rounds
+	}
 	fs.unhandled = takeOthers(fs.unhandled, c, func(f *received) {
 		f.handled = true
 		if f.entry.WaitTimeout {

@@ -23,6 +23,9 @@ import (
 // CopyAdvice is the remedy for a handler that a copy misleads.
 const CopyAdvice = "test errors with errors.Is or errors.As, or list sentinels in Options.Errors"
 
+// maxRehearsals limits those for single errors after one pass. The other errors stay untried.
+const maxRehearsals = 32
+
 // rehearsal is what the handler has done in one.
 type rehearsal struct {
 	// given has the errors that it has got, and escaped the keys of those with which it has ended.
@@ -140,12 +143,14 @@ func (r *Run) blame(suspects map[string][]*received, all *rehearsal) {
 	if control == nil {
 		return
 	}
+	left := maxRehearsals
 	for _, same := range suspects {
 		alone := all
 		if len(suspects) > 1 && len(all.missing) > len(control.missing) {
 			alone = r.rehearse(same, false)
+			left--
 		}
-		if alone == nil {
+		if alone == nil || left < 0 {
 			return
 		}
 		for _, f := range same {

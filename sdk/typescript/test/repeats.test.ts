@@ -73,7 +73,7 @@ test("an operator repeats a step inside another that has failed, and no timeout"
   }
 });
 
-describe.each(["the fake"])("with %s", (kind) => {
+describe.each(["the fake", "a balancer"])("with %s", (kind) => {
   async function serve(main: TaskHandler) {
     if (kind === "the fake") return new FakeClient({ logger }).task("main", main);
     const { grpc } = await balancer();
@@ -98,6 +98,8 @@ describe.each(["the fake"])("with %s", (kind) => {
       expect((await c.retry(id)).failedSteps).toMatchObject([{ ...shown, kept: true }]);
       await expect(c.wait(id)).rejects.toThrow("no funds");
       await expect(c.retry(id, { repeat: "charge" as never })).rejects.toThrow("invalid repeat");
+      for (const name of ["log", "typo"])
+        await expect(c.retry(id, { repeat: [name] })).rejects.toMatchObject({ reason: "STEP_NOT_FOUND" });
       await c.retry(id, options);
       await c.wait(id);
       const { failedSteps } = await c.get(id, { steps: true });

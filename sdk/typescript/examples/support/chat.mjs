@@ -12,7 +12,11 @@ const refund = tool({
   description: "Refunds an amount in EUR",
   inputSchema: z.object({ amount: z.number() }),
   needsApproval: true,
-  execute: ({ amount }) => `${amount} EUR are on their way back to you.`,
+  execute({ amount }, { stepKey }) {
+    // A payment provider refunds once for each key, also if this worker dies before the step is saved.
+    console.log(`refunded ${amount} EUR with the idempotency key ${stepKey()}`);
+    return `${amount} EUR are on their way back to you.`;
+  },
 });
 const agent = new ToolLoopAgent({
   model,

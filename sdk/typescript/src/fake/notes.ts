@@ -68,7 +68,7 @@ export class Notes {
 }
 
 /** Prepares the retry of a task: forgets the name, all later ones and the clean-ups. Throws if it may not be retried. */
-export function forgetFrom(entry: Entry, fromName: string): void {
+export function forgetFrom(entry: Entry, { fromName, repeatSteps }: RetryTaskRequest): void {
   const { task, names, cleanUps } = entry;
   const refuse = (reason: string, why: string) =>
     refusal(Code.FailedPrecondition, reason, `can't retry the task ${quote(task.taskId)}: ${why}`);
@@ -77,11 +77,16 @@ export function forgetFrom(entry: Entry, fromName: string): void {
       "CLEAN_UP_BEGUN",
       "its clean-ups undo its steps: once they have ended, retry it with fromName",
     );
+  const all = [...names.keys()];
+  const later = names.has(fromName) ? all.slice(all.indexOf(fromName)) : [];
+  for (const name of repeatSteps) {
+    const hasFailed = entry.failedSteps.has(name) || name === task.failure?.step;
+    if (!hasFailed || (names.has(name) && !later.includes(name)))
+      throw refuse("STEP_NOT_FOUND", `it has no failed step ${quote(name)}`);
+  }
   if (!fromName) return;
   if (!names.has(fromName) && fromName !== task.failure?.step)
     throw refuse("STEP_NOT_FOUND", `it has saved nothing under ${quote(fromName)}`);
-  const all = [...names.keys()];
-  const later = names.has(fromName) ? all.slice(all.indexOf(fromName)) : [];
   const removed = new Set([...later, ...cleanUps.map((cleanUp) => cleanUp.task.childName)]);
   for (const name of removed) {
     entry.savedBytes -= names.get(name)!;

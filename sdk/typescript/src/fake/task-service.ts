@@ -176,7 +176,7 @@ export class TaskCalls {
   #retry(request: RetryTaskRequest) {
     const entry = this.ledger.get(request.taskId);
     if (entry.retryable) {
-      forgetFrom(entry, request.fromName);
+      forgetFrom(entry, request);
       repeat(entry, request);
     }
     const dependents = dependentsLeft(withDependencies([entry]));

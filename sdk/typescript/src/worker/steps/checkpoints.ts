@@ -4,10 +4,21 @@ import { StepSchema } from "../../gen/reparto/v1/worker_pb.js";
 import { after } from "../../time.js";
 import { Fail } from "../fail.js";
 import type { Call } from "./call.js";
-import type { Run } from "./run.js";
+import type { SaveRequest } from "./host.js";
+import type { Names } from "./names.js";
+import type { Replay, ReplayedRun } from "./replay.js";
 
 /** Without a replayed call for so long, the handler counts as doing new work. */
 const HOLD_MS = 1000;
+
+/** What the checkpoints need of their `Run`. */
+interface WritingRun extends ReplayedRun {
+  readonly names: Names;
+  readonly replay?: Replay;
+  readonly overlapped: boolean;
+  flush(name: string): Promise<void> | undefined;
+  save(name: string, request: SaveRequest): Promise<unknown>;
+}
 
 /** Writes the checkpoints and the progress of a pass. While that only repeats an earlier one, it holds them back. */
 export class Checkpoints {
@@ -26,7 +37,7 @@ export class Checkpoints {
 
   /** `replays` stays true until the pass begins something new. */
   constructor(
-    private readonly run: Run,
+    private readonly run: WritingRun,
     private replays: boolean,
   ) {
     for (const { name, value, replace } of run.host.assigned.steps)

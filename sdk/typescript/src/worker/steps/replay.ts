@@ -21,7 +21,7 @@ const LONGEST_POLLING_MS = 10_000;
 const LED_CALLS = 8;
 
 /** What a replay needs of its `Run`. */
-interface ReplayedRun {
+export interface ReplayedRun {
   readonly host: RunHost;
   readonly keepsJournal: boolean;
   warn(kind: string, message: string): void;

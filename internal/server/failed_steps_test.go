@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 )
@@ -130,10 +131,11 @@ func TestFailedSteps_BesideASuccess_AreBoundedAndEndWithTheTask(t *testing.T) {
 		}
 		failed := declined(names...)
 		failed[0].Message = strings.Repeat("€", 1000)
+		failed[1].Name, failed[1].ErrorType = failed[0].GetMessage(), failed[0].GetMessage()
 		h.answer(&pb.TaskResult{FailedSteps: failed, RepeatedSteps: names})
 		ended := h.awaitEnd("t").GetFinishTime().AsTime()
 		all := h.get("t").GetFailedSteps()
-		h.want(len(all), "1000")
+		h.want([]int{len(all), len(all[1].GetName()), len(all[1].GetErrorType())}, "[1000 126 126]")
 		f := all[0]
 		h.want([]any{f.GetName(), f.GetErrorType(), len(f.GetMessage()), f.GetTries()}, "[pay/0 Declined 255 2]")
 		h.want([]any{f.GetAttempt(), f.GetFailTime().AsTime().Equal(ended.Truncate(time.Microsecond))}, "[1 true]")
@@ -194,5 +196,37 @@ func TestKeySeed_ChangesOnlyWithARetryFromANameOrANewTask(t *testing.T) {
 		h.fail("")
 		h.enqueueAnew()
 		h.want(number(), "4")
+	})
+}
+
+func TestRepeat_FunctionHasItsHomeElsewhere_ReachesTheWorker(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		a, b := at.pair(Options{})
+		h := &handler{outputScene: &outputScene{T: t, holder: a, door: b, at: a}}
+		limits := admin.FunctionLimits{MaxRunning: 1, Scope: admin.ScopeCluster}
+		h.want(admin.New(a.Client).SetFunctionLimits(t.Context(), "f", limits), "<nil>")
+		h.run()
+		h.catch("charge")
+		h.holder = b
+		for want, names := range map[string][]string{"true []": nil, "false [charge]": {"charge"}} {
+			h.fail("")
+			h.want(h.repeat(names == nil, names...), "<nil>")
+			h.resume()
+			h.wantRepeat(want)
+			h.revise()
+		}
+	})
+}
+
+func TestFailedSteps_ResultGoesToAnotherBalancer_AreStored(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		a, b := at.pair(Options{})
+		h := &handler{outputScene: &outputScene{T: t, holder: a, door: b, at: a}}
+		h.run()
+		h.w.Disconnect()
+		h.w.Connect(b.conn)
+		h.answer(&pb.TaskResult{FailedSteps: declined("mail")})
+		h.awaitEnd("t")
+		h.wantFailed("mail")
 	})
 }

@@ -20,7 +20,7 @@ type failedStepRow struct {
 	// Name is for the form, and Shown for people.
 	Name, Shown, ErrorType, Message string
 	Failed                          template.HTML
-	Tries                           int32
+	Tries                           string
 	Kept                            bool
 }
 
@@ -41,7 +41,8 @@ func (p *page) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
 	for _, f := range all[earlier:] {
 		d.Rows = append(d.Rows, failedStepRow{
 			Name: f.GetName(), Shown: clean(f.GetName()), ErrorType: clean(f.GetErrorType()),
-			Message: clean(f.GetMessage()), Failed: moment(f.GetFailTime()), Tries: f.GetTries(), Kept: f.GetKept(),
+			Message: clean(f.GetMessage()), Failed: moment(f.GetFailTime()), Kept: f.GetKept(),
+			Tries: p.counted(int64(f.GetTries()), "OneTry", "SoManyTries"),
 		})
 	}
 	var kept []string

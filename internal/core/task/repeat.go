@@ -78,8 +78,8 @@ func (r *Record) CheckRepeat(names []string, saved []Step, failed []FailedStep) 
 			return StepErrorf(reason.StepNotFound,
 				"the task has no failed step, so it can't repeat %q: retry it without a name", name)
 		default:
-			return StepErrorf(reason.StepNotFound, "the task has no failed step %q: give one of its %d, such as %s",
-				name, len(known), strings.Join(known[max(len(known)-listedNames, 0):], ", "))
+			return StepErrorf(reason.StepNotFound, "the task has no failed step %q: name one that it has, such as %s",
+				name, strings.Join(known[max(len(known)-listedNames, 0):], ", "))
 		}
 	}
 	return nil

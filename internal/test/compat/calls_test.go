@@ -154,6 +154,7 @@ func (b *balancer) register(function string, claims ...*pb.RunningTask) *session
 	ctx, cancel := context.WithCancel(b.as(operator))
 	stream, _ := testkit.Register(ctx, b.t, b.conn, &pb.Register{
 		WorkerId: "worker-" + function, Functions: []string{function}, Slots: 1, Blobs: true, Notes: true, Saves: true, Pages: true, Running: claims,
+		Repeats: true,
 	})
 	return &session{b.t, stream, cancel}
 }

@@ -130,6 +130,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addOutput()
 	f.addRuns()
 	f.addSignals()
+	f.addFailedSteps()
 	if !blobs {
 		return
 	}

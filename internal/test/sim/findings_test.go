@@ -111,7 +111,7 @@ func (f *findings) checkPromises() {
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
 			f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
-			f.countOutcome,
+			f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.countOutcome,
 		} {
 			if !s.foreign {
 				check(s)

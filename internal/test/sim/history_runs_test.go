@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"reparto/worker"
@@ -75,4 +76,20 @@ func (h *history) acknowledge(parent *story, children []worker.Child) {
 		c := h.identify(child.ID, parent.id+" "+child.Name)
 		c.acked, c.sent.to = true, min(c.sent.to, h.now())
 	}
+}
+
+// rehearsal reports whether the SDK calls a handler once more for one assignment, to try the copy of a step's error.
+// That begins nothing and is no attempt, so its mover has a history of its own.
+func (h *history) rehearsal(t worker.Task, name string) (mover, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s, d := h.byID[t.ID], h.deliveries[attemptKey{t.ID, name, t.Attempt}]
+	hasReturned := func(a *attempt) bool { return a.delivery == d && a.to != never }
+	if s == nil || len(s.calls) == 0 || !slices.ContainsFunc(s.attempts, hasReturned) {
+		return mover{}, false
+	}
+	h.counts["run: rehearsal"]++
+	apart := mover{newHistory(), &story{id: s.id, task: s.task, script: s.script}, t.Attempt}
+	apart.h.add(apart.story)
+	return apart, true
 }

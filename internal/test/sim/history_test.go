@@ -89,6 +89,8 @@ type story struct {
 
 	newTime *newTime // nil if the task was not chosen for one
 
+	failed failedSteps
+
 	calls     []namedCall
 	answers   []*answer
 	signals   []*signalling

@@ -26,6 +26,7 @@ type delivery struct {
 	at   moment
 	from *life
 	over *stream
+	seed string // AssignTask.key_seed
 }
 
 // A stream is what a worker has read in one session. The history's mutex guards it.
@@ -170,7 +171,7 @@ func (t *tap) SendMsg(m any) error {
 func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	d.at = h.now()
+	d.at, d.seed = h.now(), string(a.GetKeySeed())
 	h.deliveries[attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}] = d
 	s := h.byID[a.GetTaskId()]
 	for _, in := range a.GetInputs() {

@@ -93,6 +93,9 @@ func (w *world) operate(ctx context.Context) {
 	for n := 0; len(w.plan.Actions) > 0 && sleep(ctx, d.between(0, apart)); n++ {
 		kind, own := pick(d, w.plan.Actions...), diceOf(w.plan.Seed, fmt.Sprint("action ", n))
 		call, cancel := context.WithTimeout(w.ctx, callLimit)
+		if w.plan.Seed >= firstSeedWithRepeats {
+			w.repeatFailure(call, own)
+		}
 		switch kind {
 		case pause:
 			w.togglePause(call, own)
@@ -146,11 +149,13 @@ func (h *history) choose(kind actionKind, d dice) *story {
 
 // act cancels, retries or deletes a task or its batch.
 func (w *world) act(ctx context.Context, kind actionKind, d dice) {
-	h, c := w.history, w.operator
-	s := h.choose(kind, d)
-	if s == nil {
-		return
+	if s := w.history.choose(kind, d); s != nil {
+		w.actOn(ctx, kind, s, d)
 	}
+}
+
+func (w *world) actOn(ctx context.Context, kind actionKind, s *story, d dice) {
+	h, c := w.history, w.operator
 	a := action{kind: kind, named: s, batch: s.batch}
 	filter := client.Filter{IDPrefix: s.batch + "."}
 	bulk := map[actionKind]func(context.Context, client.Filter, client.BulkOptions) (client.BulkResult, error){
@@ -178,7 +183,7 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 	case retryOne, repair:
 		fromName := kind == retryOne && s.takesSignals() && d.chance(50)
 		if !fromName {
-			info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
+			info, a.left, a.err = w.retryWith(ctx, s, client.RetryOptions{Dependents: kind == repair})
 		}
 		if fromName || kind == retryOne && reasonOf(a.err) == string(reason.CleanUpBegun) {
 			info, a.left, a.err = w.retryFromAName(ctx, s, d)

@@ -57,8 +57,7 @@ func (f *findings) checkLateSaves(s *story) {
 
 // checkDecisionsStay: a handler keeps a decision on which it has acted.
 func (f *findings) checkDecisionsStay(s *story) {
-	// A handler that ends with a verdict of its own gets its failed steps again.
-	forgets := s.script.Retries > 0 || s.script.Snoozes || s.script.Broken || !f.once(s)
+	forgets := f.mayForget(s)
 	for _, undone := range s.calls {
 		continues := func(c namedCall) bool {
 			return c.kind == tryStep && c.name == undone.name && c.err == nil && c.attempt > undone.attempt && c.from > undone.from

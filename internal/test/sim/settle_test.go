@@ -44,7 +44,8 @@ func (w *world) settle() {
 		stories = slices.DeleteFunc(slices.Clone(w.history.stories), func(s *story) bool { return s.id == "" })
 	})
 	for _, s := range stories {
-		if !s.submitted && !s.foreign && !w.until(func() bool { return w.finish(s) && w.readInbox(s) }) {
+		read := func() bool { return w.finish(s) && w.readInbox(s) && w.readFailedSteps(s) }
+		if !s.submitted && !s.foreign && !w.until(read) {
 			w.findings.report(everyTaskEnds, []*story{s}, "the task can't be read, or the reminder can't be cancelled")
 			return
 		}

@@ -201,7 +201,7 @@ func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.Ta
 	}
 	at := d.IntN(len(info.Steps))
 	w.history.locked(func() { s.rewinds = append(s.rewinds, rewind{w.history.now(), info.Steps[:at]}) })
-	info, left, err := w.operator.RetryTaskWith(ctx, s.id, client.RetryOptions{From: info.Steps[at].Name})
+	info, left, err := w.retryWith(ctx, s, client.RetryOptions{From: info.Steps[at].Name})
 	w.history.locked(func() { w.history.counts["retry from a name: "+reasonOf(err)]++ })
 	return info, left, err
 }

@@ -98,6 +98,9 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 	if l.isDead() {
 		return nil, errKilled
 	}
+	if apart, rehearses := w.history.rehearsal(t, name); rehearses {
+		return nil, apart.run(ctx, ctx)
+	}
 	a, st, broken := w.history.started(t, name)
 	s, run := st.script, runOf(ctx)
 	w.history.locked(func() { a.run = run })

@@ -105,6 +105,19 @@ test("a run continues with one warning when its journal is full, and keeps its e
   expect(fx.done.filter((name) => name === "500")).toHaveLength(1);
 });
 
+test("6,000 small failures outlast a wait", async () => {
+  const fx = new Effects();
+  const run = simulate(async ({ step, sleep }) => {
+    for (let i = 0; i < 6000; i++)
+      await step(
+        `mail/${i}`,
+        fx.of(`${i}`, () => new Error(`no ${i}`)),
+      ).catch(() => {});
+    await sleep("nap", 100);
+  });
+  expect([await run.run(), fx.done.length]).toEqual(["", 6000]);
+});
+
 test("retries do not add up in the journal", async () => {
   const fx = new Effects();
   const run = simulate(

@@ -108,13 +108,20 @@ function expect(condition: boolean): void {
   if (!condition) throw new Error("invalid record");
 }
 
-/** Encodes a whole journal as one record. If it is too large, its latest parts are left out. */
+/** Encodes a whole journal as one record. If it is too large, it drops details, and then its latest parts. */
 export function encodeWhole(order: string[], failures: [string, StoredFailure][]): Uint8Array {
   const shortened = <T>(list: T[]): T[] => list.slice(0, Math.floor(0.9 * list.length));
-  for (;;) {
+  for (let isLean = false; ; isLean = true) {
     const record = encodeRecord({ order, failures: Object.fromEntries(failures) });
     if (record.length + RECORD_OVERHEAD <= JOURNAL_BYTES) return record;
-    if (2 * JSON.stringify(order).length > record.length) order = shortened(order);
+    if (!isLean) failures = failures.map(([id, failure]) => [id, lean(failure)]);
+    else if (2 * JSON.stringify(order).length > record.length) order = shortened(order);
     else failures = shortened(failures);
   }
+}
+
+/** Returns only what keeps a decision. */
+function lean({ error, step, then, ...note }: StoredFailure): StoredFailure {
+  const mayPoll = note.moved || !note.acted;
+  return { ...note, error: error.cut ? error : { thrown: error.thrown }, ...(mayPoll && { then }) };
 }

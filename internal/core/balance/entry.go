@@ -66,6 +66,7 @@ type attemptHistory struct {
 	runNotes  *ledger.Notes     // of the ledger and the journal; nil until there is one of them
 	trace     map[string]string // see RunInfo; nil without a ledger
 	lastChild Ref               // the one that followParent has moved last
+	drops     int               // how often the ledger was dropped
 }
 
 // late returns the past attempts that still occupy a slot.

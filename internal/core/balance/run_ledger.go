@@ -9,7 +9,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A task that saves has a ledger.Ledger. It is read when it is first needed, and stays until the task leaves memory.
+// A task that saves has a ledger.Ledger. It is read when it is needed, and stays until the task leaves memory or
+// memory is short.
 
 // runNotes returns the queue for the notes of the ledger and the journal of e, which must be part of a run.
 func (e *entry) runNotes() *ledger.Notes {
@@ -53,9 +54,24 @@ func (s *State) openLedger(e *entry) bool {
 	return e.ledger() != nil
 }
 
+// dropLedger frees the ledger of a run that waits, if memory is short and the store has all of it. A pinned run would
+// otherwise keep its names, until the steps of running handlers can't be saved and so run twice. A run with open
+// children needs its ledger for their outcomes.
+func (ws *Writes) dropLedger(e *entry) {
+	if e.ledger() == nil || e.d.changed || !ws.core.memoryShort() {
+		return
+	}
+	waits := e.unassigned() && len(e.late()) == 0 && !e.mayBeReclaimed()
+	if run := e.task.Run(); waits && run.Open == 0 && run.Awaited == 0 {
+		e.history.ledger, e.history.trace = nil, nil
+		e.history.drops++
+		ws.core.tasks.recharge(e)
+	}
+}
+
 // LoadSaves gives an unfinished task the content of its notes, unless it has that. It returns the
 // children whose outcomes the caller must report from now on. The error says that the notes don't
-// match the task.
+// match the task. Don't pass notes whose read began before RunInfo.Drops last changed.
 func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []OpenChild, _ error) {
 	e := s.tasks.get(ref)
 	if e == nil || e.state.Terminal() || e.ledger() != nil {

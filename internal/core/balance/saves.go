@@ -188,6 +188,8 @@ type RunInfo struct {
 	Paged        bool
 	// Trace has the metadata that children inherit; nil if that is only in the store.
 	Trace map[string]string
+	// Drops rises when the task drops its ledger. Notes that were read before may be out of date then.
+	Drops int
 }
 
 // RunInfo returns false unless the task is unfinished.
@@ -200,6 +202,9 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
 	info.Origin = e.origin()
 	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
+	if e.history != nil {
+		info.Drops = e.history.drops
+	}
 	if h := e.history; e.ledger() != nil {
 		if h.trace == nil && !e.d.absent {
 			h.trace = task.TraceOf(t.Metadata)

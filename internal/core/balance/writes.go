@@ -139,6 +139,7 @@ func (ws *Writes) Written(now time.Time) {
 		} else {
 			ws.core.makeAbsent(e) // a retry has brought the payload back
 			ws.abridge(e)
+			ws.dropLedger(e)
 			if r := e.rival(); revived && r != nil {
 				ws.core.KeepLatest.replaceRivals(now, r) // it may start now
 			}

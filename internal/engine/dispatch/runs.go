@@ -339,7 +339,7 @@ func (r *runs) join(ref balance.Ref) {
 }
 
 func relative(ref balance.Ref, t *balance.RunInfo) waits.Task {
-	return waits.Task{Key: waitKey(ref), ID: t.ID, Owner: t.Owner}
+	return waits.Task{Key: waitKey(ref), ID: t.ID, Owner: t.Owner, Drops: t.Drops}
 }
 
 // readSaves makes the tracker read the notes of an unfinished task, and call load.
@@ -363,11 +363,15 @@ func (r *runs) awaitChildren(ref balance.Ref, open []balance.OpenChild) {
 	}
 }
 
-func (h holder) LoadSaves(key uint64, saves *task.Saves) error {
+func (h holder) LoadSaves(of waits.Task, saves *task.Saves) error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	defer h.d.settle()
-	return h.d.runs.load((Ticket{Task: key}).ref(), saves)
+	ref := (Ticket{Task: of.Key}).ref()
+	if t, _ := h.d.state.RunInfo(ref); t.Drops != of.Drops {
+		return nil // they may be out of date, and are read again when they are needed
+	}
+	return h.d.runs.load(ref, saves)
 }
 
 func (h holder) AwaitedChildren(id string) []string {

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -115,6 +116,9 @@ func (r *runs) replay(f *fetch) error {
 		a.More.NextPage = ledger.Selection{}.Encode()
 		return nil
 	}
+	if now, _ := r.d.state.RunInfo(run.ref); now.Drops != run.info.Drops {
+		return errSavesChanged
+	}
 	if err := r.load(run.ref, run.saves); err != nil {
 		return err
 	}
@@ -130,6 +134,8 @@ func (r *runs) replay(f *fetch) error {
 	f.ses.fitMessages(a)
 	return nil
 }
+
+var errSavesChanged = errors.New("the task has gone on while its saves were read")
 
 func childInputs(children []ledger.Child) (inputs []Input) {
 	for _, c := range children {

@@ -68,8 +68,9 @@ func (s signalSender) send(ctx context.Context) (existed bool, _ error) {
 		if inbox.Open() {
 			return s.add(ctx, inbox)
 		}
+		info, _ := d.state.RunInfo(ref)
 		d.mu.Unlock()
-		if err := s.openInbox(ctx, ref); err != nil {
+		if err := s.openInbox(ctx, relative(ref, &info)); err != nil {
 			return false, err
 		}
 	}
@@ -107,15 +108,15 @@ func (s signalSender) awaitWrite(ctx context.Context) error {
 	return nil
 }
 
-// openInbox reads the saves of a task. Nothing changes them while it is in memory under this ref without them.
-func (s signalSender) openInbox(ctx context.Context, ref balance.Ref) error {
-	h, key := holder{s.d}, waitKey(ref)
+// openInbox reads the saves of a task.
+func (s signalSender) openInbox(ctx context.Context, of waits.Task) error {
+	h := holder{s.d}
 	saves, err := waits.ReadOutline(ctx, h, task.SaveNotes(s.to.TaskID), 0)
 	if err == nil {
-		err = h.LoadSaves(key, saves)
+		err = h.LoadSaves(of, saves)
 	}
 	if errors.Is(err, task.ErrDamagedNotes) {
-		h.FailDamaged(key, err)
+		h.FailDamaged(of.Key, err)
 		return nil // the next round finds its end
 	}
 	return err

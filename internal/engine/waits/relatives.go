@@ -86,11 +86,14 @@ func (t *Tracker) AwaitChild(parent Task, index int, id string) {
 	t.subscribeAt(t.relative(parent, Child, withResults), index, id)
 }
 
-// ReadSaves passes the task.Saves of a task to Holder.LoadSaves soon, once. bytes is about their size.
+// ReadSaves passes the task.Saves of a task to Holder.LoadSaves soon, once for each value of Task.Drops. bytes is
+// about their size.
 func (t *Tracker) ReadSaves(of Task, bytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiters[waiterKey{of.Key, Child}] == nil {
+	key := waiterKey{of.Key, Child}
+	if w := t.waiters[key]; w == nil || w.Drops != of.Drops {
+		t.removeLocked(key)
 		t.unread = append(t.unread, t.relative(of, Child, &task.After{Bytes: bytes}))
 	}
 }
@@ -125,7 +128,7 @@ func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*w
 			return nil, err
 		}
 		if err == nil {
-			err = r.holder.LoadSaves(w.Key, saves)
+			err = r.holder.LoadSaves(w.Task, saves)
 		}
 		if err != nil {
 			r.holder.FailDamaged(w.Key, err)

@@ -44,7 +44,7 @@ type Holder interface {
 	// Resolve gives outcomes to the tasks that wait for them.
 	Resolve(resolved []Resolution)
 	// LoadSaves answers Tracker.ReadSaves. The error says that the notes are damaged.
-	LoadSaves(key uint64, saves *task.Saves) error
+	LoadSaves(of Task, saves *task.Saves) error
 	// FailDamaged ends a task whose notes are damaged.
 	FailDamaged(key uint64, damage error)
 	// AwaitedChildren returns the children for which a task in the Holder's memory is suspended.
@@ -81,6 +81,8 @@ type Task struct {
 	ID, Owner string
 	After     *task.After
 	Enqueued  time.Time
+	// Drops rises when the Holder drops the saves of a task without open children.
+	Drops int
 }
 
 // Resolution gives a waiting task the outcome of the dependency with this index.
@@ -206,6 +208,10 @@ func (t *Tracker) Remove(key uint64) { t.remove(waiterKey{task: key}) }
 func (t *Tracker) remove(key waiterKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.removeLocked(key)
+}
+
+func (t *Tracker) removeLocked(key waiterKey) {
 	w := t.waiters[key]
 	if w == nil {
 		return

@@ -14,6 +14,7 @@ import (
 //
 //	at least N             that many tests must pass, and hardly more
 //	NAME # REASON          this test must not pass; a * stands for any text
+//	maybe NAME # REASON    this test passes or fails by chance
 //	helper PATH # REASON   .ci/previous takes today's version of this file, which has no tests
 type list struct {
 	atLeast int
@@ -23,6 +24,7 @@ type list struct {
 type entry struct {
 	name    string
 	pattern *regexp.Regexp
+	mayPass bool
 }
 
 func readList(path string) (l list, _ error) {
@@ -42,8 +44,9 @@ func readList(path string) (l list, _ error) {
 		case reason == "":
 			return l, fmt.Errorf("%s: %q has no reason: add one after \" # \"", path, name)
 		case !strings.HasPrefix(name, "helper "):
+			name, mayPass := strings.CutPrefix(name, "maybe ")
 			pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(name), `\*`, ".*") + "$"
-			l.differ = append(l.differ, entry{name, regexp.MustCompile(pattern)})
+			l.differ = append(l.differ, entry{name, regexp.MustCompile(pattern), mayPass})
 		}
 	}
 	if l.atLeast < 1 {
@@ -55,11 +58,11 @@ func readList(path string) (l list, _ error) {
 // surprises returns an error for each test that has not ended as the list says.
 func (l list) surprises(tests results) (problems []error) {
 	for _, name := range slices.Sorted(maps.Keys(tests)) {
-		listed := slices.ContainsFunc(l.differ, func(e entry) bool { return e.pattern.MatchString(name) })
+		listed := slices.IndexFunc(l.differ, func(e entry) bool { return e.pattern.MatchString(name) })
 		switch r := tests[name]; {
-		case r.passed && listed:
+		case r.passed && listed >= 0 && !l.differ[listed].mayPass:
 			problems = append(problems, fmt.Errorf("FAIL: %s\n\tpasses: take it off the list", name))
-		case !r.passed && !listed:
+		case !r.passed && listed < 0:
 			const advice = "does not pass: mend the SDK, or list the test with its reason"
 			problems = append(problems, fmt.Errorf("FAIL: %s\n\t%s\n%.2000s", name, advice, r.output))
 		}

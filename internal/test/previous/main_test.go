@@ -38,6 +38,7 @@ func TestJudge_ListAndReports_MustAgree(t *testing.T) {
 		"all pass":       {},
 		"listed":         {list: "c x[1] # why\nhelper h.py # why", junit: failed},
 		"pattern":        {list: "c x* # why", junit: failed},
+		"by chance":      {list: "maybe c 0 # why\nmaybe c x* # why", junit: failed},
 		"not listed":     {junit: failed, want: "c x[1]\n\tdoes not pass"},
 		"one name twice": {junit: failed + `<testcase classname="c" name="x[1]"/>`, want: "does not pass"},
 		"skipped":        {junit: `<testcase name="x"><skipped/></testcase>`, want: "does not pass"},

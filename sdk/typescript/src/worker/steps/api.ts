@@ -180,18 +180,20 @@ export interface Steps {
   ) => Promise<Children[number]>;
 }
 
+type StepWithOptions<Current> = {
+  <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
+  <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
+  <T, Schema extends ValueSchema<unknown> = ValueSchema<unknown>>(
+    name: string,
+    action: (current: Current) => T,
+    options: TryOptions & { schema?: Schema },
+  ): Promise<Checked<Schema, Stored<Awaited<T>>>>;
+};
+
 /** {@link Steps} with tries, clean-ups and signals. They are apart, because programs implement `Steps` in tests. */
-export interface RunSteps<Current extends Try = Try> extends Steps {
+export interface RunSteps extends Steps {
   /** As in {@link Steps}. With options, the action may get several tries, and a schema is one of the options. */
-  readonly step: {
-    <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
-    <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
-    <T, Schema extends ValueSchema<unknown> = ValueSchema<unknown>>(
-      name: string,
-      action: (current: Current) => T,
-      options: TryOptions & { schema?: Schema },
-    ): Promise<Checked<Schema, Stored<Awaited<T>>>>;
-  };
+  readonly step: StepWithOptions<Try>;
   /**
    * Registers a clean-up: a child that runs only if this task fails, is cancelled or expires. Call it before the step
    * that it undoes. Its handler has that outcome in `task.inputs`, and must accept that nothing was done.
@@ -218,7 +220,10 @@ export interface RunSteps<Current extends Try = Try> extends Steps {
 }
 
 /** All that a worker passes to its handlers. It may be destructured. */
-export interface TaskContext extends WorkerContext, RunSteps<Try & StepKeys>, StepKeys {}
+export interface TaskContext extends RunContext, StepKeys {
+  /** As in {@link RunSteps}. With options, the action also gets `stepKey`. */
+  readonly step: StepWithOptions<Try & StepKeys>;
+}
 
 /** The part of a {@link TaskContext} without keys. */
 export interface RunContext extends WorkerContext, RunSteps {}

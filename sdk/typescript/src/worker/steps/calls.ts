@@ -1,6 +1,6 @@
 import { quote } from "../../check.js";
 import type { Check } from "../../schema.js";
-import type { Child, RunSteps, StepKeys, TimeoutOptions, Try, TryOptions, ValueSchema } from "./api.js";
+import type { Child, RunSteps, TaskContext, TimeoutOptions, TryOptions, ValueSchema } from "./api.js";
 import type { Call } from "./call.js";
 import { Children } from "./children.js";
 import { Inbox, type ReceiveOptions } from "./inbox.js";
@@ -13,7 +13,7 @@ import { checkTimeout, timerOf } from "./waits.js";
 /** The third argument of `step`. */
 type StepExtra<T> = ValueSchema<T> | (TryOptions & { schema?: ValueSchema<T> });
 
-export type Calls = RunSteps<Try & StepKeys> & StepKeys;
+export type Calls = Pick<TaskContext, keyof RunSteps | "stepKey">;
 
 /** Returns the calls of a run, for its handler's context. */
 export function callsOf(run: Run): Calls {

@@ -117,6 +117,25 @@ func TestRetry_FailuresAreCollectedInsideAStep_OneRetryRepeatsAll(t *testing.T) 
 	})
 }
 
+func TestStepWith_FallbackInsideATry_IsKeptInLaterTriesAndRetries(t *testing.T) {
+	atShop(t, func(ctx context.Context, s *shop) error {
+		return errorOf(worker.StepWith(ctx, "order", worker.StepOptions{Attempts: 3}, func(ctx context.Context) (int, error) {
+			if err := s.step(ctx, "check", errDown); err != nil {
+				return 0, err
+			}
+			if s.step(ctx, "card", errDeclined) != nil {
+				_ = s.step(ctx, "invoice")
+			}
+			return 1, s.step(ctx, "mail", errDown, errDown)
+		}))
+	}, func(at *site, s *shop) {
+		at.wantFailure("HANDLER_ERROR", "down")
+		at.retry()
+		at.wantResult("ok")
+		s.want(at, "check check card invoice mail mail mail")
+	})
+}
+
 type selfWrappingError struct{}
 
 func (e selfWrappingError) Error() string { return "again" }

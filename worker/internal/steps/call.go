@@ -45,9 +45,12 @@ type call struct {
 	// id is a Try of group. Both are 0 for a call that has no place in the journal.
 	id, group journal.ID
 	repeats   int // the argument of that Try
-	made      int // Run.clock
-	began     time.Time
-	ended     time.Time // only after a failure
+	// failureID is where the journal has its failure. For a step, that is a Try of inAllTries: what group is in the first
+	// tries of the steps around it. So a later try of those does not repeat a handled failure.
+	failureID, inAllTries journal.ID
+	made                  int // Run.clock
+	began                 time.Time
+	ended                 time.Time // only after a failure
 	// retries is the result of triesAgainLater.
 	retries bool
 	// known means that the journal's order has it from an earlier pass.
@@ -193,7 +196,7 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 	if c.id == 0 {
 		return nil, false, nil
 	}
-	failure := r.journal.Failure(c.id)
+	failure := r.journal.Failure(c.failureID)
 	if saved || failure != nil {
 		r.noteReplayed(c)
 	}
@@ -243,6 +246,13 @@ func (r *Run) identify(c *call) {
 	}
 	c.repeats = r.tries[group]
 	c.group, c.id = group, group.Try(c.repeats)
+	c.inAllTries, c.failureID = c.group, c.id
+	if c.kind == step && c.outer != nil {
+		c.inAllTries = c.outer.inAllTries.Inner(letters[step], c.name)
+		if r.journal.Failure(c.id) == nil { // 0.5.0 has stored it there
+			c.failureID = c.inAllTries.Try(c.repeats)
+		}
+	}
 	if c.kind == waitFor || c.kind == checkpoint {
 		r.tries[group]++
 	}

@@ -173,7 +173,7 @@ func (r *Run) moveCursor(u *use) {
 	for _, f := range r.failures.all[u.outlived:] {
 		if f.at > u.readAt && r.recorded(f) && !f.entry.Outlived {
 			f.entry.Name, f.entry.Outlived = f.name, true
-			r.journal.Changed(f.call.id)
+			r.journal.Changed(f.call.failureID)
 		}
 	}
 	u.outlived = len(r.failures.all)

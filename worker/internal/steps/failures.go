@@ -77,7 +77,7 @@ func (r *Run) Failed(ctx context.Context, name string, err error) error {
 
 // fail notes the failure of a call. savedError is nil unless it is new, and the journal is kept.
 func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
-	f := &received{call: c, name: c.name, err: o.err, replay: o.replay, entry: r.journal.Failure(c.id)}
+	f := &received{call: c, name: c.name, err: o.err, replay: o.replay, entry: r.journal.Failure(c.failureID)}
 	if len(c.failures) > 0 {
 		inner := namedBy(o.err, c.failures)
 		f.age = leastAge(inner.named)
@@ -126,7 +126,7 @@ func (r *Run) recordFailure(f *received, entry *journal.Failure) {
 	f.entry, entry.Name = entry, c.name
 	entry.WaitTimeout = errors.Is(f.err, failure.ErrWaitTimeout)
 	entry.Took = min(time.Since(c.began), journal.LongestTook)
-	r.journal.Fail(c.id, c.group, entry)
+	r.journal.Fail(c.failureID, c.group, entry)
 	if c.kind == step && !f.echo {
 		r.reports.failed = append(r.reports.failed, f)
 	}
@@ -136,7 +136,7 @@ func (r *Run) recordFailure(f *received, entry *journal.Failure) {
 func (r *Run) handle(c *call) {
 	acted := func(f *received) {
 		f.entry.Acted = true
-		r.journal.Changed(f.call.id)
+		r.journal.Changed(f.call.failureID)
 	}
 	fs := &r.failures
 	if n := len(fs.unacted); n > 0 && !r.journal.Parallel() &&
@@ -166,7 +166,7 @@ func takeOthers(list []*received, c *call, take func(*received)) []*received {
 
 // recorded reports whether the journal still has a failure.
 func (r *Run) recorded(f *received) bool {
-	return f.entry != nil && r.journal.Failure(f.call.id) == f.entry
+	return f.entry != nil && r.journal.Failure(f.call.failureID) == f.entry
 }
 
 // isCause reports whether the error of a cancellation names a failure. All siblings ask that for the same error.

@@ -39,17 +39,17 @@ func (r *Run) expectNext(f *received) {
 
 // follow notes that a call comes after the failures so far.
 func (r *Run) follow(c *call) {
-	for _, f := range r.sequels.expected[c.id] {
+	for _, f := range r.sequels.expected[c.failureID] {
 		if f.replay.copy != nil {
 			r.trust(f)
 		}
 		r.signalChange()
 	}
-	delete(r.sequels.expected, c.id)
+	delete(r.sequels.expected, c.failureID)
 	unfollowed := r.unfollowedIn(c.outer)
 	for _, f := range *unfollowed {
-		f.entry.Then = c.id
-		r.journal.Changed(f.call.id)
+		f.entry.Then = c.failureID
+		r.journal.Changed(f.call.failureID)
 	}
 	*unfollowed = nil
 }
@@ -87,7 +87,7 @@ func (r *Run) remedy(f *received, t turn) func(*received) {
 // awaitTimeout serves a handler that asks its context, and not the error, whether a call has timed out.
 func (r *Run) awaitTimeout(f *received) {
 	f.entry.Mode = journal.AwaitTimeout
-	r.journal.Revised(f.call.id)
+	r.journal.Revised(f.call.failureID)
 }
 
 func (r *Run) beginRound(f *received) {
@@ -128,8 +128,8 @@ func (r *Run) checkNewCall(ctx context.Context, c *call) {
 	for _, f := range r.missed(r.failures.all) {
 		r.applyRemedy(f, t)
 		if !r.stopped && !r.journal.Parallel() {
-			f.entry.Then = c.id
-			r.journal.Changed(f.call.id)
+			f.entry.Then = c.failureID
+			r.journal.Changed(f.call.failureID)
 		}
 	}
 	clear(r.sequels.expected)

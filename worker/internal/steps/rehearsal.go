@@ -85,13 +85,13 @@ func (r *Run) dryCopy(ctx context.Context, copied []*received) *Run {
 	dry.given = map[journal.ID]*replay{}
 	for _, f := range r.failures.all {
 		if f.replay != nil {
-			dry.given[f.call.id] = &replay{err: f.err, copy: f.replay.copy}
+			dry.given[f.call.failureID] = &replay{err: f.err, copy: f.replay.copy}
 		} else if f.call != nil {
-			dry.given[f.call.id] = &replay{err: f.err}
+			dry.given[f.call.failureID] = &replay{err: f.err}
 		}
 	}
 	for _, f := range copied {
-		dry.given[f.call.id] = copyOf(standin.Distinct(f.entry.Error, r.host.Originals))
+		dry.given[f.call.failureID] = copyOf(standin.Distinct(f.entry.Error, r.host.Originals))
 	}
 	return dry
 }
@@ -102,7 +102,7 @@ func (r *Run) IsRehearsal() bool { return r != nil && r.given != nil }
 // insideEnded reports whether a step around the call is saved or has failed, so that a replay does not make the call.
 func (r *Run) insideEnded(c *call) bool {
 	for parent := c.parent; parent != nil; parent = parent.parent {
-		if _, saved := r.saved[parent.name]; saved || r.journal.Failure(parent.id) != nil {
+		if _, saved := r.saved[parent.name]; saved || r.journal.Failure(parent.failureID) != nil {
 			return true
 		}
 	}
@@ -126,7 +126,7 @@ func (r *Run) tryCopies() {
 	// Failures with one saved error are tried together, so that a loop needs one rehearsal.
 	suspects := map[string][]*received{}
 	for _, f := range untried {
-		if len(all.missing) == 0 || all.given[f.call.id].copy.Recognized() {
+		if len(all.missing) == 0 || all.given[f.call.failureID].copy.Recognized() {
 			r.trust(f)
 		} else {
 			suspects[string(f.entry.Error)] = append(suspects[string(f.entry.Error)], f)
@@ -176,7 +176,7 @@ func (r *Run) tellAlikeApart(n naming) naming {
 	}
 	told := naming{among: n.among, named: n.named}
 	for _, f := range copied {
-		if seen.escaped[keyOf(seen.given[f.call.id].err)] > 0 {
+		if seen.escaped[keyOf(seen.given[f.call.failureID].err)] > 0 {
 			told.named = append(told.named, f)
 		}
 	}
@@ -190,13 +190,13 @@ func (r *Run) tellAlikeApart(n naming) naming {
 func (r *Run) trust(f *received) {
 	if !f.entry.Rehearsed {
 		f.entry.Rehearsed = true
-		r.journal.Changed(f.call.id)
+		r.journal.Changed(f.call.failureID)
 	}
 }
 
 func (r *Run) needOriginal(f *received) {
 	f.entry.Mode = journal.RunAgain
-	r.journal.Revised(f.call.id)
+	r.journal.Revised(f.call.failureID)
 	r.host.Warn(Warning{Name: f.name, Message: "the handler treats the copy of a step's error differently from the " +
 		"original, so another process must call the step again: " + CopyAdvice})
 }
@@ -219,14 +219,14 @@ func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
 // askOperator fails the task, since both to go on and to call the step could take a second branch.
 func (r *Run) askOperator(f *received) {
 	f.entry.Rehearsed = true
-	r.journal.Revised(f.call.id)
+	r.journal.Revised(f.call.failureID)
 	r.verdict = Misuse(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of this "+
 		"step's error: if a deploy has changed that, retry the task; otherwise first "+CopyAdvice)
 }
 
 // guardDecision stops the pass if a decision would be repeated for the sake of its original.
 func (r *Run) guardDecision(c *call) {
-	if earlier := r.journal.Failure(c.id); earlier != nil && earlier.Mode == journal.RunAgain && c.decides() {
+	if earlier := r.journal.Failure(c.failureID); earlier != nil && earlier.Mode == journal.RunAgain && c.decides() {
 		r.stop(Misuse(c.name, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
 			"a decision is not repeated: list the error in Options.Errors, and retry the task"))
 	}
@@ -236,8 +236,8 @@ func (r *Run) guardDecision(c *call) {
 func (r *Run) checkOutcome(c *call) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	earlier := r.journal.Failure(c.id)
-	r.journal.Forget(c.id)
+	earlier := r.journal.Failure(c.failureID)
+	r.journal.Forget(c.failureID)
 	if earlier == nil || earlier.Mode != journal.RunAgain || !earlier.Acted {
 		return nil
 	}

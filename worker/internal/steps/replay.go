@@ -71,7 +71,7 @@ func (r *Run) place(c *call) standin.Place {
 // recall returns the error of a recorded failure, the original if this process has it. It returns nil if the step
 // must run again, since a copy won't do.
 func (r *Run) recall(c *call, f *journal.Failure) *replay {
-	if given := r.given[c.id]; given != nil {
+	if given := r.given[c.failureID]; given != nil {
 		return new(*given)
 	}
 	place := r.place(c)
@@ -121,7 +121,7 @@ func (r *Run) replay(ctx context.Context, c *call, f *journal.Failure) *replay {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if entry.Cancel == journal.Cancelled && ctx.Err() == nil {
-		r.journal.Forget(c.id)
+		r.journal.Forget(c.failureID)
 		r.order.Void(c.whole().id)
 		return nil
 	}

@@ -102,9 +102,9 @@ func (r *Run) drop(f *received) {
 	if f.call.kind == step && !f.echo && f.entry.Stored() {
 		r.reports.repeated = append(r.reports.repeated, f.name)
 	}
-	r.journal.Forget(f.call.id)
+	r.journal.Forget(f.call.failureID)
 	for t := f.call.try; t != nil && t.before != nil; t = t.before {
-		r.journal.Forget(t.before.call.id)
+		r.journal.Forget(t.before.call.failureID)
 	}
 }
 
@@ -123,7 +123,7 @@ func (r *Run) ageFailures(named []*received, retries bool) {
 		}
 		if r.recorded(f) && f.entry.Age != age {
 			f.entry.Age = age
-			r.journal.Revised(f.call.id)
+			r.journal.Revised(f.call.failureID)
 		}
 	}
 }

@@ -189,8 +189,8 @@ func (t *try) limit(ctx context.Context, name string) (_ context.Context, cancel
 // together with that of the last try.
 func (r *Run) keepTry(c *call, savedError []byte) {
 	if savedError != nil {
-		r.journal.Forget(c.id) // a deploy may have added tries to a step that runs again
-		r.journal.Fail(c.id, c.group, &journal.Failure{Note: journal.Note{Name: c.name}, Error: savedError, Next: c.try.next})
+		r.journal.Forget(c.failureID) // a deploy may have added tries to a step that runs again
+		r.journal.Fail(c.failureID, c.group, &journal.Failure{Note: journal.Note{Name: c.name}, Error: savedError, Next: c.try.next})
 	}
 }
 

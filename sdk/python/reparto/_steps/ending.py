@@ -181,7 +181,7 @@ class Ending:
         self._warn(
             [call for call in ruling.unclear if not call.decision],
             "%s does not repeat its failed step %s, since its own error does not single that out: "
-            "if it should, raise that error from the step's, or name the step in a retry",
+            "if that is safe, raise that error from the step's, or name the step in a retry",
         )
 
     def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:

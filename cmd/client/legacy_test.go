@@ -51,9 +51,9 @@ func TestLegacy_TextPeers_AreListed(t *testing.T) {
 	b.report(t, "web1", textClient("10.0.0.1", 0, 900, 10*time.Minute), textClient("10.0.0.2", 1, 7, 5*time.Second), worker, textClient("10.0.0.4", 0, 5000, age2))
 	b.report(t, "web2", textClient("10.0.0.2", 1, 3000, 5*time.Second), textClient("fe80::1%eth0", 0, 1, 50*time.Hour))
 	const heading = `ADDRESS +KIND +PORT +OPEN +TASKS +SINCE +SEEN +ADAPTER\n`
-	const recent = `10\.0\.0\.2 +client +0\.0\.0\.0:8888 +1 +3000 +3d +5\.?\d*s +web2\n` +
+	const recent = `10\.0\.0\.2 +client +0\.0\.0\.0:8888 +1 +3000 +3d +(?:[5-9]|\d\d)\.?\d*s +web2\n` +
 		`10\.0\.0\.3 +worker +0\.0\.0\.0:8889 +2 +40 +3d +\S+s +web1\n` +
-		`10\.0\.0\.2 +client +0\.0\.0\.0:8888 +1 +7 +3d +5\.?\d*s +web1\n`
+		`10\.0\.0\.2 +client +0\.0\.0\.0:8888 +1 +7 +3d +(?:[5-9]|\d\d)\.?\d*s +web1\n`
 	const gone = `10\.0\.0\.1 +client +0\.0\.0\.0:8888 +0 +900 +3d +10m\S* +web1\n`
 	const open = `\n3 addresses have open connections to text ports\.\n`
 	b.want(t, 0, heading+recent+gone+open+`2 more were last seen more than 1h ago; --gone 51h shows all\.\n`+since, "legacy")

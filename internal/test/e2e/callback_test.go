@@ -129,7 +129,7 @@ func finishTwice(ctx context.Context, t *testing.T, store dispatch.Store, id str
 		case r.OnFinish().TaskID == "":
 			_, _ = d.CancelTask(ctx, id)
 		case r.State == task.Cancelled:
-			_, _ = d.RetryTask(ctx, id)
+			_, _ = d.RetryTask(ctx, id, dispatch.RetryOptions{})
 		case r.State == task.Succeeded && ctx.Err() == nil:
 			unfinished, _, err := store.Load(ctx, task.Page{Limit: 1})
 			return err == nil && len(unfinished) == 0

@@ -3,12 +3,10 @@ package standin
 import (
 	"bytes"
 	"sync"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// maxOriginals is how many entries an Originals has at most.
-const maxOriginals = 4096
+// maxOriginals limits each of the two generations of seen errors.
+const maxOriginals = 2048
 
 // Originals has errors that a replay can return as themselves, so that they satisfy == and a type switch: those that
 // the application has declared, and the last ones that its steps have returned. A nil Originals has none. Its methods
@@ -17,8 +15,9 @@ type Originals struct {
 	// declared has sentinels by their type and text. It has nil for two that these don't tell apart.
 	declared map[[2]string]error
 
-	mu   sync.Mutex
-	seen *simplelru.LRU[seenKey, error]
+	mu sync.Mutex
+	// recent has the errors that were last kept or found. When it is full, it replaces older.
+	recent, older map[seenKey]error
 }
 
 // Place is where an error has occurred. Two sentinels may look alike, so an original serves only its own step.
@@ -32,7 +31,6 @@ type seenKey struct {
 // NewOriginals returns one that has these sentinels.
 func NewOriginals(declared []error) *Originals {
 	o := &Originals{declared: map[[2]string]error{}}
-	o.seen, _ = simplelru.NewLRU[seenKey, error](maxOriginals, nil) // the size is valid
 	for _, err := range declared {
 		n := describeOne(err)
 		key := [2]string{n.Type, n.Text}
@@ -73,9 +71,9 @@ func (o *Originals) Keep(p Place, saved []byte, err error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.seen.Add(keyOf(p, saved), err)
+	o.add(keyOf(p, saved), err)
 	p.Step = ""
-	o.seen.Add(keyOf(p, saved), err)
+	o.add(keyOf(p, saved), err)
 }
 
 // Find returns the original of a saved error, or nil. Without a step in the place, that of any step will do.
@@ -85,6 +83,16 @@ func (o *Originals) Find(p Place, saved []byte) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	err, _ := o.seen.Get(keyOf(p, saved))
-	return err
+	key := keyOf(p, saved)
+	if o.recent[key] == nil && o.older[key] != nil {
+		o.add(key, o.older[key])
+	}
+	return o.recent[key]
+}
+
+func (o *Originals) add(key seenKey, err error) {
+	if o.recent == nil || len(o.recent) == maxOriginals {
+		o.recent, o.older = map[seenKey]error{}, o.recent
+	}
+	o.recent[key] = err
 }

@@ -114,3 +114,26 @@ func TestSave_OddErrors_AreCutToASmallSize(t *testing.T) {
 		}
 	}
 }
+
+func TestOriginals_ManyErrors_KeepsThoseInUse(t *testing.T) {
+	o, used, unused, saved := NewOriginals(nil), Place{Step: "used"}, Place{Step: "unused"}, Save(errDeclined)
+	o.Keep(used, saved, errDeclined)
+	o.Keep(unused, saved, errDeclined)
+	for i := range 3 * maxOriginals {
+		o.Keep(Place{Step: fmt.Sprint(i)}, saved, errDeclined)
+		if o.Find(used, saved) == nil {
+			t.Fatalf("the error in use is gone after %d others", i)
+		}
+	}
+	if o.Find(unused, saved) != nil {
+		t.Error("the unused error is still there")
+	}
+}
+
+func TestOriginals_ErrorHasMoreThanItsCopy_ServesOnlyItsTask(t *testing.T) {
+	o, err := NewOriginals(nil), &apiError{Response: &http.Response{}}
+	o.Keep(Place{Task: "ann"}, Save(err), err)
+	if o.Find(Place{Task: "ann"}, Save(err)) == nil || o.Find(Place{Task: "bob"}, Save(err)) != nil {
+		t.Error("want it for Ann's task, and not for Bob's")
+	}
+}

@@ -227,12 +227,18 @@ func TestGuide_StepsAndChildren(t *testing.T) {
 var ErrDeclined = errors.New("the card is declined")
 
 func TestGuide_CaughtErrorOfAStep_PassesCheckReplay(t *testing.T) {
-	charge := func(context.Context) (int, error) { return 0, ErrDeclined }
+	charge := func(context.Context, string) (string, error) { return "", ErrDeclined }
 	release := func(context.Context) (int, error) { return 1, nil }
 	apology, p := worker.ChildTask{Function: "apologize"}, []byte("order")
 	fakes := worker.Handlers{"apologize": func(context.Context, worker.Task) ([]byte, error) { return []byte("sorry"), nil }}
 	order := func(ctx context.Context, _ worker.Task) ([]byte, error) {
-		_, err := worker.Step(ctx, "charge", charge)
+		_, err := worker.StepWith(ctx, "charge", worker.StepOptions{Decision: true}, func(ctx context.Context) (string, error) {
+			key, err := worker.StepKey(ctx) // so that the bank charges once, also after a crash
+			if err != nil {
+				return "", err
+			}
+			return charge(ctx, key)
+		})
 		if errors.Is(err, ErrDeclined) { // also after the wait below
 			if _, err := worker.Step(ctx, "release", release); err != nil {
 				return nil, err

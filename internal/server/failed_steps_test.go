@@ -205,6 +205,13 @@ func TestRepeat_FunctionHasItsHomeElsewhere_ReachesTheWorker(t *testing.T) {
 		h := &handler{outputScene: &outputScene{T: t, holder: a, door: b, at: a}}
 		limits := admin.FunctionLimits{MaxRunning: 1, Scope: admin.ScopeCluster}
 		h.want(admin.New(a.Client).SetFunctionLimits(t.Context(), "f", limits), "<nil>")
+		testkit.Eventually(t, "the function has a home", func() bool {
+			return len(a.s.dispatch.Homes())+len(b.s.dispatch.Homes()) == 2
+		})
+		if b.s.dispatch.Homes()["f"].Here { // without a link, only the home's workers get its tasks
+			a, b = b, a
+			h.holder, h.door, h.at = a, b, a
+		}
 		h.run()
 		h.catch("charge")
 		h.holder = b

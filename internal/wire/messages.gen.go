@@ -987,11 +987,17 @@ func (w *writer) hintOfSave(m *pb.Save) int {
 	}
 	n += len(m.Journal)
 	if m.Receive != nil {
-		n += flatHint
+		n += 4 + w.hintOfReceive(m.Receive)
 	}
 	n += len(m.Page)
 	n += len(m.Traceparent)
 	n += 2 * baseHint * len(m.FailedSteps)
+	for _, e := range m.Poll {
+		n += taskHint + w.hintOfSuspend(e)
+	}
+	if m.BeginAgain != nil {
+		n += 4 + w.hintOfBeginAgain(m.BeginAgain)
+	}
 	return n
 }
 
@@ -1021,7 +1027,10 @@ func (w *writer) writeSave(m *pb.Save) {
 		w.bytes(6, m.Journal)
 	}
 	if m.Receive != nil {
-		w.flat(7, m.Receive)
+		hint := w.hintOfReceive(m.Receive)
+		at := w.open(7, hint)
+		w.writeReceive(m.Receive)
+		w.close(at, hint)
 	}
 	if len(m.Page) > 0 {
 		w.bytes(8, m.Page)
@@ -1031,6 +1040,18 @@ func (w *writer) writeSave(m *pb.Save) {
 	}
 	for _, e := range m.FailedSteps {
 		w.flat(10, e)
+	}
+	for _, e := range m.Poll {
+		hint := w.hintOfSuspend(e)
+		at := w.open(11, hint)
+		w.writeSuspend(e)
+		w.close(at, hint)
+	}
+	if m.BeginAgain != nil {
+		hint := w.hintOfBeginAgain(m.BeginAgain)
+		at := w.open(12, hint)
+		w.writeBeginAgain(m.BeginAgain)
+		w.close(at, hint)
 	}
 }
 
@@ -1062,7 +1083,7 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 		case 6<<3 | bytes:
 			m.Journal = d.payload(v)
 		case 7<<3 | bytes:
-			d.flat(orNew(&m.Receive), v)
+			d.readReceive(orNew(&m.Receive), v)
 		case 8<<3 | bytes:
 			m.Page = d.payload(v)
 		case 9<<3 | bytes:
@@ -1074,6 +1095,15 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 			var e *pb.StepFailure
 			d.flat(orNew(&e), v)
 			m.FailedSteps = append(m.FailedSteps, e)
+		case 11<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Suspend
+			d.readSuspend(orNew(&e), v)
+			m.Poll = append(m.Poll, e)
+		case 12<<3 | bytes:
+			d.readBeginAgain(orNew(&m.BeginAgain), v)
 		default:
 			d.useLibrary = true
 			return
@@ -1306,7 +1336,7 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 }
 
 func (w *writer) hintOfSaved(m *pb.Saved) int {
-	n := 15
+	n := 16
 	for _, e := range m.Children {
 		n += taskHint + w.hintOfEnqueued(e)
 	}
@@ -1321,6 +1351,7 @@ func (w *writer) hintOfSaved(m *pb.Saved) int {
 	n += 2 * baseHint * len(m.Signals)
 	n += len(m.NextPage)
 	n += len(m.Warning)
+	n += numberHint * len(m.EndUs)
 	return n
 }
 
@@ -1363,6 +1394,12 @@ func (w *writer) writeSaved(m *pb.Saved) {
 	}
 	if len(m.Warning) > 0 {
 		w.string(11, m.Warning)
+	}
+	if len(m.EndUs) > 0 {
+		putVarints(w, 12, m.EndUs)
+	}
+	if m.SlotNeeded {
+		w.varint(13, protowire.EncodeBool(m.SlotNeeded))
 	}
 }
 
@@ -1413,6 +1450,10 @@ func (d *decoder) readSaved(m *pb.Saved, b []byte) {
 			m.NextPage = d.payload(v)
 		case 11<<3 | bytes:
 			m.Warning = d.string(v)
+		case 12<<3 | bytes:
+			m.EndUs = appendVarints(d, m.EndUs, v)
+		case 13<<3 | varint:
+			m.SlotNeeded = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -2180,6 +2221,9 @@ func (w *writer) hintOfSuspend(m *pb.Suspend) int {
 	}
 	n += len(m.SleepName)
 	n += len(m.Signal)
+	for _, e := range m.Signals {
+		n += 4 + len(e)
+	}
 	return n
 }
 
@@ -2198,6 +2242,9 @@ func (w *writer) writeSuspend(m *pb.Suspend) {
 	}
 	if len(m.Signal) > 0 {
 		w.string(5, m.Signal)
+	}
+	for _, e := range m.Signals {
+		w.string(6, e)
 	}
 }
 
@@ -2219,6 +2266,11 @@ func (d *decoder) readSuspend(m *pb.Suspend, b []byte) {
 			m.SleepMs = int64(n)
 		case 5<<3 | bytes:
 			m.Signal = d.string(v)
+		case 6<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Signals = append(m.Signals, d.string(v))
 		default:
 			d.useLibrary = true
 			return
@@ -2278,6 +2330,102 @@ func (d *decoder) readChild(m *pb.Child, b []byte) {
 	}
 }
 
+func (w *writer) hintOfReceive(m *pb.Receive) int {
+	n := 8
+	n += len(m.Name)
+	n += len(m.Signal)
+	for _, e := range m.Signals {
+		n += 4 + len(e)
+	}
+	n += len(m.Timeout)
+	return n
+}
+
+func (w *writer) writeReceive(m *pb.Receive) {
+	if len(m.Name) > 0 {
+		w.string(1, m.Name)
+	}
+	if len(m.Signal) > 0 {
+		w.string(2, m.Signal)
+	}
+	if m.OrNone {
+		w.varint(3, protowire.EncodeBool(m.OrNone))
+	}
+	if m.CloseInbox {
+		w.varint(4, protowire.EncodeBool(m.CloseInbox))
+	}
+	for _, e := range m.Signals {
+		w.string(5, e)
+	}
+	if len(m.Timeout) > 0 {
+		w.string(6, m.Timeout)
+	}
+}
+
+func (d *decoder) readReceive(m *pb.Receive, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			m.Name = d.string(v)
+		case 2<<3 | bytes:
+			m.Signal = d.string(v)
+		case 3<<3 | varint:
+			m.OrNone = n != 0
+		case 4<<3 | varint:
+			m.CloseInbox = n != 0
+		case 5<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Signals = append(m.Signals, d.string(v))
+		case 6<<3 | bytes:
+			m.Timeout = d.string(v)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfBeginAgain(m *pb.BeginAgain) int {
+	n := 2
+	n += len(m.Payload)
+	for _, e := range m.Undelivered {
+		n += 4 + len(e)
+	}
+	return n
+}
+
+func (w *writer) writeBeginAgain(m *pb.BeginAgain) {
+	if len(m.Payload) > 0 {
+		w.bytes(1, m.Payload)
+	}
+	for _, e := range m.Undelivered {
+		w.string(2, e)
+	}
+}
+
+func (d *decoder) readBeginAgain(m *pb.BeginAgain, b []byte) {
+	for len(b) > 0 {
+		tag, _, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			m.Payload = d.payload(v)
+		case 2<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Undelivered = append(m.Undelivered, d.string(v))
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
 func (w *writer) hintOfDownload(m *pb.Download) int {
 	n := 8
 	n += len(m.Url)
@@ -2322,7 +2470,7 @@ func (d *decoder) readDownload(m *pb.Download, b []byte) {
 }
 
 func (w *writer) hintOfInput(m *pb.Input) int {
-	n := 16
+	n := 21
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultDownload != nil {
@@ -2360,6 +2508,12 @@ func (w *writer) writeInput(m *pb.Input) {
 	if m.Digest != 0 {
 		w.fixed64(7, m.Digest)
 	}
+	if m.EndUs != 0 {
+		w.varint(8, uint64(m.EndUs))
+	}
+	if m.Unseen {
+		w.varint(9, protowire.EncodeBool(m.Unseen))
+	}
 }
 
 func (d *decoder) readInput(m *pb.Input, b []byte) {
@@ -2381,6 +2535,10 @@ func (d *decoder) readInput(m *pb.Input, b []byte) {
 			m.Name = d.string(v)
 		case 7<<3 | fixed64:
 			m.Digest = n
+		case 8<<3 | varint:
+			m.EndUs = int64(n)
+		case 9<<3 | varint:
+			m.Unseen = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -2467,7 +2625,7 @@ func (d *decoder) readAfter(m *pb.After, b []byte) {
 }
 
 func (w *writer) hintOfLinkInput(m *linkpb.Input) int {
-	n := 18
+	n := 23
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultBlob != nil {
@@ -2510,6 +2668,12 @@ func (w *writer) writeLinkInput(m *linkpb.Input) {
 	if m.Digest != 0 {
 		w.fixed64(9, m.Digest)
 	}
+	if m.EndUs != 0 {
+		w.varint(10, uint64(m.EndUs))
+	}
+	if m.Unseen {
+		w.varint(11, protowire.EncodeBool(m.Unseen))
+	}
 }
 
 func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
@@ -2535,6 +2699,10 @@ func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
 			m.Name = d.string(v)
 		case 9<<3 | fixed64:
 			m.Digest = n
+		case 10<<3 | varint:
+			m.EndUs = int64(n)
+		case 11<<3 | varint:
+			m.Unseen = n != 0
 		default:
 			d.useLibrary = true
 			return

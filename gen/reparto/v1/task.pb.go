@@ -1877,7 +1877,11 @@ type Input struct {
 	// Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
 	// a zero byte and its payload. A handler can thus notice that a name now stands for other content.
 	// 0: unknown, as for a child that an older balancer has started.
-	Digest        uint64 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
+	Digest uint64 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
+	// When a child has ended; see ORDER in worker.proto.
+	EndUs int64 `protobuf:"varint,8,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
+	// No earlier assignment can have acted on the outcome of this child.
+	Unseen        bool `protobuf:"varint,9,opt,name=unseen,proto3" json:"unseen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1959,6 +1963,20 @@ func (x *Input) GetDigest() uint64 {
 		return x.Digest
 	}
 	return 0
+}
+
+func (x *Input) GetEndUs() int64 {
+	if x != nil {
+		return x.EndUs
+	}
+	return 0
+}
+
+func (x *Input) GetUnseen() bool {
+	if x != nil {
+		return x.Unseen
+	}
+	return false
 }
 
 // Waiting describes the dependencies that a task still waits for.
@@ -2556,9 +2574,12 @@ type Task struct {
 	// The step that its handler is in. Only from GetTask, and only for a step that takes some time.
 	RunningStep *StepTry `protobuf:"bytes,62,opt,name=running_step,json=runningStep,proto3" json:"running_step,omitempty"`
 	// The steps whose errors its handler has caught, oldest first. Only with GetTaskRequest.steps, and from RetryTask.
-	FailedSteps   []*FailedStep `protobuf:"bytes,63,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FailedSteps []*FailedStep `protobuf:"bytes,63,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
+	// How often its handler has begun again, and when it last did. `payload`, `steps` and `signals` are those since then.
+	BegunAgain     int64                  `protobuf:"varint,64,opt,name=begun_again,json=begunAgain,proto3" json:"begun_again,omitempty"`
+	BeginAgainTime *timestamppb.Timestamp `protobuf:"bytes,65,opt,name=begin_again_time,json=beginAgainTime,proto3" json:"begin_again_time,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2909,6 +2930,20 @@ func (x *Task) GetRunningStep() *StepTry {
 func (x *Task) GetFailedSteps() []*FailedStep {
 	if x != nil {
 		return x.FailedSteps
+	}
+	return nil
+}
+
+func (x *Task) GetBegunAgain() int64 {
+	if x != nil {
+		return x.BegunAgain
+	}
+	return 0
+}
+
+func (x *Task) GetBeginAgainTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BeginAgainTime
 	}
 	return nil
 }
@@ -4384,15 +4419,17 @@ type RetryTaskRequest struct {
 	IncludeDependents bool `protobuf:"varint,2,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
 	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
 	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
-	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. A name that
-	// would keep all steps and children after the task's first clean-up gets CLEAN_UP_BEGUN. Needs the feature
-	// `retry-from`.
+	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
+	// feature `retry-from`.
 	FromName string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
 	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay. Needs the
 	// feature `failed-steps`.
 	RepeatFailed bool `protobuf:"varint,4,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
 	// Like `repeat_failed`, for the steps with these names; at most 100.
-	RepeatSteps   []string `protobuf:"bytes,5,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
+	RepeatSteps []string `protobuf:"bytes,5,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
+	// `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one. Needs the
+	// feature `drop-signal`.
+	DropSignal    bool `protobuf:"varint,6,opt,name=drop_signal,json=dropSignal,proto3" json:"drop_signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4462,11 +4499,21 @@ func (x *RetryTaskRequest) GetRepeatSteps() []string {
 	return nil
 }
 
+func (x *RetryTaskRequest) GetDropSignal() bool {
+	if x != nil {
+		return x.DropSignal
+	}
+	return false
+}
+
 type RetryTaskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Task  *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	// Not set if there are none.
-	Dependents    *RetriedDependents `protobuf:"bytes,2,opt,name=dependents,proto3" json:"dependents,omitempty"`
+	Dependents *RetriedDependents `protobuf:"bytes,2,opt,name=dependents,proto3" json:"dependents,omitempty"`
+	// The steps and children that count as done, although a clean-up may have undone them: those that the task keeps
+	// after its first clean-up. Oldest first.
+	MaybeUndone   []string `protobuf:"bytes,3,rep,name=maybe_undone,json=maybeUndone,proto3" json:"maybe_undone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4511,6 +4558,13 @@ func (x *RetryTaskResponse) GetTask() *Task {
 func (x *RetryTaskResponse) GetDependents() *RetriedDependents {
 	if x != nil {
 		return x.Dependents
+	}
+	return nil
+}
+
+func (x *RetryTaskResponse) GetMaybeUndone() []string {
+	if x != nil {
+		return x.MaybeUndone
 	}
 	return nil
 }
@@ -5182,7 +5236,9 @@ type RetryTasksResponse struct {
 	// Tasks that were left out, apart from those in `ordered`: those with a dependency that
 	// this call can't retry, children that are not detached, and those that the caller may not submit.
 	// RetryTask of each retries it, or says why it can't.
-	Refused       int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`
+	// How many of `refused` were left out because they have clean-ups. These need RetryTaskRequest.from_name.
+	WithCleanUps  int64 `protobuf:"varint,14,opt,name=with_clean_ups,json=withCleanUps,proto3" json:"with_clean_ups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5262,6 +5318,13 @@ func (x *RetryTasksResponse) GetDependencies() int64 {
 func (x *RetryTasksResponse) GetRefused() int64 {
 	if x != nil {
 		return x.Refused
+	}
+	return 0
+}
+
+func (x *RetryTasksResponse) GetWithCleanUps() int64 {
+	if x != nil {
+		return x.WithCleanUps
 	}
 	return 0
 }
@@ -6659,7 +6722,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x16\n" +
 	"\x06always\x18\x02 \x01(\bR\x06always\x12\x12\n" +
 	"\x04pipe\x18\x03 \x01(\bR\x04pipe\x12!\n" +
-	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xff\x01\n" +
+	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xae\x02\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x16\n" +
@@ -6667,7 +6730,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0fresult_download\x18\x04 \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x12\n" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\a \x01(\x06R\x06digest\"8\n" +
+	"\x06digest\x18\a \x01(\x06R\x06digest\x12\x15\n" +
+	"\x06end_us\x18\b \x01(\x03R\x05endUs\x12\x16\n" +
+	"\x06unseen\x18\t \x01(\bR\x06unseen\"8\n" +
 	"\aWaiting\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x05R\x04open\x12\x19\n" +
 	"\btask_ids\x18\x02 \x03(\tR\ataskIds\"|\n" +
@@ -6704,7 +6769,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xc4\x0f\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xab\x10\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -6759,7 +6824,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0fawaited_signals\x18< \x03(\tR\x0eawaitedSignals\x12\x19\n" +
 	"\bclean_up\x18= \x01(\bR\acleanUp\x126\n" +
 	"\frunning_step\x18> \x01(\v2\x13.reparto.v1.StepTryR\vrunningStep\x129\n" +
-	"\ffailed_steps\x18? \x03(\v2\x16.reparto.v1.FailedStepR\vfailedSteps\x1a;\n" +
+	"\ffailed_steps\x18? \x03(\v2\x16.reparto.v1.FailedStepR\vfailedSteps\x12\x1f\n" +
+	"\vbegun_again\x18@ \x01(\x03R\n" +
+	"begunAgain\x12D\n" +
+	"\x10begin_again_time\x18A \x01(\v2\x1a.google.protobuf.TimestampR\x0ebeginAgainTime\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
@@ -6883,18 +6951,21 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\roptional_text\"K\n" +
 	"\x12SendSignalResponse\x12\x1b\n" +
 	"\tsignal_id\x18\x01 \x01(\tR\bsignalId\x12\x18\n" +
-	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xbf\x01\n" +
+	"\aexisted\x18\x02 \x01(\bR\aexisted\"\xe0\x01\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12-\n" +
 	"\x12include_dependents\x18\x02 \x01(\bR\x11includeDependents\x12\x1b\n" +
 	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12#\n" +
 	"\rrepeat_failed\x18\x04 \x01(\bR\frepeatFailed\x12!\n" +
-	"\frepeat_steps\x18\x05 \x03(\tR\vrepeatSteps\"x\n" +
+	"\frepeat_steps\x18\x05 \x03(\tR\vrepeatSteps\x12\x1f\n" +
+	"\vdrop_signal\x18\x06 \x01(\bR\n" +
+	"dropSignal\"\x9b\x01\n" +
 	"\x11RetryTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
 	"\n" +
 	"dependents\x18\x02 \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
-	"dependents\"\x8d\x01\n" +
+	"dependents\x12!\n" +
+	"\fmaybe_undone\x18\x03 \x03(\tR\vmaybeUndone\"\x8d\x01\n" +
 	"\x11RetriedDependents\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x03R\x04left\x12*\n" +
@@ -6942,7 +7013,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12-\n" +
-	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\x87\x02\n" +
+	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xad\x02\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
@@ -6953,7 +7024,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"dependents\x18\v \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
 	"dependents\x12\"\n" +
 	"\fdependencies\x18\f \x01(\x03R\fdependencies\x12\x18\n" +
-	"\arefused\x18\r \x01(\x03R\arefused\"|\n" +
+	"\arefused\x18\r \x01(\x03R\arefused\x12$\n" +
+	"\x0ewith_clean_ups\x18\x0e \x01(\x03R\fwithCleanUps\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
@@ -7305,113 +7377,114 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	29,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
 	30,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
 	28,  // 63: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
-	85,  // 64: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
-	85,  // 65: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
-	0,   // 66: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
-	1,   // 67: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	85,  // 68: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	85,  // 69: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	85,  // 70: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	85,  // 71: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	8,   // 72: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	3,   // 73: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 74: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	83,  // 75: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 76: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 77: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 78: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	39,  // 79: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 80: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 81: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	85,  // 82: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	85,  // 83: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	82,  // 84: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	27,  // 85: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	27,  // 86: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	8,   // 87: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	27,  // 88: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 89: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	49,  // 90: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	85,  // 91: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 92: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	83,  // 93: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	27,  // 94: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	39,  // 95: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	85,  // 96: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 97: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	83,  // 98: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	39,  // 99: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 100: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	49,  // 101: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	39,  // 102: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 103: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	64,  // 104: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	85,  // 105: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 106: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	85,  // 107: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 108: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	83,  // 109: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	85,  // 110: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 111: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 112: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	30,  // 113: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	16,  // 114: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	83,  // 115: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 116: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 117: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	71,  // 118: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 119: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	72,  // 120: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 121: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 122: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 123: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 124: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 125: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	34,  // 126: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	36,  // 127: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	38,  // 128: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	41,  // 129: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	43,  // 130: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	45,  // 131: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	47,  // 132: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	50,  // 133: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	54,  // 134: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	56,  // 135: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	58,  // 136: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	52,  // 137: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	60,  // 138: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	62,  // 139: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	65,  // 140: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	67,  // 141: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	69,  // 142: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	73,  // 143: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 144: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 145: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 146: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 147: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	35,  // 148: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	37,  // 149: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	40,  // 150: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	42,  // 151: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	44,  // 152: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	46,  // 153: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	48,  // 154: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	51,  // 155: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	55,  // 156: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	57,  // 157: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	59,  // 158: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	53,  // 159: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	61,  // 160: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	63,  // 161: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	66,  // 162: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	68,  // 163: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	70,  // 164: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	74,  // 165: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	144, // [144:166] is the sub-list for method output_type
-	122, // [122:144] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	85,  // 64: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
+	85,  // 65: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
+	85,  // 66: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	0,   // 67: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 68: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	85,  // 69: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	85,  // 70: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	85,  // 71: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	85,  // 72: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	8,   // 73: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 74: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 75: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	83,  // 76: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 77: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 78: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 79: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	39,  // 80: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 81: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 82: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	85,  // 83: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	85,  // 84: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	82,  // 85: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	27,  // 86: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	27,  // 87: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	8,   // 88: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	27,  // 89: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 90: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	49,  // 91: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	85,  // 92: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 93: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	83,  // 94: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	27,  // 95: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	39,  // 96: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	85,  // 97: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 98: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	83,  // 99: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	39,  // 100: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 101: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	49,  // 102: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	39,  // 103: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 104: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	64,  // 105: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	85,  // 106: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 107: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	85,  // 108: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 109: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	83,  // 110: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	85,  // 111: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 112: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 113: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	30,  // 114: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	16,  // 115: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	83,  // 116: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 117: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 118: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	71,  // 119: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 120: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	72,  // 121: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 122: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 123: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 124: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 125: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 126: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	34,  // 127: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	36,  // 128: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	38,  // 129: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	41,  // 130: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	43,  // 131: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	45,  // 132: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	47,  // 133: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	50,  // 134: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	54,  // 135: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	56,  // 136: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	58,  // 137: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	52,  // 138: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	60,  // 139: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	62,  // 140: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	65,  // 141: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	67,  // 142: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	69,  // 143: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	73,  // 144: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 145: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 146: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 147: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 148: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	35,  // 149: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	37,  // 150: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	40,  // 151: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	42,  // 152: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	44,  // 153: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	46,  // 154: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	48,  // 155: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	51,  // 156: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	55,  // 157: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	57,  // 158: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	59,  // 159: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	53,  // 160: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	61,  // 161: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	63,  // 162: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	66,  // 163: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	68,  // 164: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	70,  // 165: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	74,  // 166: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	145, // [145:167] is the sub-list for method output_type
+	123, // [123:145] is the sub-list for method input_type
+	123, // [123:123] is the sub-list for extension type_name
+	123, // [123:123] is the sub-list for extension extendee
+	0,   // [0:123] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

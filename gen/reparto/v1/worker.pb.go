@@ -557,6 +557,9 @@ type Ack struct {
 	//	signals      SIGNALS
 	//	clean-up     Child.on_abort
 	//	omit-result  Child.omit_result
+	//	receive-any  Receive.signals and Suspend.signals
+	//	wait-order   ORDER. Without it, refuse no call, and send no `poll`
+	//	begin-again  BEGINNING AGAIN
 	Features      []string `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -808,8 +811,8 @@ type AssignTask struct {
 	RepeatFailed bool     `protobuf:"varint,22,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
 	RepeatSteps  []string `protobuf:"bytes,23,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
 	// With `takes_saves`: the idempotency key of a step is the first 32 hex digits of the SHA-256 of these bytes and
-	// its name. They change only with a retry from a name, and for a new task with the same id. Empty: a balancer is
-	// too old.
+	// its name. They change only with a retry from a name, when the task begins again, and for a new task with the same
+	// id. Empty: a balancer is too old.
 	KeySeed       []byte `protobuf:"bytes,24,opt,name=key_seed,json=keySeed,proto3" json:"key_seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1432,7 +1435,12 @@ type Save struct {
 	// run is one trace.
 	Traceparent string `protobuf:"bytes,9,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// Only beside `journal`; see FAILED STEPS. At most 1,000; the rest is dropped.
-	FailedSteps   []*StepFailure `protobuf:"bytes,10,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
+	FailedSteps []*StepFailure `protobuf:"bytes,10,rep,name=failed_steps,json=failedSteps,proto3" json:"failed_steps,omitempty"`
+	// Asks when these waits have ended; see ORDER. It is answered at once, and begins no sleep. Such a save has nothing
+	// else, and names at most 10,000 children, sleeps and signals.
+	Poll []*Suspend `protobuf:"bytes,11,rep,name=poll,proto3" json:"poll,omitempty"`
+	// See BEGINNING AGAIN. Such a save has nothing else.
+	BeginAgain    *BeginAgain `protobuf:"bytes,12,opt,name=begin_again,json=beginAgain,proto3" json:"begin_again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1537,6 +1545,76 @@ func (x *Save) GetFailedSteps() []*StepFailure {
 	return nil
 }
 
+func (x *Save) GetPoll() []*Suspend {
+	if x != nil {
+		return x.Poll
+	}
+	return nil
+}
+
+func (x *Save) GetBeginAgain() *BeginAgain {
+	if x != nil {
+		return x.BeginAgain
+	}
+	return nil
+}
+
+// BeginAgain starts the next life of a task.
+type BeginAgain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For all later assignments. At most `max_payload_bytes`.
+	Payload []byte `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
+	// The names of receives that the handler has made in this assignment, and that have not returned to it. If these
+	// have taken signals, those are unread again. At most 10,000.
+	Undelivered   []string `protobuf:"bytes,2,rep,name=undelivered,proto3" json:"undelivered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginAgain) Reset() {
+	*x = BeginAgain{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginAgain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginAgain) ProtoMessage() {}
+
+func (x *BeginAgain) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginAgain.ProtoReflect.Descriptor instead.
+func (*BeginAgain) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *BeginAgain) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+func (x *BeginAgain) GetUndelivered() []string {
+	if x != nil {
+		return x.Undelivered
+	}
+	return nil
+}
+
 // StepFailure is the error that a step has given its handler. It replaces an earlier one of that name.
 type StepFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1553,7 +1631,7 @@ type StepFailure struct {
 
 func (x *StepFailure) Reset() {
 	*x = StepFailure{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1643,7 @@ func (x *StepFailure) String() string {
 func (*StepFailure) ProtoMessage() {}
 
 func (x *StepFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1656,7 @@ func (x *StepFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
 func (*StepFailure) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StepFailure) GetName() string {
@@ -1619,14 +1697,19 @@ type Receive struct {
 	// Save the name also if there is no such signal.
 	OrNone bool `protobuf:"varint,3,opt,name=or_none,json=orNone,proto3" json:"or_none,omitempty"`
 	// Take all unread signals, which may be none, and refuse later ones with INBOX_CLOSED.
-	CloseInbox    bool `protobuf:"varint,4,opt,name=close_inbox,json=closeInbox,proto3" json:"close_inbox,omitempty"`
+	CloseInbox bool `protobuf:"varint,4,opt,name=close_inbox,json=closeInbox,proto3" json:"close_inbox,omitempty"`
+	// In place of `signal`: take the oldest unread signal that has one of these names, which are at most 100.
+	Signals []string `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`
+	// The name of the sleep that is its timeout, which need not have begun. A signal that came after the end of that
+	// sleep stays unread, and the name is saved as with `or_none`.
+	Timeout       string `protobuf:"bytes,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Receive) Reset() {
 	*x = Receive{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1721,7 @@ func (x *Receive) String() string {
 func (*Receive) ProtoMessage() {}
 
 func (x *Receive) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1734,7 @@ func (x *Receive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receive.ProtoReflect.Descriptor instead.
 func (*Receive) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Receive) GetName() string {
@@ -1682,6 +1765,20 @@ func (x *Receive) GetCloseInbox() bool {
 	return false
 }
 
+func (x *Receive) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *Receive) GetTimeout() string {
+	if x != nil {
+		return x.Timeout
+	}
+	return ""
+}
+
 // Signal is a signal that a Receive has taken.
 type Signal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1697,7 +1794,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1806,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1819,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Signal) GetName() string {
@@ -1765,14 +1862,16 @@ type Step struct {
 	// Only from the balancer: the name is that of a sleep that is over. It omits the other sleeps.
 	Slept bool `protobuf:"varint,5,opt,name=slept,proto3" json:"slept,omitempty"`
 	// Only from the balancer: the name is that of a Receive, and has no value.
-	Received      bool `protobuf:"varint,6,opt,name=received,proto3" json:"received,omitempty"`
+	Received bool `protobuf:"varint,6,opt,name=received,proto3" json:"received,omitempty"`
+	// With `slept` or `received`: when the sleep has ended, the signal has come, or the timeout has passed; see ORDER.
+	EndUs         int64 `protobuf:"varint,7,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1883,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[16]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1896,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Step) GetName() string {
@@ -1842,6 +1941,13 @@ func (x *Step) GetReceived() bool {
 	return false
 }
 
+func (x *Step) GetEndUs() int64 {
+	if x != nil {
+		return x.EndUs
+	}
+	return 0
+}
+
 // Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
 type Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1865,7 +1971,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1983,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[17]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1996,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Child) GetName() string {
@@ -1950,14 +2056,19 @@ type Saved struct {
 	// Not empty: the answer continues; see PAGES.
 	NextPage []byte `protobuf:"bytes,10,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
 	// For the worker's log, such as that the task expires before this wait ends.
-	Warning       string `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`
+	Warning string `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`
+	// For each wait of `poll`, or for a `wait` that is ready: when it has ended, or 0 if it is not over; see ORDER.
+	// Empty: the task belongs to an older balancer.
+	EndUs []int64 `protobuf:"varint,12,rep,packed,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
+	// For a `poll`, or a `wait` that is not ready: another task may be waiting for the slot, so suspend soon.
+	SlotNeeded    bool `protobuf:"varint,13,opt,name=slot_needed,json=slotNeeded,proto3" json:"slot_needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2080,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[18]
+	mi := &file_reparto_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2093,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Saved) GetToken() uint64 {
@@ -2062,6 +2173,20 @@ func (x *Saved) GetWarning() string {
 	return ""
 }
 
+func (x *Saved) GetEndUs() []int64 {
+	if x != nil {
+		return x.EndUs
+	}
+	return nil
+}
+
+func (x *Saved) GetSlotNeeded() bool {
+	if x != nil {
+		return x.SlotNeeded
+	}
+	return false
+}
+
 // Suspend is a wait: for children, for a time or for a signal.
 type Suspend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2072,14 +2197,16 @@ type Suspend struct {
 	SleepName string `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
 	SleepMs   int64  `protobuf:"varint,4,opt,name=sleep_ms,json=sleepMs,proto3" json:"sleep_ms,omitempty"`
 	// The wait is over while the inbox has an unread signal of this name. It takes none; see SIGNALS.
-	Signal        string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	Signal string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	// In place of `signal`, for any of at most 100 names. Only in a save: a result has one Suspend for each name.
+	Signals       []string `protobuf:"bytes,6,rep,name=signals,proto3" json:"signals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Suspend) Reset() {
 	*x = Suspend{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[19]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2218,7 @@ func (x *Suspend) String() string {
 func (*Suspend) ProtoMessage() {}
 
 func (x *Suspend) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[19]
+	mi := &file_reparto_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2231,7 @@ func (x *Suspend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
 func (*Suspend) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Suspend) GetChildren() []string {
@@ -2142,6 +2269,13 @@ func (x *Suspend) GetSignal() string {
 	return ""
 }
 
+func (x *Suspend) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
 // CancelTask cancels an assignment.
 type CancelTask struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2159,7 +2293,7 @@ type CancelTask struct {
 
 func (x *CancelTask) Reset() {
 	*x = CancelTask{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[20]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2305,7 @@ func (x *CancelTask) String() string {
 func (*CancelTask) ProtoMessage() {}
 
 func (x *CancelTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[20]
+	mi := &file_reparto_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2318,7 @@ func (x *CancelTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTask.ProtoReflect.Descriptor instead.
 func (*CancelTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelTask) GetTaskId() string {
@@ -2224,7 +2358,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[21]
+	mi := &file_reparto_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2370,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[21]
+	mi := &file_reparto_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2383,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 // Drain announces that its sender is leaving; see LEAVING.
@@ -2266,7 +2400,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[22]
+	mi := &file_reparto_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2412,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[22]
+	mi := &file_reparto_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2425,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Drain) GetReconnectAfterMs() int64 {
@@ -2449,7 +2583,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xef\x02\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xd1\x03\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
@@ -2461,24 +2595,33 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x04page\x18\b \x01(\fR\x04page\x12 \n" +
 	"\vtraceparent\x18\t \x01(\tR\vtraceparent\x12:\n" +
 	"\ffailed_steps\x18\n" +
-	" \x03(\v2\x17.reparto.v1.StepFailureR\vfailedSteps\"p\n" +
+	" \x03(\v2\x17.reparto.v1.StepFailureR\vfailedSteps\x12'\n" +
+	"\x04poll\x18\v \x03(\v2\x13.reparto.v1.SuspendR\x04poll\x127\n" +
+	"\vbegin_again\x18\f \x01(\v2\x16.reparto.v1.BeginAgainR\n" +
+	"beginAgain\"H\n" +
+	"\n" +
+	"BeginAgain\x12\x18\n" +
+	"\apayload\x18\x01 \x01(\fR\apayload\x12 \n" +
+	"\vundelivered\x18\x02 \x03(\tR\vundelivered\"p\n" +
 	"\vStepFailure\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"error_type\x18\x02 \x01(\tR\terrorType\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
-	"\x05tries\x18\x04 \x01(\x05R\x05tries\"o\n" +
+	"\x05tries\x18\x04 \x01(\x05R\x05tries\"\xa3\x01\n" +
 	"\aReceive\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x17\n" +
 	"\aor_none\x18\x03 \x01(\bR\x06orNone\x12\x1f\n" +
 	"\vclose_inbox\x18\x04 \x01(\bR\n" +
-	"closeInbox\"j\n" +
+	"closeInbox\x12\x18\n" +
+	"\asignals\x18\x05 \x03(\tR\asignals\x12\x18\n" +
+	"\atimeout\x18\x06 \x01(\tR\atimeout\"j\n" +
 	"\x06Signal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsignal_id\x18\x02 \x01(\tR\bsignalId\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x19\n" +
-	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"\x9d\x01\n" +
+	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"\xb4\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -2486,14 +2629,15 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\vduration_ms\x18\x04 \x01(\x03R\n" +
 	"durationMs\x12\x14\n" +
 	"\x05slept\x18\x05 \x01(\bR\x05slept\x12\x1a\n" +
-	"\breceived\x18\x06 \x01(\bR\breceived\"\x9c\x01\n" +
+	"\breceived\x18\x06 \x01(\bR\breceived\x12\x15\n" +
+	"\x06end_us\x18\a \x01(\x03R\x05endUs\"\x9c\x01\n" +
 	"\x05Child\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04task\x18\x02 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12\x16\n" +
 	"\x06detach\x18\x03 \x01(\bR\x06detach\x12\x1f\n" +
 	"\vomit_result\x18\x04 \x01(\bR\n" +
 	"omitResult\x12\x19\n" +
-	"\bon_abort\x18\x05 \x01(\bR\aonAbort\"\xf8\x02\n" +
+	"\bon_abort\x18\x05 \x01(\bR\aonAbort\"\xb0\x03\n" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x120\n" +
@@ -2506,14 +2650,18 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\asignals\x18\t \x03(\v2\x12.reparto.v1.SignalR\asignals\x12\x1b\n" +
 	"\tnext_page\x18\n" +
 	" \x01(\fR\bnextPage\x12\x18\n" +
-	"\awarning\x18\v \x01(\tR\awarning\"\x89\x01\n" +
+	"\awarning\x18\v \x01(\tR\awarning\x12\x15\n" +
+	"\x06end_us\x18\f \x03(\x03R\x05endUs\x12\x1f\n" +
+	"\vslot_needed\x18\r \x01(\bR\n" +
+	"slotNeeded\"\xa3\x01\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
 	"\bsleep_ms\x18\x04 \x01(\x03R\asleepMs\x12\x16\n" +
-	"\x06signal\x18\x05 \x01(\tR\x06signal\"q\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\x12\x18\n" +
+	"\asignals\x18\x06 \x03(\tR\asignals\"q\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -2539,7 +2687,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -2554,74 +2702,77 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*Output)(nil),       // 10: reparto.v1.Output
 	(*OutputAck)(nil),    // 11: reparto.v1.OutputAck
 	(*Save)(nil),         // 12: reparto.v1.Save
-	(*StepFailure)(nil),  // 13: reparto.v1.StepFailure
-	(*Receive)(nil),      // 14: reparto.v1.Receive
-	(*Signal)(nil),       // 15: reparto.v1.Signal
-	(*Step)(nil),         // 16: reparto.v1.Step
-	(*Child)(nil),        // 17: reparto.v1.Child
-	(*Saved)(nil),        // 18: reparto.v1.Saved
-	(*Suspend)(nil),      // 19: reparto.v1.Suspend
-	(*CancelTask)(nil),   // 20: reparto.v1.CancelTask
-	(*Heartbeat)(nil),    // 21: reparto.v1.Heartbeat
-	(*Drain)(nil),        // 22: reparto.v1.Drain
-	nil,                  // 23: reparto.v1.Register.LabelsEntry
-	nil,                  // 24: reparto.v1.AssignTask.MetadataEntry
-	nil,                  // 25: reparto.v1.TaskResult.ResultMetadataEntry
-	(*Download)(nil),     // 26: reparto.v1.Download
-	(*Input)(nil),        // 27: reparto.v1.Input
-	(*Failure)(nil),      // 28: reparto.v1.Failure
-	(*OutputItem)(nil),   // 29: reparto.v1.OutputItem
-	(*EnqueueTask)(nil),  // 30: reparto.v1.EnqueueTask
-	(*Enqueued)(nil),     // 31: reparto.v1.Enqueued
-	(*Error)(nil),        // 32: reparto.v1.Error
+	(*BeginAgain)(nil),   // 13: reparto.v1.BeginAgain
+	(*StepFailure)(nil),  // 14: reparto.v1.StepFailure
+	(*Receive)(nil),      // 15: reparto.v1.Receive
+	(*Signal)(nil),       // 16: reparto.v1.Signal
+	(*Step)(nil),         // 17: reparto.v1.Step
+	(*Child)(nil),        // 18: reparto.v1.Child
+	(*Saved)(nil),        // 19: reparto.v1.Saved
+	(*Suspend)(nil),      // 20: reparto.v1.Suspend
+	(*CancelTask)(nil),   // 21: reparto.v1.CancelTask
+	(*Heartbeat)(nil),    // 22: reparto.v1.Heartbeat
+	(*Drain)(nil),        // 23: reparto.v1.Drain
+	nil,                  // 24: reparto.v1.Register.LabelsEntry
+	nil,                  // 25: reparto.v1.AssignTask.MetadataEntry
+	nil,                  // 26: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 27: reparto.v1.Download
+	(*Input)(nil),        // 28: reparto.v1.Input
+	(*Failure)(nil),      // 29: reparto.v1.Failure
+	(*OutputItem)(nil),   // 30: reparto.v1.OutputItem
+	(*EnqueueTask)(nil),  // 31: reparto.v1.EnqueueTask
+	(*Enqueued)(nil),     // 32: reparto.v1.Enqueued
+	(*Error)(nil),        // 33: reparto.v1.Error
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
 	7,  // 1: reparto.v1.WorkRequest.task_results:type_name -> reparto.v1.TaskResult
 	8,  // 2: reparto.v1.WorkRequest.progress:type_name -> reparto.v1.Progress
-	21, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
-	22, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
+	22, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
+	23, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
 	12, // 5: reparto.v1.WorkRequest.saves:type_name -> reparto.v1.Save
 	10, // 6: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
 	9,  // 7: reparto.v1.WorkRequest.running_steps:type_name -> reparto.v1.RunningStep
 	4,  // 8: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
 	6,  // 9: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
-	20, // 10: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
-	21, // 11: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
-	22, // 12: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
-	18, // 13: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
+	21, // 10: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
+	22, // 11: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
+	23, // 12: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
+	19, // 13: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
 	11, // 14: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
-	23, // 15: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
+	24, // 15: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
 	3,  // 16: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
 	5,  // 17: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
-	24, // 18: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	26, // 19: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	27, // 20: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
-	16, // 21: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
-	15, // 22: reparto.v1.AssignTask.signals:type_name -> reparto.v1.Signal
-	28, // 23: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	19, // 24: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
-	13, // 25: reparto.v1.TaskResult.failed_steps:type_name -> reparto.v1.StepFailure
-	25, // 26: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	29, // 27: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
-	16, // 28: reparto.v1.Save.steps:type_name -> reparto.v1.Step
-	17, // 29: reparto.v1.Save.children:type_name -> reparto.v1.Child
-	19, // 30: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
-	14, // 31: reparto.v1.Save.receive:type_name -> reparto.v1.Receive
-	13, // 32: reparto.v1.Save.failed_steps:type_name -> reparto.v1.StepFailure
-	30, // 33: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
-	31, // 34: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
-	32, // 35: reparto.v1.Saved.error:type_name -> reparto.v1.Error
-	27, // 36: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
-	16, // 37: reparto.v1.Saved.steps:type_name -> reparto.v1.Step
-	15, // 38: reparto.v1.Saved.signals:type_name -> reparto.v1.Signal
-	0,  // 39: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 40: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	40, // [40:41] is the sub-list for method output_type
-	39, // [39:40] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	25, // 18: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
+	27, // 19: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	28, // 20: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	17, // 21: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
+	16, // 22: reparto.v1.AssignTask.signals:type_name -> reparto.v1.Signal
+	29, // 23: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	20, // 24: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
+	14, // 25: reparto.v1.TaskResult.failed_steps:type_name -> reparto.v1.StepFailure
+	26, // 26: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	30, // 27: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
+	17, // 28: reparto.v1.Save.steps:type_name -> reparto.v1.Step
+	18, // 29: reparto.v1.Save.children:type_name -> reparto.v1.Child
+	20, // 30: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
+	15, // 31: reparto.v1.Save.receive:type_name -> reparto.v1.Receive
+	14, // 32: reparto.v1.Save.failed_steps:type_name -> reparto.v1.StepFailure
+	20, // 33: reparto.v1.Save.poll:type_name -> reparto.v1.Suspend
+	13, // 34: reparto.v1.Save.begin_again:type_name -> reparto.v1.BeginAgain
+	31, // 35: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
+	32, // 36: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
+	33, // 37: reparto.v1.Saved.error:type_name -> reparto.v1.Error
+	28, // 38: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
+	17, // 39: reparto.v1.Saved.steps:type_name -> reparto.v1.Step
+	16, // 40: reparto.v1.Saved.signals:type_name -> reparto.v1.Signal
+	0,  // 41: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 42: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	42, // [42:43] is the sub-list for method output_type
+	41, // [41:42] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -2637,7 +2788,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -122,6 +122,27 @@ type WorkerServiceClient interface {
 	//     taken is among `signals`. Each later assignment has both in the same way.
 	//   - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
 	//   - When the timeout is over, try once more with `or_none`, which always saves the name.
+	//   - With the feature `receive-any`, both may have several names in `signals` instead.
+	//
+	// ORDER. With the feature `wait-order`, the balancer says when each wait has ended, so that what came first wins
+	// however late a worker looks. An `end_us` counts microseconds since 1970; use it only to compare. 0: unknown.
+	//
+	//   - Name the sleep of a receive's timeout in Receive.timeout. The balancer then decides between the two.
+	//   - A wait for children ends with the last of them, or with `any`, the first. Its timeout wins if that has ended
+	//     earlier, and this child is `unseen`. An assignment lacks the failures that no wait has returned, so ask before
+	//     a timeout wins for the first time.
+	//   - Of several open waits, the one that has ended first returns first, unless the journal has their order. Ask
+	//     with Save.poll. Send a `receive` only in its turn, so that one which loses a race takes no signal.
+	//   - While a step runs beside a wait, ask at least twice a second.
+	//
+	// BEGINNING AGAIN. With the feature `begin-again`, a handler can end the task's present life, and start the next
+	// with a new payload. The task forgets its names and its journal, and gets a new `key_seed`. Its children and
+	// clean-ups end as after a success. Its unread signals stay, and its inbox is open.
+	//
+	//   - Unwind the handler as for a wait. When all other saves without `wait` are answered, send one with `begin_again`.
+	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`.
+	//   - From that save on, the assignment changes nothing: a repeat is answered like the first, any other save gets
+	//     STALE_ASSIGNMENT, and any result queues the task. So it begins again once, whichever message is lost.
 	//
 	// PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
 	// a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and
@@ -351,6 +372,27 @@ type WorkerServiceServer interface {
 	//     taken is among `signals`. Each later assignment has both in the same way.
 	//   - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
 	//   - When the timeout is over, try once more with `or_none`, which always saves the name.
+	//   - With the feature `receive-any`, both may have several names in `signals` instead.
+	//
+	// ORDER. With the feature `wait-order`, the balancer says when each wait has ended, so that what came first wins
+	// however late a worker looks. An `end_us` counts microseconds since 1970; use it only to compare. 0: unknown.
+	//
+	//   - Name the sleep of a receive's timeout in Receive.timeout. The balancer then decides between the two.
+	//   - A wait for children ends with the last of them, or with `any`, the first. Its timeout wins if that has ended
+	//     earlier, and this child is `unseen`. An assignment lacks the failures that no wait has returned, so ask before
+	//     a timeout wins for the first time.
+	//   - Of several open waits, the one that has ended first returns first, unless the journal has their order. Ask
+	//     with Save.poll. Send a `receive` only in its turn, so that one which loses a race takes no signal.
+	//   - While a step runs beside a wait, ask at least twice a second.
+	//
+	// BEGINNING AGAIN. With the feature `begin-again`, a handler can end the task's present life, and start the next
+	// with a new payload. The task forgets its names and its journal, and gets a new `key_seed`. Its children and
+	// clean-ups end as after a success. Its unread signals stay, and its inbox is open.
+	//
+	//   - Unwind the handler as for a wait. When all other saves without `wait` are answered, send one with `begin_again`.
+	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`.
+	//   - From that save on, the assignment changes nothing: a repeat is answered like the first, any other save gets
+	//     STALE_ASSIGNMENT, and any result queues the task. So it begins again once, whichever message is lost.
 	//
 	// PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
 	// a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and

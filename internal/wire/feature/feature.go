@@ -41,6 +41,10 @@ const (
 	RetryFrom
 	FailedSteps
 	StepKeys
+	ReceiveAny
+	WaitOrder
+	BeginAgain
+	DropSignal
 
 	end
 )
@@ -93,6 +97,10 @@ var features = []Feature{
 	{"retry-from", "a retry from a name"},
 	{"failed-steps", "a retry that repeats failed steps"},
 	{"step-keys", "the key of a step"},
+	{"receive-any", "a receive with several names"},
+	{"wait-order", "the order in which waits have ended"},
+	{"begin-again", "beginning again"},
+	{"drop-signal", "a retry that drops a signal"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

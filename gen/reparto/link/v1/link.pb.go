@@ -1314,8 +1314,10 @@ type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A reparto.v1.StepKind.
-	Kind          uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	Value         []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	Kind  uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Value []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// As in reparto.v1.Step.
+	EndUs         int64 `protobuf:"varint,4,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1369,6 +1371,13 @@ func (x *Step) GetValue() []byte {
 		return x.Value
 	}
 	return nil
+}
+
+func (x *Step) GetEndUs() int64 {
+	if x != nil {
+		return x.EndUs
+	}
+	return 0
 }
 
 // Save is a request of a running handler. The owner applies its own defaults and limits to it.
@@ -1613,6 +1622,9 @@ type Input struct {
 	Failure       *Failure          `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	Name          string            `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	Digest        uint64            `protobuf:"fixed64,9,opt,name=digest,proto3" json:"digest,omitempty"`
+	// As in reparto.v1.Input.
+	EndUs         int64 `protobuf:"varint,10,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
+	Unseen        bool  `protobuf:"varint,11,opt,name=unseen,proto3" json:"unseen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1708,6 +1720,20 @@ func (x *Input) GetDigest() uint64 {
 		return x.Digest
 	}
 	return 0
+}
+
+func (x *Input) GetEndUs() int64 {
+	if x != nil {
+		return x.EndUs
+	}
+	return 0
+}
+
+func (x *Input) GetUnseen() bool {
+	if x != nil {
+		return x.Unseen
+	}
+	return false
 }
 
 // Blob is an object in the blob store.
@@ -3098,11 +3124,12 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsignal_id\x18\x02 \x01(\tR\bsignalId\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x19\n" +
-	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"D\n" +
+	"\btaken_by\x18\x04 \x01(\tR\atakenBy\"[\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\x9e\x01\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\x12\x15\n" +
+	"\x06end_us\x18\x04 \x01(\x03R\x05endUs\"\x9e\x01\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x16\n" +
@@ -3120,7 +3147,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
 	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\x12\x16\n" +
-	"\x06signal\x18\x05 \x01(\tR\x06signal\"\x99\x03\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\"\xc8\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
@@ -3132,7 +3159,10 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x0eresult_headers\x18\a \x03(\v2).reparto.link.v1.Input.ResultHeadersEntryR\rresultHeaders\x122\n" +
 	"\afailure\x18\x05 \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x12\x12\n" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\t \x01(\x06R\x06digest\x1a@\n" +
+	"\x06digest\x18\t \x01(\x06R\x06digest\x12\x15\n" +
+	"\x06end_us\x18\n" +
+	" \x01(\x03R\x05endUs\x12\x16\n" +
+	"\x06unseen\x18\v \x01(\bR\x06unseen\x1a@\n" +
 	"\x12ResultHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +

@@ -463,22 +463,26 @@ class GetTaskResponse(_message.Message):
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
 class Input(_message.Message):
-    __slots__ = ["digest", "failure", "name", "result", "result_download", "state", "task_id"]
+    __slots__ = ["digest", "end_us", "failure", "name", "result", "result_download", "state", "task_id", "unseen"]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
+    END_US_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    UNSEEN_FIELD_NUMBER: _ClassVar[int]
     digest: int
+    end_us: int
     failure: Failure
     name: str
     result: bytes
     result_download: _payload_pb2.Download
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., name: _Optional[str] = ..., digest: _Optional[int] = ...) -> None: ...
+    unseen: bool
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., name: _Optional[str] = ..., digest: _Optional[int] = ..., end_us: _Optional[int] = ..., unseen: bool = ...) -> None: ...
 
 class ListFailureReasonsRequest(_message.Message):
     __slots__ = ["filter", "page_token"]
@@ -631,26 +635,30 @@ class RetriedDependents(_message.Message):
     def __init__(self, retried: _Optional[int] = ..., left: _Optional[int] = ..., continue_task_ids: _Optional[_Iterable[str]] = ..., incomplete: bool = ...) -> None: ...
 
 class RetryTaskRequest(_message.Message):
-    __slots__ = ["from_name", "include_dependents", "repeat_failed", "repeat_steps", "task_id"]
+    __slots__ = ["drop_signal", "from_name", "include_dependents", "repeat_failed", "repeat_steps", "task_id"]
+    DROP_SIGNAL_FIELD_NUMBER: _ClassVar[int]
     FROM_NAME_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     REPEAT_FAILED_FIELD_NUMBER: _ClassVar[int]
     REPEAT_STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    drop_signal: bool
     from_name: str
     include_dependents: bool
     repeat_failed: bool
     repeat_steps: _containers.RepeatedScalarFieldContainer[str]
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., drop_signal: bool = ...) -> None: ...
 
 class RetryTaskResponse(_message.Message):
-    __slots__ = ["dependents", "task"]
+    __slots__ = ["dependents", "maybe_undone", "task"]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    MAYBE_UNDONE_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     dependents: RetriedDependents
+    maybe_undone: _containers.RepeatedScalarFieldContainer[str]
     task: Task
-    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ...) -> None: ...
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., maybe_undone: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RetryTasksRequest(_message.Message):
     __slots__ = ["dry_run", "filter", "include_dependents", "page_token"]
@@ -665,7 +673,7 @@ class RetryTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ..., include_dependents: bool = ...) -> None: ...
 
 class RetryTasksResponse(_message.Message):
-    __slots__ = ["changed", "dependencies", "dependents", "matched", "next_page_token", "ordered", "refused"]
+    __slots__ = ["changed", "dependencies", "dependents", "matched", "next_page_token", "ordered", "refused", "with_clean_ups"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
@@ -673,6 +681,7 @@ class RetryTasksResponse(_message.Message):
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     ORDERED_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
+    WITH_CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
     changed: int
     dependencies: int
     dependents: RetriedDependents
@@ -680,7 +689,8 @@ class RetryTasksResponse(_message.Message):
     next_page_token: str
     ordered: int
     refused: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
+    with_clean_ups: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ..., refused: _Optional[int] = ..., with_clean_ups: _Optional[int] = ...) -> None: ...
 
 class RunTaskRequest(_message.Message):
     __slots__ = ["task", "wait"]
@@ -880,7 +890,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "begin_again_time", "begun_again", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -893,6 +903,8 @@ class Task(_message.Message):
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     AWAITED_SIGNALS_FIELD_NUMBER: _ClassVar[int]
+    BEGIN_AGAIN_TIME_FIELD_NUMBER: _ClassVar[int]
+    BEGUN_AGAIN_FIELD_NUMBER: _ClassVar[int]
     CALLBACK_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
@@ -939,6 +951,8 @@ class Task(_message.Message):
     attempt: int
     attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
     awaited_signals: _containers.RepeatedScalarFieldContainer[str]
+    begin_again_time: _timestamp_pb2.Timestamp
+    begun_again: int
     callback_task_id: str
     cause: Cause
     child_name: str
@@ -980,7 +994,7 @@ class Task(_message.Message):
     task_id: str
     unread_signals: int
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]

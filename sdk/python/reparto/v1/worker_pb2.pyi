@@ -94,6 +94,14 @@ class AssignTask(_message.Message):
     upload_result: bool
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ...) -> None: ...
 
+class BeginAgain(_message.Message):
+    __slots__ = ["payload", "undelivered"]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    UNDELIVERED_FIELD_NUMBER: _ClassVar[int]
+    payload: bytes
+    undelivered: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, payload: _Optional[bytes] = ..., undelivered: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]
     ELSEWHERE_FIELD_NUMBER: _ClassVar[int]
@@ -159,16 +167,20 @@ class Progress(_message.Message):
     def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Receive(_message.Message):
-    __slots__ = ["close_inbox", "name", "or_none", "signal"]
+    __slots__ = ["close_inbox", "name", "or_none", "signal", "signals", "timeout"]
     CLOSE_INBOX_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     OR_NONE_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     close_inbox: bool
     name: str
     or_none: bool
     signal: str
-    def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ...) -> None: ...
+    signals: _containers.RepeatedScalarFieldContainer[str]
+    timeout: str
+    def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ..., signals: _Optional[_Iterable[str]] = ..., timeout: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
     __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "pages", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
@@ -244,54 +256,62 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Save(_message.Message):
-    __slots__ = ["children", "failed_steps", "journal", "number", "page", "receive", "steps", "token", "traceparent", "wait"]
+    __slots__ = ["begin_again", "children", "failed_steps", "journal", "number", "page", "poll", "receive", "steps", "token", "traceparent", "wait"]
+    BEGIN_AGAIN_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     FAILED_STEPS_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
+    POLL_FIELD_NUMBER: _ClassVar[int]
     RECEIVE_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
+    begin_again: BeginAgain
     children: _containers.RepeatedCompositeFieldContainer[Child]
     failed_steps: _containers.RepeatedCompositeFieldContainer[StepFailure]
     journal: bytes
     number: int
     page: bytes
+    poll: _containers.RepeatedCompositeFieldContainer[Suspend]
     receive: Receive
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     token: int
     traceparent: str
     wait: Suspend
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., poll: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., begin_again: _Optional[_Union[BeginAgain, _Mapping]] = ...) -> None: ...
 
 class Saved(_message.Message):
-    __slots__ = ["children", "digests", "error", "inputs", "next_page", "number", "ready", "signals", "steps", "token", "warning"]
+    __slots__ = ["children", "digests", "end_us", "error", "inputs", "next_page", "number", "ready", "signals", "slot_needed", "steps", "token", "warning"]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    END_US_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
     SIGNALS_FIELD_NUMBER: _ClassVar[int]
+    SLOT_NEEDED_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     WARNING_FIELD_NUMBER: _ClassVar[int]
     children: _containers.RepeatedCompositeFieldContainer[_task_pb2.Enqueued]
     digests: _containers.RepeatedScalarFieldContainer[int]
+    end_us: _containers.RepeatedScalarFieldContainer[int]
     error: _task_pb2.Error
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     next_page: bytes
     number: int
     ready: bool
     signals: _containers.RepeatedCompositeFieldContainer[Signal]
+    slot_needed: bool
     steps: _containers.RepeatedCompositeFieldContainer[Step]
     token: int
     warning: str
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., digests: _Optional[_Iterable[int]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., warning: _Optional[str] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., digests: _Optional[_Iterable[int]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., warning: _Optional[str] = ..., end_us: _Optional[_Iterable[int]] = ..., slot_needed: bool = ...) -> None: ...
 
 class Signal(_message.Message):
     __slots__ = ["name", "signal_id", "taken_by", "value"]
@@ -306,20 +326,22 @@ class Signal(_message.Message):
     def __init__(self, name: _Optional[str] = ..., signal_id: _Optional[str] = ..., value: _Optional[bytes] = ..., taken_by: _Optional[str] = ...) -> None: ...
 
 class Step(_message.Message):
-    __slots__ = ["duration_ms", "name", "received", "replace", "slept", "value"]
+    __slots__ = ["duration_ms", "end_us", "name", "received", "replace", "slept", "value"]
     DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    END_US_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
     REPLACE_FIELD_NUMBER: _ClassVar[int]
     SLEPT_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     duration_ms: int
+    end_us: int
     name: str
     received: bool
     replace: bool
     slept: bool
     value: bytes
-    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ..., received: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ..., received: bool = ..., end_us: _Optional[int] = ...) -> None: ...
 
 class StepFailure(_message.Message):
     __slots__ = ["error_type", "message", "name", "tries"]
@@ -334,18 +356,20 @@ class StepFailure(_message.Message):
     def __init__(self, name: _Optional[str] = ..., error_type: _Optional[str] = ..., message: _Optional[str] = ..., tries: _Optional[int] = ...) -> None: ...
 
 class Suspend(_message.Message):
-    __slots__ = ["any", "children", "signal", "sleep_ms", "sleep_name"]
+    __slots__ = ["any", "children", "signal", "signals", "sleep_ms", "sleep_name"]
     ANY_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_FIELD_NUMBER: _ClassVar[int]
     SLEEP_MS_FIELD_NUMBER: _ClassVar[int]
     SLEEP_NAME_FIELD_NUMBER: _ClassVar[int]
     any: bool
     children: _containers.RepeatedScalarFieldContainer[str]
     signal: str
+    signals: _containers.RepeatedScalarFieldContainer[str]
     sleep_ms: int
     sleep_name: str
-    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ...) -> None: ...
+    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ..., signals: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TaskResult(_message.Message):
     __slots__ = ["attempt", "failed_steps", "failure", "journal", "output_items", "repeated_steps", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]

@@ -1596,6 +1596,10 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    *   signals         SendSignal; see also Ack.features, as for the next two
    *   clean-up        Child.on_abort
    *   omit-result     Child.omit_result
+   *   receive-any     Receive.signals; see also Ack.features, as for the next two
+   *   wait-order      Save.poll, Receive.timeout
+   *   begin-again     Save.begin_again
+   *   drop-signal     RetryTaskRequest.drop_signal
    *   steps           TaskFilter.parent_id and no_parent; see also Ack.saves
    *   extended-cron   L, #, ? and full names in Schedule.cron
    *   failed-retention  EnqueueTask.failed_retention

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLMAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0Ei4KDXJ1bm5pbmdfc3RlcHMYCCADKAsyFy5yZXBhcnRvLnYxLlJ1bm5pbmdTdGVwIrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrItQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgSDQoFcGFnZXMYDyABKAgSDwoHcmVwZWF0cxgQIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCKgAgoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMSDwoHc25vb3plcxgJIAEoCBINCgVzYXZlcxgKIAEoCBIQCghqb3VybmFscxgLIAEoCBIQCghmZWF0dXJlcxgMIAMoCSJ1CgxXb3JrZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSFwoPbWF4X2ZyYW1lX3Rhc2tzGAMgASgFEhYKDm1pbl9ibG9iX2J5dGVzGAQgASgDIo8FCgpBc3NpZ25UYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmdW5jdGlvbhgEIAEoCRIPCgdwYXlsb2FkGAUgASgMEjYKCG1ldGFkYXRhGAYgAygLMiQucmVwYXJ0by52MS5Bc3NpZ25UYXNrLk1ldGFkYXRhRW50cnkSGQoRdGltZV9yZW1haW5pbmdfbXMYByABKAMSHAoUYXR0ZW1wdF9yZW1haW5pbmdfbXMYCCABKAMSLgoQcGF5bG9hZF9kb3dubG9hZBgJIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSFQoNdXBsb2FkX3Jlc3VsdBgKIAEoCBIhCgZpbnB1dHMYCyADKAsyES5yZXBhcnRvLnYxLklucHV0Eh8KBXN0ZXBzGAwgAygLMhAucmVwYXJ0by52MS5TdGVwEhQKDHRha2VzX291dHB1dBgNIAEoCBILCgNrZXkYDiABKAkSEAoIcHJpb3JpdHkYDyABKAUSFAoMbGFzdF9hdHRlbXB0GBAgASgIEhMKC3Rha2VzX3NhdmVzGBEgASgIEg8KB2pvdXJuYWwYEiADKAwSGAoQam91cm5hbF9vdXRkYXRlZBgTIAEoCBIjCgdzaWduYWxzGBQgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGBUgASgMEhUKDXJlcGVhdF9mYWlsZWQYFiABKAgSFAoMcmVwZWF0X3N0ZXBzGBcgAygJEhAKCGtleV9zZWVkGBggASgMGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKxAwoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIkCgdzdXNwZW5kGAcgAygLMhMucmVwYXJ0by52MS5TdXNwZW5kEhQKDG91dHB1dF9pdGVtcxgIIAEoBBIPCgdqb3VybmFsGAkgASgMEhgKEHJlcGxhY2VzX2pvdXJuYWwYCiABKAgSLQoMZmFpbGVkX3N0ZXBzGAsgAygLMhcucmVwYXJ0by52MS5TdGVwRmFpbHVyZRIWCg5yZXBlYXRlZF9zdGVwcxgMIAMoCRJDCg9yZXN1bHRfbWV0YWRhdGEYIyADKAsyKi5yZXBhcnRvLnYxLlRhc2tSZXN1bHQuUmVzdWx0TWV0YWRhdGFFbnRyeRo1ChNSZXN1bHRNZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOwoIUHJvZ3Jlc3MSDQoFdG9rZW4YASABKAYSDwoHcGVyY2VudBgCIAEoARIPCgdtZXNzYWdlGAMgASgJIlIKC1J1bm5pbmdTdGVwEg0KBXRva2VuGAEgASgGEgwKBG5hbWUYAiABKAkSEgoKdHJ5X251bWJlchgDIAEoBRISCgpsYXN0X2Vycm9yGAQgASgJIj4KBk91dHB1dBINCgV0b2tlbhgBIAEoBhIlCgVpdGVtcxgCIAMoCzIWLnJlcGFydG8udjEuT3V0cHV0SXRlbSIqCglPdXRwdXRBY2sSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgEIpcCCgRTYXZlEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRIfCgVzdGVwcxgDIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCghjaGlsZHJlbhgEIAMoCzIRLnJlcGFydG8udjEuQ2hpbGQSIQoEd2FpdBgFIAEoCzITLnJlcGFydG8udjEuU3VzcGVuZBIPCgdqb3VybmFsGAYgASgMEiQKB3JlY2VpdmUYByABKAsyEy5yZXBhcnRvLnYxLlJlY2VpdmUSDAoEcGFnZRgIIAEoDBITCgt0cmFjZXBhcmVudBgJIAEoCRItCgxmYWlsZWRfc3RlcHMYCiADKAsyFy5yZXBhcnRvLnYxLlN0ZXBGYWlsdXJlIk8KC1N0ZXBGYWlsdXJlEgwKBG5hbWUYASABKAkSEgoKZXJyb3JfdHlwZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEg0KBXRyaWVzGAQgASgFIk0KB1JlY2VpdmUSDAoEbmFtZRgBIAEoCRIOCgZzaWduYWwYAiABKAkSDwoHb3Jfbm9uZRgDIAEoCBITCgtjbG9zZV9pbmJveBgEIAEoCCJKCgZTaWduYWwSDAoEbmFtZRgBIAEoCRIRCglzaWduYWxfaWQYAiABKAkSDQoFdmFsdWUYAyABKAwSEAoIdGFrZW5fYnkYBCABKAkiagoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgSEAoIcmVjZWl2ZWQYBiABKAgicwoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgSEwoLb21pdF9yZXN1bHQYBCABKAgSEAoIb25fYWJvcnQYBSABKAginQIKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQSDwoHZGlnZXN0cxgHIAMoBhIfCgVzdGVwcxgIIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCgdzaWduYWxzGAkgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGAogASgMEg8KB3dhcm5pbmcYCyABKAkiXgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAxIOCgZzaWduYWwYBSABKAkiTwoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCRIRCgllbHNld2hlcmUYBCABKAgiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLMAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0Ei4KDXJ1bm5pbmdfc3RlcHMYCCADKAsyFy5yZXBhcnRvLnYxLlJ1bm5pbmdTdGVwIrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrItQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgSDQoFcGFnZXMYDyABKAgSDwoHcmVwZWF0cxgQIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCKgAgoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMSDwoHc25vb3plcxgJIAEoCBINCgVzYXZlcxgKIAEoCBIQCghqb3VybmFscxgLIAEoCBIQCghmZWF0dXJlcxgMIAMoCSJ1CgxXb3JrZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSFwoPbWF4X2ZyYW1lX3Rhc2tzGAMgASgFEhYKDm1pbl9ibG9iX2J5dGVzGAQgASgDIo8FCgpBc3NpZ25UYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmdW5jdGlvbhgEIAEoCRIPCgdwYXlsb2FkGAUgASgMEjYKCG1ldGFkYXRhGAYgAygLMiQucmVwYXJ0by52MS5Bc3NpZ25UYXNrLk1ldGFkYXRhRW50cnkSGQoRdGltZV9yZW1haW5pbmdfbXMYByABKAMSHAoUYXR0ZW1wdF9yZW1haW5pbmdfbXMYCCABKAMSLgoQcGF5bG9hZF9kb3dubG9hZBgJIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSFQoNdXBsb2FkX3Jlc3VsdBgKIAEoCBIhCgZpbnB1dHMYCyADKAsyES5yZXBhcnRvLnYxLklucHV0Eh8KBXN0ZXBzGAwgAygLMhAucmVwYXJ0by52MS5TdGVwEhQKDHRha2VzX291dHB1dBgNIAEoCBILCgNrZXkYDiABKAkSEAoIcHJpb3JpdHkYDyABKAUSFAoMbGFzdF9hdHRlbXB0GBAgASgIEhMKC3Rha2VzX3NhdmVzGBEgASgIEg8KB2pvdXJuYWwYEiADKAwSGAoQam91cm5hbF9vdXRkYXRlZBgTIAEoCBIjCgdzaWduYWxzGBQgAygLMhIucmVwYXJ0by52MS5TaWduYWwSEQoJbmV4dF9wYWdlGBUgASgMEhUKDXJlcGVhdF9mYWlsZWQYFiABKAgSFAoMcmVwZWF0X3N0ZXBzGBcgAygJEhAKCGtleV9zZWVkGBggASgMGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKxAwoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIkCgdzdXNwZW5kGAcgAygLMhMucmVwYXJ0by52MS5TdXNwZW5kEhQKDG91dHB1dF9pdGVtcxgIIAEoBBIPCgdqb3VybmFsGAkgASgMEhgKEHJlcGxhY2VzX2pvdXJuYWwYCiABKAgSLQoMZmFpbGVkX3N0ZXBzGAsgAygLMhcucmVwYXJ0by52MS5TdGVwRmFpbHVyZRIWCg5yZXBlYXRlZF9zdGVwcxgMIAMoCRJDCg9yZXN1bHRfbWV0YWRhdGEYIyADKAsyKi5yZXBhcnRvLnYxLlRhc2tSZXN1bHQuUmVzdWx0TWV0YWRhdGFFbnRyeRo1ChNSZXN1bHRNZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOwoIUHJvZ3Jlc3MSDQoFdG9rZW4YASABKAYSDwoHcGVyY2VudBgCIAEoARIPCgdtZXNzYWdlGAMgASgJIlIKC1J1bm5pbmdTdGVwEg0KBXRva2VuGAEgASgGEgwKBG5hbWUYAiABKAkSEgoKdHJ5X251bWJlchgDIAEoBRISCgpsYXN0X2Vycm9yGAQgASgJIj4KBk91dHB1dBINCgV0b2tlbhgBIAEoBhIlCgVpdGVtcxgCIAMoCzIWLnJlcGFydG8udjEuT3V0cHV0SXRlbSIqCglPdXRwdXRBY2sSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgEIucCCgRTYXZlEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRIfCgVzdGVwcxgDIAMoCzIQLnJlcGFydG8udjEuU3RlcBIjCghjaGlsZHJlbhgEIAMoCzIRLnJlcGFydG8udjEuQ2hpbGQSIQoEd2FpdBgFIAEoCzITLnJlcGFydG8udjEuU3VzcGVuZBIPCgdqb3VybmFsGAYgASgMEiQKB3JlY2VpdmUYByABKAsyEy5yZXBhcnRvLnYxLlJlY2VpdmUSDAoEcGFnZRgIIAEoDBITCgt0cmFjZXBhcmVudBgJIAEoCRItCgxmYWlsZWRfc3RlcHMYCiADKAsyFy5yZXBhcnRvLnYxLlN0ZXBGYWlsdXJlEiEKBHBvbGwYCyADKAsyEy5yZXBhcnRvLnYxLlN1c3BlbmQSKwoLYmVnaW5fYWdhaW4YDCABKAsyFi5yZXBhcnRvLnYxLkJlZ2luQWdhaW4iMgoKQmVnaW5BZ2FpbhIPCgdwYXlsb2FkGAEgASgMEhMKC3VuZGVsaXZlcmVkGAIgAygJIk8KC1N0ZXBGYWlsdXJlEgwKBG5hbWUYASABKAkSEgoKZXJyb3JfdHlwZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEg0KBXRyaWVzGAQgASgFIm8KB1JlY2VpdmUSDAoEbmFtZRgBIAEoCRIOCgZzaWduYWwYAiABKAkSDwoHb3Jfbm9uZRgDIAEoCBITCgtjbG9zZV9pbmJveBgEIAEoCBIPCgdzaWduYWxzGAUgAygJEg8KB3RpbWVvdXQYBiABKAkiSgoGU2lnbmFsEgwKBG5hbWUYASABKAkSEQoJc2lnbmFsX2lkGAIgASgJEg0KBXZhbHVlGAMgASgMEhAKCHRha2VuX2J5GAQgASgJInoKBFN0ZXASDAoEbmFtZRgBIAEoCRINCgV2YWx1ZRgCIAEoDBIPCgdyZXBsYWNlGAMgASgIEhMKC2R1cmF0aW9uX21zGAQgASgDEg0KBXNsZXB0GAUgASgIEhAKCHJlY2VpdmVkGAYgASgIEg4KBmVuZF91cxgHIAEoAyJzCgVDaGlsZBIMCgRuYW1lGAEgASgJEiUKBHRhc2sYAiABKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrEg4KBmRldGFjaBgDIAEoCBITCgtvbWl0X3Jlc3VsdBgEIAEoCBIQCghvbl9hYm9ydBgFIAEoCCLCAgoFU2F2ZWQSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgNEiYKCGNoaWxkcmVuGAMgAygLMhQucmVwYXJ0by52MS5FbnF1ZXVlZBIgCgVlcnJvchgEIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISDQoFcmVhZHkYBSABKAgSIQoGaW5wdXRzGAYgAygLMhEucmVwYXJ0by52MS5JbnB1dBIPCgdkaWdlc3RzGAcgAygGEh8KBXN0ZXBzGAggAygLMhAucmVwYXJ0by52MS5TdGVwEiMKB3NpZ25hbHMYCSADKAsyEi5yZXBhcnRvLnYxLlNpZ25hbBIRCgluZXh0X3BhZ2UYCiABKAwSDwoHd2FybmluZxgLIAEoCRIOCgZlbmRfdXMYDCADKAMSEwoLc2xvdF9uZWVkZWQYDSABKAgibwoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAxIOCgZzaWduYWwYBSABKAkSDwoHc2lnbmFscxgGIAMoCSJPCgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJEhEKCWVsc2V3aGVyZRgEIAEoCCILCglIZWFydGJlYXQiMgoFRHJhaW4SGgoScmVjb25uZWN0X2FmdGVyX21zGAEgASgDEg0KBWxlYXZlGAIgASgIMlgKDVdvcmtlclNlcnZpY2USRwoEV29yaxIXLnJlcGFydG8udjEuV29ya1JlcXVlc3QaGC5yZXBhcnRvLnYxLldvcmtSZXNwb25zZSII6vEoBHdvcmsoATABQiJaIHJlcGFydG8vZ2VuL3JlcGFydG8vdjE7cmVwYXJ0b3YxYgZwcm90bzM", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -424,6 +424,9 @@ export type Ack = Message<"reparto.v1.Ack"> & {
    *   signals      SIGNALS
    *   clean-up     Child.on_abort
    *   omit-result  Child.omit_result
+   *   receive-any  Receive.signals and Suspend.signals
+   *   wait-order   ORDER. Without it, refuse no call, and send no `poll`
+   *   begin-again  BEGINNING AGAIN
    *
    * @generated from field: repeated string features = 12;
    */
@@ -653,8 +656,8 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
 
   /**
    * With `takes_saves`: the idempotency key of a step is the first 32 hex digits of the SHA-256 of these bytes and
-   * its name. They change only with a retry from a name, and for a new task with the same id. Empty: a balancer is
-   * too old.
+   * its name. They change only with a retry from a name, when the task begins again, and for a new task with the same
+   * id. Empty: a balancer is too old.
    *
    * @generated from field: bytes key_seed = 24;
    */
@@ -963,6 +966,21 @@ export type Save = Message<"reparto.v1.Save"> & {
    * @generated from field: repeated reparto.v1.StepFailure failed_steps = 10;
    */
   failedSteps: StepFailure[];
+
+  /**
+   * Asks when these waits have ended; see ORDER. It is answered at once, and begins no sleep. Such a save has nothing
+   * else, and names at most 10,000 children, sleeps and signals.
+   *
+   * @generated from field: repeated reparto.v1.Suspend poll = 11;
+   */
+  poll: Suspend[];
+
+  /**
+   * See BEGINNING AGAIN. Such a save has nothing else.
+   *
+   * @generated from field: reparto.v1.BeginAgain begin_again = 12;
+   */
+  beginAgain?: BeginAgain;
 };
 
 /**
@@ -971,6 +989,35 @@ export type Save = Message<"reparto.v1.Save"> & {
  */
 export const SaveSchema: GenMessage<Save> = /*@__PURE__*/
   messageDesc(file_reparto_v1_worker, 12);
+
+/**
+ * BeginAgain starts the next life of a task.
+ *
+ * @generated from message reparto.v1.BeginAgain
+ */
+export type BeginAgain = Message<"reparto.v1.BeginAgain"> & {
+  /**
+   * For all later assignments. At most `max_payload_bytes`.
+   *
+   * @generated from field: bytes payload = 1;
+   */
+  payload: Uint8Array;
+
+  /**
+   * The names of receives that the handler has made in this assignment, and that have not returned to it. If these
+   * have taken signals, those are unread again. At most 10,000.
+   *
+   * @generated from field: repeated string undelivered = 2;
+   */
+  undelivered: string[];
+};
+
+/**
+ * Describes the message reparto.v1.BeginAgain.
+ * Use `create(BeginAgainSchema)` to create a new message.
+ */
+export const BeginAgainSchema: GenMessage<BeginAgain> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 13);
 
 /**
  * StepFailure is the error that a step has given its handler. It replaces an earlier one of that name.
@@ -1010,7 +1057,7 @@ export type StepFailure = Message<"reparto.v1.StepFailure"> & {
  * Use `create(StepFailureSchema)` to create a new message.
  */
 export const StepFailureSchema: GenMessage<StepFailure> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 13);
+  messageDesc(file_reparto_v1_worker, 14);
 
 /**
  * Receive takes signals from the task's inbox, and saves that under a name. A name that is saved takes no more.
@@ -1045,6 +1092,21 @@ export type Receive = Message<"reparto.v1.Receive"> & {
    * @generated from field: bool close_inbox = 4;
    */
   closeInbox: boolean;
+
+  /**
+   * In place of `signal`: take the oldest unread signal that has one of these names, which are at most 100.
+   *
+   * @generated from field: repeated string signals = 5;
+   */
+  signals: string[];
+
+  /**
+   * The name of the sleep that is its timeout, which need not have begun. A signal that came after the end of that
+   * sleep stays unread, and the name is saved as with `or_none`.
+   *
+   * @generated from field: string timeout = 6;
+   */
+  timeout: string;
 };
 
 /**
@@ -1052,7 +1114,7 @@ export type Receive = Message<"reparto.v1.Receive"> & {
  * Use `create(ReceiveSchema)` to create a new message.
  */
 export const ReceiveSchema: GenMessage<Receive> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 14);
+  messageDesc(file_reparto_v1_worker, 15);
 
 /**
  * Signal is a signal that a Receive has taken.
@@ -1090,7 +1152,7 @@ export type Signal = Message<"reparto.v1.Signal"> & {
  * Use `create(SignalSchema)` to create a new message.
  */
 export const SignalSchema: GenMessage<Signal> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 15);
+  messageDesc(file_reparto_v1_worker, 16);
 
 /**
  * Step is a named value of a task.
@@ -1135,6 +1197,13 @@ export type Step = Message<"reparto.v1.Step"> & {
    * @generated from field: bool received = 6;
    */
   received: boolean;
+
+  /**
+   * With `slept` or `received`: when the sleep has ended, the signal has come, or the timeout has passed; see ORDER.
+   *
+   * @generated from field: int64 end_us = 7;
+   */
+  endUs: bigint;
 };
 
 /**
@@ -1142,7 +1211,7 @@ export type Step = Message<"reparto.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 16);
+  messageDesc(file_reparto_v1_worker, 17);
 
 /**
  * Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
@@ -1194,7 +1263,7 @@ export type Child = Message<"reparto.v1.Child"> & {
  * Use `create(ChildSchema)` to create a new message.
  */
 export const ChildSchema: GenMessage<Child> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 17);
+  messageDesc(file_reparto_v1_worker, 18);
 
 /**
  * Saved answers a Save.
@@ -1273,6 +1342,21 @@ export type Saved = Message<"reparto.v1.Saved"> & {
    * @generated from field: string warning = 11;
    */
   warning: string;
+
+  /**
+   * For each wait of `poll`, or for a `wait` that is ready: when it has ended, or 0 if it is not over; see ORDER.
+   * Empty: the task belongs to an older balancer.
+   *
+   * @generated from field: repeated int64 end_us = 12;
+   */
+  endUs: bigint[];
+
+  /**
+   * For a `poll`, or a `wait` that is not ready: another task may be waiting for the slot, so suspend soon.
+   *
+   * @generated from field: bool slot_needed = 13;
+   */
+  slotNeeded: boolean;
 };
 
 /**
@@ -1280,7 +1364,7 @@ export type Saved = Message<"reparto.v1.Saved"> & {
  * Use `create(SavedSchema)` to create a new message.
  */
 export const SavedSchema: GenMessage<Saved> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 18);
+  messageDesc(file_reparto_v1_worker, 19);
 
 /**
  * Suspend is a wait: for children, for a time or for a signal.
@@ -1318,6 +1402,13 @@ export type Suspend = Message<"reparto.v1.Suspend"> & {
    * @generated from field: string signal = 5;
    */
   signal: string;
+
+  /**
+   * In place of `signal`, for any of at most 100 names. Only in a save: a result has one Suspend for each name.
+   *
+   * @generated from field: repeated string signals = 6;
+   */
+  signals: string[];
 };
 
 /**
@@ -1325,7 +1416,7 @@ export type Suspend = Message<"reparto.v1.Suspend"> & {
  * Use `create(SuspendSchema)` to create a new message.
  */
 export const SuspendSchema: GenMessage<Suspend> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 19);
+  messageDesc(file_reparto_v1_worker, 20);
 
 /**
  * CancelTask cancels an assignment.
@@ -1365,7 +1456,7 @@ export type CancelTask = Message<"reparto.v1.CancelTask"> & {
  * Use `create(CancelTaskSchema)` to create a new message.
  */
 export const CancelTaskSchema: GenMessage<CancelTask> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 20);
+  messageDesc(file_reparto_v1_worker, 21);
 
 /**
  * Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -1380,7 +1471,7 @@ export type Heartbeat = Message<"reparto.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 21);
+  messageDesc(file_reparto_v1_worker, 22);
 
 /**
  * Drain announces that its sender is leaving; see LEAVING.
@@ -1409,7 +1500,7 @@ export type Drain = Message<"reparto.v1.Drain"> & {
  * Use `create(DrainSchema)` to create a new message.
  */
 export const DrainSchema: GenMessage<Drain> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 22);
+  messageDesc(file_reparto_v1_worker, 23);
 
 /**
  * WorkerService is for workers: programs that run tasks. A worker connects to the
@@ -1512,6 +1603,27 @@ export const WorkerService: GenService<{
    *   taken is among `signals`. Each later assignment has both in the same way.
    * - Otherwise the inbox has no such signal, and nothing is saved. Wait with Suspend.signal, and try again.
    * - When the timeout is over, try once more with `or_none`, which always saves the name.
+   * - With the feature `receive-any`, both may have several names in `signals` instead.
+   *
+   * ORDER. With the feature `wait-order`, the balancer says when each wait has ended, so that what came first wins
+   * however late a worker looks. An `end_us` counts microseconds since 1970; use it only to compare. 0: unknown.
+   *
+   * - Name the sleep of a receive's timeout in Receive.timeout. The balancer then decides between the two.
+   * - A wait for children ends with the last of them, or with `any`, the first. Its timeout wins if that has ended
+   *   earlier, and this child is `unseen`. An assignment lacks the failures that no wait has returned, so ask before
+   *   a timeout wins for the first time.
+   * - Of several open waits, the one that has ended first returns first, unless the journal has their order. Ask
+   *   with Save.poll. Send a `receive` only in its turn, so that one which loses a race takes no signal.
+   * - While a step runs beside a wait, ask at least twice a second.
+   *
+   * BEGINNING AGAIN. With the feature `begin-again`, a handler can end the task's present life, and start the next
+   * with a new payload. The task forgets its names and its journal, and gets a new `key_seed`. Its children and
+   * clean-ups end as after a success. Its unread signals stay, and its inbox is open.
+   *
+   * - Unwind the handler as for a wait. When all other saves without `wait` are answered, send one with `begin_again`.
+   * - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`.
+   * - From that save on, the assignment changes nothing: a repeat is answered like the first, any other save gets
+   *   STALE_ASSIGNMENT, and any result queues the task. So it begins again once, whichever message is lost.
    *
    * PAGES. A worker with Register.pages may save more than one message holds. An assignment, or the answer to
    * a save, then has `next_page`. Send a save with only that as its `page`, and add the `steps`, `inputs` and

@@ -143,7 +143,8 @@ func (s *State) next(f *function, of queueSet, limit ring.Capacity) *entry {
 func (s *State) nextFor(now time.Time, ses *Session) *entry {
 	var oldest, urgent *entry
 	better := func(e, best *entry) bool {
-		return e != nil && (best == nil || s.goesBefore(e, best)) && (!ses.remote() || s.Handovers.mayHandOver(now, e))
+		return e != nil && (best == nil || s.goesBefore(e, best, ses)) &&
+			(!ses.remote() || s.Handovers.mayHandOver(now, e))
 	}
 	for i := range ses.offers {
 		f := ses.offers[i].fn

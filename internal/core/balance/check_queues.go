@@ -76,6 +76,9 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 				sum.addCold(e)
 			}
 		}
+		if !k.landmarks().match(i, q) {
+			return fmt.Errorf("queue %d has wrong landmarks", i)
+		}
 		if (q.head != nil) != (k.occupied>>i&1 == 1) {
 			return fmt.Errorf("queue %d is marked wrongly as occupied", i)
 		}
@@ -103,6 +106,11 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 }
 
 func (t *keyTurns) check() error {
+	for i, ret := range t.returns.heap {
+		if t.returns.byKey[ret.key] != ret || int(ret.index) != i || ret.key.classes == 0 {
+			return fmt.Errorf("key %q does not belong at place %d of the returns", ret.key.name, i)
+		}
+	}
 	for c := range t.heaps {
 		keys := t.heaps[c].keys
 		for i, k := range keys {

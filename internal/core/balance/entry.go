@@ -22,6 +22,7 @@ type entry struct {
 	big            bool       // larger than the limit of its function when it was last QUEUED; see payloadLimits
 	ownerSaves     bool       // see ForwardSaves
 	marked         bool       // markRunning has handled its present attempt
+	landmark       bool       // it is among the landmarks of its queue
 	awaitedAttempt int32      // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	size           int32      // bytes of the payload, even if that is not in memory
 	bytes          int
@@ -62,11 +63,10 @@ type attemptHistory struct {
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
 
-	ledger    *ledger.Ledger    // what the attempts have saved; nil if nothing, or if that was not read yet
-	runNotes  *ledger.Notes     // of the ledger and the journal; nil until there is one of them
-	trace     map[string]string // see RunInfo; nil without a ledger
-	lastChild Ref               // the one that followParent has moved last
-	drops     int               // how often the ledger was dropped
+	ledger   *ledger.Ledger    // what the attempts have saved; nil if nothing, or if that was not read yet
+	runNotes *ledger.Notes     // of the ledger and the journal; nil until there is one of them
+	trace    map[string]string // see RunInfo; nil without a ledger
+	drops    int               // how often the ledger was dropped
 }
 
 // late returns the past attempts that still occupy a slot.

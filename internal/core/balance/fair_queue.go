@@ -32,6 +32,8 @@ type fairQueue struct {
 	maxKeys    *int            // Options.MaxKeys, which may change
 	allKeys    *int            // taskCounts.keys
 	activeKeys []*keyQueue     // all that have tasks, ready or not
+	// oldestRun is the first by rank of the tasks with a task.RunPlace that came since the last one left, or nil.
+	oldestRun *entry
 }
 
 // ownerQueue holds the waiting tasks of one owner. It may be empty and only keep the
@@ -222,6 +224,14 @@ func (s *fairQueue) added(k *keyQueue, e *entry, was queueSet) {
 	if was != k.occupied {
 		s.refresh(k)
 	}
+	if e.hasRunPlace() && k.classes != 0 {
+		if was == 0 {
+			k.owner.turns.returns.add(k, e)
+		}
+		if s.oldestRun == nil || e.before(s.oldestRun) {
+			s.oldestRun = e
+		}
+	}
 }
 
 func (s *fairQueue) remove(e *entry) {
@@ -233,6 +243,10 @@ func (s *fairQueue) remove(e *entry) {
 	s.add(e, -1)
 	if was != k.occupied {
 		s.refresh(k)
+	}
+	k.owner.turns.returns.review(k)
+	if s.oldestRun == e {
+		s.oldestRun = nil
 	}
 	if k.len == 0 {
 		last := len(s.activeKeys) - 1
@@ -353,6 +367,7 @@ func (s *fairQueue) oldest() *entry {
 // sort sorts the queues of each key.
 func (s *fairQueue) sort(compare func(a, b *entry) int) {
 	for _, k := range s.activeKeys {
+		k.landmarks().clear()
 		for _, q := range k.each {
 			q.sort(compare)
 		}

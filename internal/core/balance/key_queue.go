@@ -57,21 +57,25 @@ func classesOf(queues queueSet) (set classSet) {
 // tasks, for example, cost nothing in the search for a submitted one.
 type keyTurns struct {
 	weights     int // the sum over the ready keys; 0 if there is none
+	ready       int // how many they are
 	virtualTime float64
 	arrivals    uint64
 	heaps       [classes]keyHeap
+	returns     keyReturns
 }
 
 // place puts k into the heaps of the given classes, and removes it from the others.
 func (t *keyTurns) place(k *keyQueue, in classSet) {
 	if k.classes == 0 {
 		t.weights += int(k.weight)
+		t.ready++
 		t.arrivals++
 		k.tag = max(k.tag, t.virtualTime)
 		k.arrival = t.arrivals // an idle key accrues no credit
 	}
 	if in == 0 {
 		t.weights -= int(k.weight)
+		t.ready--
 	}
 	for m := in ^ k.classes; m != 0; m &= m - 1 {
 		c := bits.TrailingZeros8(uint8(m))
@@ -83,6 +87,7 @@ func (t *keyTurns) place(k *keyQueue, in classSet) {
 		}
 	}
 	k.classes = in
+	t.returns.review(k)
 }
 
 // charge moves k back by a number of turns.
@@ -93,7 +98,9 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 	if k.classes == 0 {
 		k.tag = max(k.tag, t.virtualTime)
 	}
-	t.virtualTime = max(k.tag, t.virtualTime+0.5/float64(max(t.weights, int(k.weight))))
+	if early := t.countTurn(k); !early {
+		t.virtualTime = max(k.tag, t.virtualTime+0.5/float64(max(t.weights, int(k.weight))))
+	}
 	t.arrivals++
 	// A key whose tasks no session could take keeps at most one round of credit.
 	k.tag = max(k.tag, t.virtualTime-1) + float64(turns)/float64(k.weight)
@@ -115,7 +122,13 @@ func (t *keyTurns) head(of queueSet, limit ring.Capacity) *entry {
 	if best == nil {
 		return nil
 	}
-	return best.next(of, limit)
+	e := best.next(of, limit)
+	if k := t.early(); k != nil {
+		if run := k.next(of, limit); run != nil && run.before(e) {
+			return run
+		}
+	}
+	return e
 }
 
 func (k *keyQueue) before(other *keyQueue) bool {

@@ -27,7 +27,7 @@ const (
 func (pg *Pager) window() int { return max(min(pg.core.opt.Window, pg.core.opt.MaxWarmTasks/4), 1) }
 
 // half and threeQuarters are the two levels of a limit at which the State changes its behaviour. From the
-// first, it reads no task early and prefers runs that have begun. From the second, it frees all that it can.
+// first, it reads no task early. From the second, it frees all that it can.
 func half(limit int) int          { return limit / 2 }
 func threeQuarters(limit int) int { return limit - limit/4 }
 
@@ -100,7 +100,9 @@ func (pg *Pager) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 	}
 	long := e.key.at(e.queueIndex()).len > pg.longestWarm(pressure)
 	if sh := e.fn.shelves[name]; sh != nil {
-		return name, !e.before(sh.placeholder) || long && e.d.offered
+		// Runs that wake from the newest to the oldest all come before the cold ones.
+		mayLeave := e.d.offered || e.hasRunPlace() && pressure >= threeQuarters(pg.core.opt.MaxWarmTasks)
+		return name, !e.before(sh.placeholder) || long && mayLeave
 	}
 	if long && pg.mayUseShelf(e, name) {
 		return name, true

@@ -278,13 +278,17 @@ func (pg *Pager) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool)
 	default:
 		pg.core.giveUpID(other)
 	}
-	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
+	inQueue := r.State == task.Queued && !r.Cold.Shelf.Delayed()
+	if inQueue && r.Run().Place.Since == 0 {
 		r.Due = time.Unix(0, r.Cold.At).Add(pg.core.Clock.Ahead())
 	}
 	pg.loadingBytes = max(r.Cold.Bytes, 1)
 	pg.loadingLine = r.Cold.Shelf.OfLine()
 	e = pg.core.tasks.get(pg.core.Restore(now, &r.Record, now))
 	pg.loadingBytes = 0
+	if inQueue && e.hasRunPlace() { // the index decides, since the clock may have been set
+		e.rank = pg.core.rankOf(&e.task, time.Unix(0, r.Cold.At))
+	}
 	pg.setIndexEntry(e, new(r.Cold))
 	e.d.wasCold = true
 	sh := e.fn.shelves[r.Cold.Shelf]

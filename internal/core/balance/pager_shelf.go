@@ -171,8 +171,8 @@ func (e *entry) sharesQueue(other *entry) bool {
 		e.key.name == other.task.Key && e.task.Owner == other.task.Owner && e.queueIndex() == other.queueIndex()
 }
 
-// resort moves e to the place in its queue that its rank gives it. The search begins at near if
-// that is in the same queue.
+// resort moves e to the place in its queue that its rank gives it. That is quickest if the place is
+// beside near, which may be any task or nil.
 func (e *entry) resort(near *entry) {
 	if near == nil || near == e || !near.sharesQueue(e) {
 		near = e.prev

@@ -19,13 +19,26 @@ import (
 // rank is the time from which a task may run, plus Options.Aging for each step of
 // priority. So an IDLE task goes before an URGENT one that came more than four agings
 // later, and no task starves. A retry after a failure gets a new rank; a task that was
-// lost or returned unfinished keeps its rank, and with it its place. URGENT tasks also get
-// every second assignment; see urgentTurn.
+// lost or returned unfinished keeps its rank, and with it its place, and so does a run (run_place.go).
+// URGENT tasks also get every second assignment; see urgentTurn.
 type priorityQueues struct {
-	plain      [2 * priorities]queue
-	restricted *[6 * priorities]queue // for big tasks and suspects; nil until there is one
-	occupied   queueSet               // the queues that are not empty
+	plain    [2 * priorities]queue
+	rare     *rareQueues // nil until it is needed
+	occupied queueSet    // the queues that are not empty
 	backlog
+}
+
+// rareQueues is the part of priorityQueues that few keys need.
+type rareQueues struct {
+	restricted [6 * priorities]queue // for big tasks and suspects
+	landmarks  landmarks
+}
+
+func (l *priorityQueues) ensureRare() *rareQueues {
+	if l.rare == nil {
+		l.rare = &rareQueues{}
+	}
+	return l.rare
 }
 
 // backlog counts tasks and their bytes; submitted and submittedBytes are those that are
@@ -76,16 +89,16 @@ func (l *priorityQueues) at(i int) *queue {
 	switch {
 	case i < len(l.plain):
 		return &l.plain[i]
-	case l.restricted == nil:
+	case l.rare == nil:
 		return nil
 	}
-	return &l.restricted[i-len(l.plain)]
+	return &l.rare.restricted[i-len(l.plain)]
 }
 
 // findOrAdd returns the queue with an index and allocates it if necessary.
 func (l *priorityQueues) findOrAdd(i int) *queue {
-	if i >= len(l.plain) && l.restricted == nil {
-		l.restricted = &[6 * priorities]queue{}
+	if i >= len(l.plain) {
+		l.ensureRare()
 	}
 	return l.at(i)
 }
@@ -105,23 +118,24 @@ func (l *priorityQueues) pushBack(e *entry) {
 	l.added(e)
 }
 
-// insert puts e into its queue in order of rank. The search begins at near, a task of
-// that queue, or at the head if near is nil: most callers insert tasks that have waited
-// for longer than the others.
+// insert puts e into its queue in order of rank. near is a task of that queue that is probably beside
+// the place, or nil.
 func (l *priorityQueues) insert(e, near *entry) {
 	q := l.findOrAdd(e.queueIndex())
-	at := near
-	if at == nil {
-		at = q.head
+	switch {
+	case near != nil && e.fitsBetween(near, near.next):
+		q.insertBefore(e, near.next)
+	case near != nil && e.fitsBetween(near.prev, near):
+		q.insertBefore(e, near)
+	default:
+		q.insertBefore(e, l.successor(q, e))
 	}
-	for at != nil && at.prev != nil && e.before(at) {
-		at = at.prev
-	}
-	for at != nil && at.before(e) {
-		at = at.next
-	}
-	q.insertBefore(e, at)
 	l.added(e)
+}
+
+// fitsBetween reports whether e belongs between two neighbours; nil is an end of the queue.
+func (e *entry) fitsBetween(prev, next *entry) bool {
+	return (prev == nil || prev.before(e)) && (next == nil || !next.before(e))
 }
 
 func (l *priorityQueues) added(e *entry) {
@@ -132,6 +146,9 @@ func (l *priorityQueues) added(e *entry) {
 func (l *priorityQueues) remove(e *entry) {
 	i := e.queueIndex()
 	q := l.at(i)
+	if e.landmark {
+		l.landmarks().remove(e)
+	}
 	q.remove(e)
 	if q.head == nil {
 		l.occupied &^= 1 << i
@@ -169,12 +186,12 @@ func (s *State) rankOf(t *task.Task, from time.Time) int64 {
 // creditPerTask is one task in the unit of State.submitCredit.
 const creditPerTask = 100
 
-// goesBefore orders the next tasks of two functions.
-func (s *State) goesBefore(e, other *entry) bool {
+// goesBefore orders the next tasks of two functions, for a session.
+func (s *State) goesBefore(e, other *entry, ses *Session) bool {
 	if s.submittedFirst() && (e.d == nil) != (other.d == nil) {
 		return e.d == nil
 	}
-	return e.before(other)
+	return e.standsFor(ses).before(other.standsFor(ses))
 }
 
 // submittedFirst reports whether submitted tasks go before durable ones, whatever their

@@ -183,6 +183,8 @@ type RunInfo struct {
 	task.Run
 	ID, Owner, Function, Key string
 	Priority                 int
+	// QueuedSince is the place of the task; see task.Task.InheritedPlace.
+	QueuedSince time.Time
 	// MessageBytes is the size of an assignment with all its saves, and Paged is as in task.Task.
 	MessageBytes int
 	Paged        bool
@@ -201,6 +203,7 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	t := &e.task
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
 	info.Origin = e.origin()
+	info.QueuedSince = s.queuedSince(e)
 	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
 	if e.history != nil {
 		info.Drops = e.history.drops

@@ -66,7 +66,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if t.Priority == 0 {
 		e.task.Priority = task.DefaultPriority
 	}
-	e.rank = s.rankOf(&e.task, now)
+	e.rank = s.rankFrom(now, e, now)
 	e.seq = s.tasks.nextSeq()
 	if named {
 		s.tasks.byID[t.ID], e.indexed = e, true
@@ -147,9 +147,6 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 		s.Dependencies.begin(e)
 	}
 	s.waitForRunAt(now, e)
-	if e.task.EndsWithParent() && s.crowded() {
-		s.followParent(e)
-	}
 }
 
 // waitForRunAt gives a task its first state: it waits for its RunAt, unless that has passed.

@@ -43,7 +43,7 @@ import (
 type queuePlacement uint8
 
 const (
-	// atEnd is for a task whose rank is that of the present.
+	// atEnd is for a task whose rank is that of the present, or that of its task.RunPlace.
 	atEnd queuePlacement = iota
 	// byRank returns a task to the place that it had.
 	byRank
@@ -101,7 +101,10 @@ func (s *State) becomeQueued(e *entry, place queuePlacement) {
 		e.fn.queue.giveBack(e)
 	case place == byRank:
 		e.fn.queue.insert(e, nil)
-	case !s.Pager.parkIfBehind(e):
+	case s.Pager.parkIfBehind(e):
+	case e.hasRunPlace():
+		e.fn.queue.insert(e, nil)
+	default:
 		e.fn.queue.pushBack(e)
 	}
 }
@@ -131,6 +134,9 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	if !e.due.After(now) {
 		over |= task.TimedWaits
 	}
+	if byTime := over.Has(e.waitsFor&task.TimedWaits) && !over.Has(task.WaitChildren); byTime && !e.keepsPlace {
+		e.setRunPlace(task.RunPlace{})
+	}
 	if over.Has(e.waitsFor & task.HandlerWaits) {
 		over |= task.HandlerWaits
 		e.endSuspension()
@@ -143,7 +149,7 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	}
 	if e.keepsPlace {
 		place = byRank
-	} else if rest == 0 {
+	} else if rest == 0 && !e.hasRunPlace() {
 		e.rank = s.rankOf(&e.task, now)
 	}
 	e.keepsPlace = e.keepsPlace && rest.Has(task.TimedWaits)

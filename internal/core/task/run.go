@@ -10,6 +10,7 @@ import (
 // descendants. Like Durable, it must not be modified.
 type Run struct {
 	Parent Parent
+	Place  RunPlace
 
 	// Origin is Record.Enqueued as of the first save. It stays if the clock is set.
 	Origin time.Time

@@ -266,7 +266,7 @@ func (l *launch) inherit(c *Child) {
 	if !c.Detach {
 		parent.Depth = p.Parent.Depth + 1
 	}
-	t.SetRun(task.Run{Parent: parent})
+	t.SetRun(task.Run{Parent: parent, Place: t.InheritedPlace(&parent, p.Priority, p.QueuedSince)})
 	if c.CleanUp {
 		l.waitForParent(t)
 	}

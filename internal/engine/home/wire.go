@@ -67,6 +67,7 @@ type wireParent struct {
 	Depth                         int
 	Detached, CleanUp, OmitResult bool
 	Digest                        uint64
+	PlaceSince                    int64
 }
 
 type wireCause struct {
@@ -142,7 +143,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 		p := &d.Run.Parent
 		w.Parent = &wireParent{
 			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
-			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult,
+			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult, PlaceSince: d.Run.Place.Since,
 		}
 	}
 	if a := d.After; a != nil {
@@ -167,7 +168,7 @@ func (w *wireDurable) durable() *task.Durable {
 		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
 	}
 	if p := w.Parent; p != nil {
-		d.Run = &task.Run{Parent: task.Parent{
+		d.Run = &task.Run{Place: task.RunPlace{Since: p.PlaceSince}, Parent: task.Parent{
 			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
 			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult,
 		}}

@@ -37,6 +37,8 @@ func runFields(c *coder, run *task.Run) {
 	text(c, 7|mustKnow, &run.Parent.Name)
 	number(c, 8|mustKnow, &run.Parent.Depth)
 	flag(c, 9|mustKnow, &run.Parent.Detached)
+	number(c, 60|maySkip, &run.Place.Since)
+	number(c, 61|maySkip, &run.Place.Waits)
 	instant(c, 10|mustKnow, &run.Origin)
 	number(c, 11|mustKnow, &run.Names)
 	number(c, 12|mustKnow, &run.Bytes)

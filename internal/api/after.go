@@ -171,6 +171,7 @@ func InputsToWire(inputs []dispatch.Input) []*pb.Input {
 		to.TaskId, to.State, to.Result = in.TaskID, pb.TaskState(in.State), in.Result
 		to.ResultDownload, to.Failure = DownloadToWire(in.Download), failureToWire(in.Failure)
 		to.Name, to.Digest = in.Name, in.Digest
+		to.EndUs, to.Unseen = task.EndMicros(in.Ended), in.Unseen
 		list[i] = to
 	}
 	return list

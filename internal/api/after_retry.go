@@ -119,6 +119,10 @@ func (r *retrier) mayRetryChild(ctx context.Context, t *task.Record) error {
 	}
 	if !r.bulk {
 		parent, err := r.backend.Task(ctx, t.ParentID())
+		if err == nil && t.Parent().Is(parent) && t.Parent().LifeEnded(parent.Run().Life.Number) {
+			return NewRefusal(codes.FailedPrecondition, reason.ParentFinished,
+				"task "+t.ID+" can't run after its parent has begun again: enqueue a new task")
+		}
 		if !errors.Is(err, dispatch.ErrTaskNotFound) && (err != nil || t.Parent().Is(parent) && !parent.State.Terminal()) {
 			return err
 		}

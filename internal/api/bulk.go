@@ -62,7 +62,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
-	var ordered, denied int64
+	var ordered, denied, withCleanUps int64
 	var unread error
 	graph := newRetrier(s.backend, req.GetIncludeDependents())
 	graph.bulk, graph.dry = true, req.GetDryRun()
@@ -91,8 +91,13 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 			ordered++
 		}
 		retries := !lined && unread == nil
-		if retries && (graph.mayRetryChild(ctx, r) != nil || r.CheckPlainRetry() != nil) {
+		if retries && graph.mayRetryChild(ctx, r) != nil {
 			denied++
+			return false
+		}
+		if retries && r.CheckPlainRetry() != nil {
+			denied++
+			withCleanUps++
 			return false
 		}
 		if retries && graph.dry {
@@ -116,6 +121,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		return nil, failed(ctx, s.log.log, unfinished)
 	}
 	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Refused: denied + refused, NextPageToken: b.next}
+	resp.WithCleanUps = withCleanUps
 	graph.count(resp, b, overtaken)
 	return resp, nil
 }

@@ -38,6 +38,9 @@ func (s *Tasks) about(
 	if err == nil && !seesTask(admission.From(ctx), r) { // the right may have ended during a wait
 		err = dispatch.ErrTaskNotFound
 	}
+	if err == nil && r.Run().Life.Number > 0 && view != pb.TaskView_TASK_VIEW_BASIC {
+		r, err = withPresentPayload(ctx, s.backend, r)
+	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -54,7 +57,7 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 	}
 	r, err := seen(ctx, s.backend, req.GetTaskId())
 	if err == nil {
-		r, err = withQuestion(ctx, s.backend, r)
+		r, err = withPresentPayload(ctx, s.backend, r)
 	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
@@ -106,8 +109,9 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
 	opt := dispatch.RetryOptions{
 		From: req.GetFromName(), Repeat: task.Repeat{All: req.GetRepeatFailed(), Steps: req.GetRepeatSteps()},
+		DropSignal: req.GetDropSignal(),
 	}
-	if err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat)); err != nil {
+	if err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat), s.checkDropSignal(opt)); err != nil {
 		return nil, err
 	}
 	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
@@ -115,6 +119,10 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
 		ctx, cancel := graph.outlasting(ctx)
 		defer cancel()
+		var err error
+		if resp.MaybeUndone, err = s.maybeUndone(ctx, id, opt.From); err != nil {
+			return nil, err
+		}
 		r, err := s.retry(ctx, graph, id, opt)
 		if err == nil {
 			graph.note(r)

@@ -95,7 +95,7 @@ func (s *Tasks) previews(ctx context.Context, tasks []*task.Record) (map[string]
 	var ids []string
 	previews := map[string][]byte{}
 	for _, r := range tasks {
-		if piped, err := withQuestion(ctx, s.backend, r); err != nil {
+		if piped, err := withPresentPayload(ctx, s.backend, r); err != nil {
 			return nil, err
 		} else if piped != r {
 			previews[r.ID] = task.Preview(piped.Payload)

@@ -111,7 +111,7 @@ func (s *Payloads) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadR
 	}
 	r, err := seen(ctx, s.backend, req.GetTaskId())
 	if err == nil {
-		r, err = withQuestion(ctx, s.backend, r)
+		r, err = withPresentPayload(ctx, s.backend, r)
 	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)

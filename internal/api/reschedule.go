@@ -128,7 +128,7 @@ func (s *Tasks) seemsMovable(ctx context.Context, r *task.Record, to task.NewTim
 		}
 	}
 	now := time.Now()
-	if r.CheckReschedulable() != nil || to.TTL == 0 && !to.From(now).Before(r.Deadline) {
+	if r.CheckReschedulable() != nil || to.TTL == 0 && !r.Durable.DefaultTTL && !to.From(now).Before(r.Deadline) {
 		return false
 	}
 	return r.Due.After(now) || s.backend.LineKind(r.Function) == task.NoLine

@@ -36,7 +36,9 @@ func TestRescheduleTask_Delayed_GetsItsNewTimeOrARefusal(t *testing.T) {
 		h := serveGraphs(t)
 		h.ctx = t.Context() // without a deadline
 		h.joiner("f").Work(describe)
-		h.graph(inAnHour("a", "f"), step("b", "f", "a"), step("done", "f"))
+		bounded := inAnHour("a", "f")
+		bounded.TimeToLive = durationpb.New(month / 2)
+		h.graph(bounded, step("b", "f", "a"), step("done", "f"))
 		h.succeeds("done", "done")
 		far, hour := timestamppb.New(time.Now().Add(month)), durationpb.New(time.Hour)
 		for want, req := range map[refused]*pb.RescheduleTaskRequest{
@@ -150,4 +152,17 @@ func TestRescheduleTask_OlderBalancerOnTheStore_IsRefusedByName(t *testing.T) {
 			t.Errorf("the metadata are %v", got)
 		}
 	}
+}
+
+func TestRescheduleTasks_BeyondTheDefaultTimeToLive_ExtendsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		h := serveGraphs(t)
+		h.graph(inAnHour("a", "f"))
+		h.rescheduleAll(&pb.RescheduleTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, Delay: durationpb.New(30 * day)},
+			&pb.RescheduleTasksResponse{Matched: 1, Changed: 1})
+		if left := time.Until(h.node("a").GetExpireTime().AsTime()); left.Round(time.Minute) != 37*day {
+			t.Errorf("it expires in %v", left)
+		}
+	})
 }

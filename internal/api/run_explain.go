@@ -44,7 +44,7 @@ func (s *Tasks) awaited(ctx context.Context, r *task.Record) (*pb.Waiting, error
 	return nil, nil
 }
 
-// explainRun adds what concerns the signals of an unfinished task, and a clean-up.
+// explainRun adds what concerns the signals of a task, and clean-ups.
 func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
 	awaited, err := s.awaitedSignals(ctx, r)
 	if len(awaited) > 0 {
@@ -57,7 +57,15 @@ func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r 
 	if r.Run().Parent.CleanUp && r.Waiting() {
 		resp.Explanation += " It is a clean-up, and runs only if its parent ends without success."
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	repair, err := s.explainRepair(ctx, r)
+	if err != nil {
+		return failed(ctx, s.log.log, err)
+	}
+	resp.Explanation += repair
+	return nil
 }
 
 // unreadNames continues a sentence with the names of a task's unread signals, which show a misspelling. It is

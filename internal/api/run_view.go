@@ -19,9 +19,24 @@ func describeRun(to *pb.Task, r *task.Record) {
 		to.CleanUp = p.CleanUp
 	}
 	to.UnreadSignals = r.Run().Inbox.Unread
+	to.BegunAgain, to.BeginAgainTime = int64(r.Run().Life.Number), moment(r.Run().Life.Began)
 	if r.AwaitsChildren() {
 		to.Waiting = &pb.Waiting{Open: int32(r.Run().Awaited)}
 	}
+}
+
+// withPresentPayload returns a task with the payload that it has now, which its record may lack.
+func withPresentPayload(ctx context.Context, backend TaskBackend, r *task.Record) (*task.Record, error) {
+	if r.Run().Life.Number == 0 {
+		return withQuestion(ctx, backend, r)
+	}
+	saves, err := backend.StoredSaves(ctx, task.PayloadNotes(r.ID), 0)
+	if err != nil || saves.Payload == nil { // the record may be a write ahead
+		return r, err
+	}
+	later := *r
+	later.Payload, later.Blob = saves.Payload, nil
+	return &later, nil
 }
 
 // completeRun gives t what GetTask reports of a handler's saves and of its signals.

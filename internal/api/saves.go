@@ -55,18 +55,39 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 			}
 		}
 		to.Encode = saveEncoder(f, to.Children)
-		if f.GetWait() != nil {
-			to.Wait = new(suspendFromWire(f.GetWait()))
-		}
-		if r := f.GetReceive(); r != nil {
-			to.Receive = &task.Receive{Name: r.GetName(), Signal: r.GetSignal(), OrNone: r.GetOrNone(), CloseInbox: r.GetCloseInbox()}
-		}
-		to.Page, to.Traceparent = f.GetPage(), f.GetTraceparent()
-		if (to.Receive != nil || len(to.Page) > 0) && (to.Wait != nil || len(to.Children) > 0) {
-			return nil, Invalid("saves", "has a receive or a page beside children or a wait; send them in saves of their own")
+		to.Traceparent = f.GetTraceparent()
+		if err := requestFromWire(to, f); err != nil {
+			return nil, err
 		}
 	}
 	return saves, nil
+}
+
+// requestFromWire converts the parts of a save of which it may have only one.
+func requestFromWire(to *dispatch.Save, f *pb.Save) error {
+	if f.GetWait() != nil {
+		to.Wait = new(suspendFromWire(f.GetWait()))
+	}
+	if r := f.GetReceive(); r != nil {
+		to.Receive = &task.Receive{
+			Name: r.GetName(), Signals: task.SignalNames(r.GetSignal(), r.GetSignals()), Timeout: r.GetTimeout(),
+			OrNone: r.GetOrNone(), CloseInbox: r.GetCloseInbox(),
+		}
+	}
+	if next := f.GetBeginAgain(); next != nil {
+		to.BeginAgain = &task.BeginAgain{Payload: next.GetPayload(), Undelivered: next.GetUndelivered()}
+	}
+	to.ListsSignals = len(f.GetWait().GetSignals())+len(f.GetReceive().GetSignals()) > 0
+	to.Page, to.Poll = f.GetPage(), SuspendFromWire(f.GetPoll())
+	reads, starts := to.Receive != nil || len(to.Page) > 0, to.Wait != nil || len(to.Children) > 0
+	polls, others := len(to.Poll) > 0, reads || starts || len(to.Steps) > 0
+	switch {
+	case reads && starts:
+		return Invalid("saves", "has a receive or a page beside children or a wait; send them in saves of their own")
+	case polls && others, to.BeginAgain != nil && (polls || others):
+		return Invalid("saves", "has a poll or begin_again beside another request; send them in saves of their own")
+	}
+	return nil
 }
 
 func (s *Tasks) child(ctx context.Context, in *enqueuing, child *pb.Child) (t task.Task, err error) {
@@ -92,7 +113,7 @@ func boundedMillis(ms int64) time.Duration {
 
 func suspendFromWire(w *pb.Suspend) task.Suspend {
 	return task.Suspend{
-		Children: w.GetChildren(), Any: w.GetAny(), Signal: w.GetSignal(),
+		Children: w.GetChildren(), Any: w.GetAny(), Signals: task.SignalNames(w.GetSignal(), w.GetSignals()),
 		SleepName: w.GetSleepName(), Sleep: boundedMillis(w.GetSleepMs()),
 	}
 }
@@ -110,7 +131,7 @@ func StepsToWire(steps []task.Step) (list []*pb.Step) {
 	for i := range steps {
 		s := &steps[i]
 		list = append(list, &pb.Step{
-			Name: s.Name, Value: s.Value,
+			Name: s.Name, Value: s.Value, EndUs: s.WaitEnd(),
 			Replace: s.Kind == task.Checkpoint, Slept: s.Kind == task.Sleep, Received: s.Kind.TakesSignals(),
 		})
 	}
@@ -128,6 +149,10 @@ func SavedToWire(all []dispatch.Saved) (list []*pb.Saved) {
 		to := &pb.Saved{
 			Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs), Digests: s.Digests,
 			Steps: StepsToWire(s.Steps), Signals: signalsToWire(s.Signals), NextPage: s.NextPage, Warning: s.Warning,
+			SlotNeeded: s.SlotNeeded,
+		}
+		for _, end := range s.Ends {
+			to.EndUs = append(to.EndUs, task.EndMicros(end))
 		}
 		if list = append(list, to); s.Err != nil {
 			to.Error = FrameError(Refuse(s.Err))
@@ -151,5 +176,5 @@ func stepRefusal(e *task.StepError) error {
 
 var stepCodes = map[reason.Reason]codes.Code{
 	reason.InvalidStep: codes.InvalidArgument, reason.StaleAssignment: codes.Aborted, reason.FeatureMissing: codes.Unimplemented,
-	reason.SignalIDConflict: codes.AlreadyExists,
+	reason.SignalIDConflict: codes.AlreadyExists, reason.PayloadTooLarge: codes.InvalidArgument,
 }

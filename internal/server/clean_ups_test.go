@@ -62,10 +62,10 @@ func TestRetry_RunHasCleanUps_NeedsAName(t *testing.T) {
 		h.step("reserve", nil)
 		h.fail("charge")
 		h.wantRefusal(h.retry(""), "CLEAN_UP_BEGUN", "client retry t --from reserve")
-		h.wantRefusal(h.retry("charge"), "CLEAN_UP_BEGUN", "client retry t --from reserve") // that would repeat nothing
+		h.wantRefusal(h.retry(""), "CLEAN_UP_BEGUN", `where it has failed, use "client retry t --from charge"`)
 		h.wantRefusal(h.retry("reserve"), "CLEAN_UP_BEGUN", first+" has not ended")
 		bulk, err := h.tasks().RetryTasks(h.Context(), &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
-		h.want([]any{bulk.GetChanged(), bulk.GetRefused(), err}, "[0 1 <nil>]")
+		h.want([]any{bulk.GetChanged(), bulk.GetRefused(), bulk.GetWithCleanUps(), err}, "[0 1 1 <nil>]")
 		h.holder.work(undoes, 1)
 		h.awaitEnd(first)
 		h.wantRefusal(h.retry("resreve"), "STEP_NOT_FOUND", "price, release, reserve")

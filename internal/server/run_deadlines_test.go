@@ -9,6 +9,7 @@ import (
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/loop"
 	"reparto/worker"
 )
 
@@ -19,12 +20,22 @@ func TestRun_WaitsBeyondItsDeadline_OnlyTheDefaultMoves(t *testing.T) {
 	call := func(child worker.ChildTask) worker.Handler {
 		return func(ctx context.Context, _ worker.Task) ([]byte, error) { return worker.Call(ctx, "c", child) }
 	}
+	work := func(ctx context.Context, _ worker.Task) (_ []byte, err error) {
+		for _, name := range []string{"a", "b", "c"} {
+			_, err = worker.Step(ctx, name, func(ctx context.Context) (bool, error) {
+				return loop.Sleep(ctx, 22*time.Second), ctx.Err()
+			})
+		}
+		return nil, err
+	}
 	for name, c := range map[string]struct {
 		handler worker.Handler
 		ttl     time.Duration
 		state   string
 		after   time.Duration
 	}{
+		"steps":             {work, 0, "SUCCEEDED", 82 * time.Second}, // the last is stopped, and repeated
+		"own, with steps":   {work, time.Minute, "EXPIRED", time.Minute},
 		"sleep":             {sleep(5 * time.Minute), 0, "SUCCEEDED", 5 * time.Minute},
 		"child that sleeps": {call(worker.ChildTask{Function: "g"}), 0, "SUCCEEDED", 7 * time.Minute},
 		"unanswered child":  {call(worker.ChildTask{Function: "ask", Manual: true}), 0, "FAILED", time.Minute},

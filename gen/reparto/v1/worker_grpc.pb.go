@@ -140,7 +140,8 @@ type WorkerServiceClient interface {
 	// clean-ups end as after a success. Its unread signals stay, and its inbox is open.
 	//
 	//   - Unwind the handler as for a wait. When all other saves without `wait` are answered, send one with `begin_again`.
-	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`.
+	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`. This
+	//     answer does not wait for the disk: if the write is lost, the next assignment replays the same life.
 	//   - From that save on, the assignment changes nothing: a repeat is answered like the first, any other save gets
 	//     STALE_ASSIGNMENT, and any result queues the task. So it begins again once, whichever message is lost.
 	//
@@ -390,7 +391,8 @@ type WorkerServiceServer interface {
 	// clean-ups end as after a success. Its unread signals stay, and its inbox is open.
 	//
 	//   - Unwind the handler as for a wait. When all other saves without `wait` are answered, send one with `begin_again`.
-	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`.
+	//   - If that is refused, fail the attempt with its error. Otherwise give the task back, without `suspend`. This
+	//     answer does not wait for the disk: if the write is lost, the next assignment replays the same life.
 	//   - From that save on, the assignment changes nothing: a repeat is answered like the first, any other save gets
 	//     STALE_ASSIGNMENT, and any result queues the task. So it begins again once, whichever message is lost.
 	//

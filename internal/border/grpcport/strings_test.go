@@ -403,8 +403,8 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 22 {
-		t.Errorf("%d strings, want 22: look whether the new one is cut", seen)
+	if seen != 23 {
+		t.Errorf("%d strings, want 23: look whether the new one is cut", seen)
 	}
 }
 
@@ -444,6 +444,10 @@ func TestStrings_OverlongInASave_AreRefused(t *testing.T) {
 	for n, f := range stringsOf(base(0).ProtoReflect(), "") {
 		save := base(n)
 		stringsOf(save.ProtoReflect(), "")[n].set()
+		if strings.HasPrefix(f.path, "poll.") || strings.HasPrefix(f.path, "begin_again.") || f.path == "receive.timeout" {
+			continue // these names are only looked up
+		}
+		save.Poll, save.BeginAgain = nil, nil
 		if r := save.Receive; strings.HasPrefix(f.path, "receive.") { // it goes alone
 			r.Name, r.Signal, r.OrNone = cmp.Or(r.Name, "take"), cmp.Or(r.Signal, "message"), true
 			save.Children, save.Wait = nil, nil

@@ -41,7 +41,7 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 // It leaves a submitted task without a waiter to Tick, because the caller of Submit has
 // yet to set one.
 func (s *State) overdue(now time.Time, e *entry) bool {
-	if e.task.Deadline.After(now) || e.d == nil && e.waiter.Receiver == nil {
+	if e.task.Deadline.After(now) || e.d == nil && e.waiter.Receiver == nil || s.outlastAttempt(now, e) {
 		return false
 	}
 	s.finish(now, e, task.Outcome{State: task.Expired, Attempt: int(e.attempt)}, task.CancelDeadline)

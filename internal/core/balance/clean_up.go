@@ -21,7 +21,8 @@ func (s *State) releaseCleanUp(now time.Time, e *entry, parent *task.Ending) (ca
 		return false
 	}
 	f := &task.Failure{
-		Reason: task.CancelParentSucceeded, Message: "its parent " + parent.TaskID + " has succeeded: nothing is undone",
+		Reason:  task.CancelParentSucceeded,
+		Message: "its parent " + parent.TaskID + " has succeeded or begun again: nothing is undone",
 	}
 	s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: f}, f.Reason)
 	return true

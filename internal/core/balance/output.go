@@ -13,6 +13,8 @@ type OutputSource struct {
 	First bool
 	// HasSaves is task.Task.HasSaves.
 	HasSaves bool
+	// Life is that of the task. Only AcceptOutput sets it.
+	Life task.Life
 }
 
 // AcceptOutput reports whether a session's token is that of the running attempt of a durable task. If
@@ -24,6 +26,7 @@ func (s *State) AcceptOutput(ses *Session, token uint64) (OutputSource, bool) {
 	}
 	from := OutputSource{
 		TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput, HasSaves: e.task.HasSaves,
+		Life: e.task.Run().Life,
 	}
 	if from.First {
 		e.task.HasOutput = true

@@ -26,10 +26,13 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	if err := s.checkReschedulable(e, state); err != nil {
 		return err
 	}
-	if to.TTL == 0 && !at.Before(e.task.Deadline) {
-		return &task.PastDeadlineError{Deadline: e.task.Deadline.Add(s.Clock.Ahead())}
+	if latest := s.latestDeadline(now, e); to.TTL == 0 && !at.Before(latest) {
+		return &task.PastDeadlineError{Deadline: latest.Add(s.Clock.Ahead())}
 	}
 	s.setOwnTime(e, at, to)
+	if e.worthRenewing(at) {
+		s.outlastWait(now, e, at)
+	}
 	if at.After(now) {
 		e.keepsPlace = false
 		e.outdatePast() // a worker that reclaimed a lost attempt would end the wait

@@ -129,6 +129,9 @@ func (s *State) answerLate(now time.Time, worker *Registration, e *entry, r *Res
 	if e.task.HasSaves && r.Attempt < int(e.attempt) { // the result may not follow from the saved steps
 		return
 	}
+	if e.ofEarlierLife(r.Attempt) {
+		return
+	}
 	if p := e.findPast(r.Token, r.Attempt); p == nil || !worker.mayHaveRun(e, p) {
 		return
 	}
@@ -165,6 +168,10 @@ type endedAttempt struct {
 // settle handles the answer of the running attempt.
 func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 	f, attempt, worker := r.Failure, ended.number, ended.worker
+	if e.ofEarlierLife(attempt) {
+		s.continueAtOnce(now, e, r.Token, begunAgain)
+		return
+	}
 	if f == nil {
 		e.ended(s.Clock.At(now), r.Token, nil)
 		s.succeed(now, worker, e, attempt, r)
@@ -174,6 +181,8 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 	if e.maySave() {
 		journalFor(s, e, int32(attempt), r.Journal).end(now, r.Journal)
 	}
+	atDeadline := f.Reason == task.ReasonCancelled && e.task.Deadline.Sub(now) < deadlineSlack
+	moved := s.outlastProgress(now, e)
 	switch {
 	case e.foreign():
 		s.fail(now, e, failed)
@@ -191,7 +200,9 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 		// It was not asked to stop: the worker returns the task.
 		e.ended(s.Clock.At(now), r.Token, f)
 		s.retryReturned(now, e)
-	case f.Reason == task.ReasonCancelled && e.task.Deadline.Sub(now) < deadlineSlack:
+	case atDeadline && moved:
+		s.continueAtOnce(now, e, r.Token, renewed)
+	case atDeadline:
 		// The worker's clock is ahead.
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 	case f.Reason == task.ReasonCancelled && e.d != nil && e.d.graced: // the handler has had all its time
@@ -322,12 +333,12 @@ func (s *State) timeOut(now time.Time, e *entry) {
 		return
 	}
 	worker, attempt := a.worker(), int(a.attempt)
-	s.recordPast(e, pastAttempt{
-		token: a.token, attempt: attempt, worker: a.session.WorkerID, principal: a.session.Principal,
-	})
-	e.addLate(a)
-	e.current = nil
-	s.sendCancel(now, a, task.CancelAttemptTimeout)
+	s.stopAttempt(now, e, task.CancelAttemptTimeout)
+	if e.ofEarlierLife(attempt) {
+		s.continueAtOnce(now, e, a.token, begunAgain)
+		return
+	}
+	s.outlastProgress(now, e)
 	f := &task.Failure{
 		Reason:  task.ReasonAttemptTimeout,
 		Message: fmt.Sprintf("attempt %d took longer than its %v at worker %s", attempt, e.task.AttemptTimeout, worker),
@@ -335,6 +346,17 @@ func (s *State) timeOut(now time.Time, e *entry) {
 	}
 	e.ended(s.Clock.At(now), a.token, f)
 	s.fail(now, e, task.Outcome{State: task.Failed, Failure: f, Attempt: attempt, WorkerID: worker})
+}
+
+// stopAttempt cancels the running attempt, which keeps its slot. The caller gives the task its next state.
+func (s *State) stopAttempt(now time.Time, e *entry, reason string) {
+	a := e.current
+	s.recordPast(e, pastAttempt{
+		token: a.token, attempt: int(a.attempt), worker: a.session.WorkerID, principal: a.session.Principal,
+	})
+	e.addLate(a)
+	e.current = nil
+	s.sendCancel(now, a, reason)
 }
 
 // Progress records the progress that a worker reports. It ignores an unknown token.

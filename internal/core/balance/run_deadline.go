@@ -8,23 +8,72 @@ import (
 	"reparto/internal/core/task"
 )
 
-// The default time to live is meant for a task that nothing runs, not for a run that waits on purpose. So a wait of
-// the handler that passes such a deadline moves it, to the end of the wait plus that time to live, and up to
-// Options.MaxTTL. A time to live that the caller has set never moves, since it may bound a loop.
+// The default time to live is meant for a task that nothing runs, not for a run that works or waits on purpose. So it
+// counts from the handler's last save, or from the end of its wait, up to Options.MaxTTL in each task.Life. A time to
+// live that the caller has set never moves, since it may bound a loop.
+//
+// A worker stops its handler at the deadline of the assignment, so a save moves the deadline only when its attempt ends.
 
 // latestDeadline returns how far the deadline of e may move.
 func (s *State) latestDeadline(now time.Time, e *entry) time.Time {
 	if !e.task.Durable.DefaultTTL {
 		return e.task.Deadline
 	}
-	return clock.Later(s.mayRunSince(now, e).Add(s.opt.MaxTTL), e.task.Deadline)
+	since := s.mayRunSince(now, e)
+	if began := e.task.Run().Life.Began; !began.IsZero() {
+		since = s.Clock.FactTime(now, began)
+	}
+	return clock.Later(since.Add(s.opt.MaxTTL), e.task.Deadline)
 }
 
 // outlastWait moves the deadline of e beyond a wait that ends at this time, as far as it may.
 func (s *State) outlastWait(now time.Time, e *entry, end time.Time) {
-	if !end.Before(e.task.Deadline) {
-		e.task.Deadline = clock.Sooner(end.Add(e.task.Durable.TTL), s.latestDeadline(now, e))
+	renewed := clock.Sooner(end.Add(e.task.Durable.TTL), s.latestDeadline(now, e))
+	e.task.Deadline = clock.Later(e.task.Deadline, renewed)
+}
+
+// worthRenewing reports whether a default time to live that counted from this time would end much later.
+func (e *entry) worthRenewing(from time.Time) bool {
+	d := e.task.Durable
+	return d.DefaultTTL && from.Add(d.TTL-d.TTL/16).After(e.task.Deadline)
+}
+
+// noteProgress is for each save.
+func (v Saver) noteProgress(run *task.Run) {
+	if v.e.worthRenewing(v.now) {
+		run.Progressed = v.s.Clock.At(v.now).UnixMilli()
 	}
+}
+
+// outlastProgress lets the time to live count from the last save. It reports whether that has moved the deadline,
+// and into the future. The caller sets the timer.
+func (s *State) outlastProgress(now time.Time, e *entry) bool {
+	if !e.inRun() || e.task.Durable.Run.Progressed == 0 {
+		return false
+	}
+	before, run := e.task.Deadline, e.task.Run()
+	s.outlastWait(now, e, s.Clock.FactTime(now, time.UnixMilli(run.Progressed)))
+	run.Progressed = 0
+	e.task.SetRun(run)
+	s.Writes.touch(e)
+	return e.task.Deadline.After(clock.Later(before, now))
+}
+
+// renewed is the message of an attempt that was stopped at a deadline which its saves have moved.
+const renewed = "its time to live was renewed, and the next attempt continues"
+
+// outlastAttempt is outlastChildren for a task whose last attempt has saved something, and may still run.
+func (s *State) outlastAttempt(now time.Time, e *entry) bool {
+	if !s.outlastProgress(now, e) {
+		return false
+	}
+	if a := e.current; a != nil {
+		s.stopAttempt(now, e, task.CancelDeadline)
+		s.continueAtOnce(now, e, a.token, renewed)
+	} else {
+		s.setTimer(e)
+	}
+	return true
 }
 
 // outlastChildren is for a task whose deadline has come. It reports whether that has moved, because the task is
@@ -62,7 +111,7 @@ func (v Saver) Warning(w *HandlerWait) string {
 	}
 	remedy := "give the task a longer time to live, or none"
 	if e.task.Durable.DefaultTTL {
-		remedy = "raise --max-ttl, or continue in a detached child"
+		remedy = "raise --max-ttl, or begin again between shorter waits"
 	}
 	return fmt.Sprintf("the task expires at %s, before the end of %s: %s",
 		expires.Add(s.Clock.Ahead()).UTC().Format(time.RFC3339), what, remedy)

@@ -132,7 +132,7 @@ func (e *entry) checkSaves(saves *task.Saves) error {
 // Replay returns all that the handler of an unfinished task gets of its saves. Call LoadSaves before; the error is
 // as there.
 func (s *State) Replay(now time.Time, ref Ref, saves *task.Saves) (*ledger.Content, error) {
-	return s.tasks.get(ref).ledger().Page(ledger.Selection{}, s.Clock.At(now), math.MaxInt).Fill(saves.Values())
+	return s.tasks.get(ref).page(ledger.Selection{}, s.Clock.At(now), math.MaxInt).Fill(saves.Values())
 }
 
 // checkLedgers verifies that each task.Run sums up its ledger, and that all its notes will be written.

@@ -72,7 +72,7 @@ func (r *batchRig) turn(waits int) {
 	e := r.running[0]
 	if e.Attempt <= waits {
 		name := fmt.Sprint("s", e.Attempt)
-		r.signal(r.suspend(task.Suspend{Signal: name}), name)
+		r.signal(r.suspend(task.Suspend{Signals: []string{name}}), name)
 		return
 	}
 	r.ended = append(r.ended, e.TaskID)
@@ -110,7 +110,7 @@ func TestRunPlace_WokenInAnyOrder_StayColdAndContinueInOrder(t *testing.T) {
 				r := newBatchRig(t, Options{MaxWarmTasks: warm, Window: 8}, runs, noKey)
 				var ids []string
 				for range runs {
-					ids = append(ids, r.suspend(task.Suspend{Signal: "go"}))
+					ids = append(ids, r.suspend(task.Suspend{Signals: []string{"go"}}))
 				}
 				r.leave("f")
 				newer := r.task(runs, "")

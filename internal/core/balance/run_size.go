@@ -22,7 +22,8 @@ func (s *State) savedLimit(share savedShare) int { return s.opt.MaxSavedBytes / 
 func (e *entry) messageBytes() int {
 	n := int(e.size)
 	if e.task.Blob != nil {
-		n = e.task.InputBytes()
+		life := e.task.Run().Life
+		n = e.task.InputBytes() + int(life.PayloadBytes-life.Growth)
 	}
 	if e.task.Paged {
 		n += e.task.Run().SavedBytes()
@@ -66,11 +67,11 @@ func (s *State) fitEnding(e *entry, end *task.Ending) *task.Ending {
 		return end
 	}
 	if why := s.lacksRoomFor(e, more, resultsShare); why != "" {
-		return task.TooLargeEnding(end.TaskID, "it has succeeded, but with its result, "+why)
+		return end.TooLarge("it has succeeded, but with its result, " + why)
 	}
 	// A small result takes the place of the child.
 	if quota, over := s.Quotas.NotesExceed(e.task.Owner, more); over && more > task.DependencyBytes {
-		return task.TooLargeEnding(end.TaskID, fmt.Sprintf(
+		return end.TooLarge(fmt.Sprintf(
 			"it has succeeded, but its result has %d bytes, and the tasks of principal %s may have %d in all: "+
 				"%sreturn less, or raise queued_bytes or --principal-bytes",
 			more, e.task.Owner, quota, adviseWaiting(more, quota)))

@@ -30,6 +30,8 @@ func (s *State) Saver(now time.Time, ses *Session, token uint64) (Saver, error) 
 		return Saver{}, errStale
 	case !e.maySave():
 		return Saver{}, errNotDurable
+	case e.ofEarlierLife(int(e.current.attempt)):
+		return Saver{}, ErrBegunAgain
 	default:
 		return Saver{s, e, now}, nil
 	}
@@ -91,7 +93,7 @@ func (v Saver) Admit(steps []task.Step) error {
 	switch tooLarge := s.lacksRoomFor(e, bytes, stepsShare); {
 	case e.task.Run().Names+names > task.MaxSteps:
 		return task.StepErrorf(reason.TooManySteps,
-			"with %q, the task has more than %d steps, sleeps and children: start a detached child to continue",
+			"with %q, the task has more than %d steps, sleeps and children: begin again before that",
 			steps[0].Name, task.MaxSteps)
 	case tooLarge != "":
 		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, tooLarge)
@@ -117,6 +119,7 @@ func (v Saver) put(step task.Step) int {
 	e.lossesSinceFailure = min(e.lossesSinceFailure, 1)
 	run.Names = l.Len()
 	run.Bytes += more
+	v.noteProgress(&run)
 	run.Open += btoi(step.Kind == task.ChildStep)
 	run.CleanUps += int32(btoi(isNew && step.Kind == task.CleanUp))
 	v.setSavedRun(run)
@@ -145,7 +148,7 @@ func (v Saver) Page(selected ledger.Selection, bytes int) *ledger.Page {
 	if !v.e.task.Paged {
 		bytes = math.MaxInt
 	}
-	return v.e.ledger().Page(selected, v.s.Clock.At(v.now), bytes)
+	return v.e.page(selected, v.s.Clock.At(v.now), bytes)
 }
 
 // ContinueTrace makes later attempts and children continue a trace, unless the task has one for that.
@@ -190,6 +193,8 @@ type RunInfo struct {
 	Paged        bool
 	// Trace has the metadata that children inherit; nil if that is only in the store.
 	Trace map[string]string
+	// StoredLife is the Life.Number that is on disk.
+	StoredLife int32
 	// Drops rises when the task drops its ledger. Notes that were read before may be out of date then.
 	Drops int
 }
@@ -202,7 +207,7 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	}
 	t := &e.task
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
-	info.Origin = e.origin()
+	info.Origin, info.StoredLife = e.origin(), e.storedLife()
 	info.QueuedSince = s.queuedSince(e)
 	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
 	if e.history != nil {

@@ -66,10 +66,10 @@ func (in Inbox) admit(signal *task.Signal) error {
 		return task.StepErrorf(reason.InboxClosed, "the task's handler has closed its inbox: send to another task")
 	case run.Inbox.Signals >= task.MaxSignals:
 		return task.StepErrorf(reason.InboxFull,
-			"the task has got %d signals, which is the limit: let its handler continue in a new task", task.MaxSignals)
+			"the task has got %d signals, which is the limit: let its handler begin again", task.MaxSignals)
 	case run.SavedBytes()+signal.Bytes() > limit:
 		return task.StepErrorf(reason.InboxFull, "with this signal, the task's steps, results and signals have %d "+
-			"bytes; signals are accepted up to %d: send a reference, or let its handler continue in a new task",
+			"bytes; signals are accepted up to %d: send a reference, or let its handler begin again",
 			run.SavedBytes()+signal.Bytes(), limit)
 	case !s.admission.hasRoomForSignal(e):
 		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
@@ -87,7 +87,7 @@ func (v Saver) Receive(number uint32, r *task.Receive) (_ ledger.Selection, save
 	step := task.Step{Name: r.Name, Kind: task.Receipt, Number: number, Ended: v.s.Clock.At(v.now)}
 	if r.CloseInbox {
 		step.Kind = task.Closing
-	} else if err := task.CheckSignalName(r.Signal); err != nil {
+	} else if err := task.CheckSignalNames(r.Signals); err != nil {
 		return ledger.Selection{}, false, err
 	}
 	old, err := l.Find(step.Name, step.Kind)
@@ -98,13 +98,16 @@ func (v Saver) Receive(number uint32, r *task.Receive) (_ ledger.Selection, save
 		index, _ := l.Index(step.Name)
 		return ledger.Select(index), true, nil
 	}
-	switch signal, found := l.OldestUnread(r.Signal); {
+	timedOut := l.SleepEnd(r.Timeout, step.Ended)
+	switch signal, found := l.OldestUnread(r.Signals); {
 	case r.CloseInbox:
-	case found:
+	case found && (timedOut.IsZero() || !l.Sent(signal).After(timedOut)):
 		step.Value = task.ReceiveValue(signal)
 	case l.InboxClosed():
 		return ledger.Selection{}, false, task.StepErrorf(reason.InboxClosed,
 			"%q waits for a signal after the handler has closed its inbox: close it later", r.Name)
+	case !timedOut.IsZero():
+		step.Ended = timedOut
 	case !r.OrNone:
 		return ledger.Selection{}, false, nil
 	}

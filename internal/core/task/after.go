@@ -96,8 +96,11 @@ func (t *Task) InputBytes() int {
 	if a := t.After(); a != nil && !a.OmitResults {
 		n = a.Bytes
 	}
-	if t.Durable != nil && t.Durable.Run != nil && !t.Paged {
-		n += t.Durable.Run.Bytes
+	if t.Durable != nil && t.Durable.Run != nil {
+		n += int(t.Durable.Run.Life.Growth)
+		if !t.Paged {
+			n += t.Durable.Run.Bytes
+		}
 	}
 	return n
 }

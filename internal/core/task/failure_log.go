@@ -78,6 +78,15 @@ func (l *FailureLog) addRepeatsAfter(names int) []Note {
 	return []Note{l.add(laterRepeated, FailedStep{Names: names})}
 }
 
+// Clear deletes all events.
+func (l *FailureLog) Clear() (notes []Note) {
+	for index := range min(l.Events, MaxFailureEvents) {
+		notes = append(notes, Note{Name: failureNote(index)})
+	}
+	*l = FailureLog{}
+	return notes
+}
+
 func repeatedHash(name string) string { return hashDigits([]byte(name), repeatedDigits) }
 
 // add encodes an event as eight varints and three texts.

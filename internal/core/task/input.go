@@ -106,6 +106,8 @@ type Ending struct {
 	Cause *Cause
 	// KeptUntil is when the retention of the dependency ends, by the wall clock; zero if it is missing.
 	KeptUntil time.Time
+	// Finished is Record.Finished; likewise.
+	Finished time.Time
 }
 
 // Ending returns the outcome of a finished task for those that wait for it.
@@ -114,7 +116,7 @@ func (r *Record) Ending(omitResult bool) *Ending {
 	if c := r.Cause(); c != nil {
 		e.Cause = c
 	}
-	e.KeptUntil = r.ForgetAt
+	e.KeptUntil, e.Finished = r.ForgetAt, r.Finished
 	return e
 }
 
@@ -149,9 +151,12 @@ func BlockedChildEnding(id string) *Ending {
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
 
-// TooLargeEnding replaces the outcome of a child that has succeeded, and for whose result its parent has no room.
-func TooLargeEnding(id, why string) *Ending {
-	return (&Input{TaskID: id, State: Failed, Failure: &Failure{Reason: ReasonResultTooLarge, Message: why}}).ending()
+// TooLarge replaces the outcome of a child that has succeeded, and for whose result its parent has no room.
+func (e *Ending) TooLarge(why string) *Ending {
+	in := Input{TaskID: e.TaskID, State: Failed, Failure: &Failure{Reason: ReasonResultTooLarge, Message: why}}
+	failed := in.ending()
+	failed.Finished = e.Finished
+	return failed
 }
 
 // OutcomeBytes returns what the outcome of a child adds to Run.Bytes, from its size as an input.

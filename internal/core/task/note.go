@@ -6,10 +6,12 @@ import "errors"
 // interpret it. The first letter of a name says what the note is for:
 //
 //	a   a dependency; see DependencyNote
+//	b   the payload of a later Life
 //	c   the outcome of a child; see Saves
 //	d   a step, a sleep or the start of a child
 //	e   the children for which the task is suspended
 //	f   the names of the signals for which it is suspended
+//	g   its DeletedSignals
 //	i   a signal in its inbox
 //	j   a record of the run's journal; see RunJournal
 //	k   an event of the FailureLog

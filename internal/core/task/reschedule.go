@@ -11,7 +11,7 @@ type NewTime struct {
 	At time.Time
 	// Delay counts from the call.
 	Delay time.Duration
-	// TTL is the time from the new time to a new deadline; 0: the deadline stays.
+	// TTL is the time from the new time to a new deadline; 0: the deadline stays, unless it is the default.
 	TTL time.Duration
 }
 

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,21 +29,38 @@ func (r *Record) CheckPlainRetry() error {
 		`name the first step to repeat, as in "client retry %s --from NAME"`, r.ID, r.ID)
 }
 
-// CheckContinues is CheckPlainRetry for a retry that keeps so many names. It also refuses one that would repeat
-// nothing that a clean-up may have undone, and names the step to retry from.
-func (s *Saves) CheckContinues(taskID string, keep int) error {
-	first := slices.IndexFunc(s.Steps, func(step Step) bool { return step.Kind == CleanUp })
-	if first < 0 {
-		return nil
+// MaybeUndone returns the steps and children that a retry from a name keeps, although a clean-up may have undone
+// them. A name that is not saved keeps all.
+func (s *Saves) MaybeUndone(from string) (names []string) {
+	registered := false
+	for _, step := range s.Steps {
+		if step.Name == from {
+			break
+		}
+		registered = registered || step.Kind == CleanUp
+		if registered && (step.Kind.HasUserValue() || step.Kind == ChildStep) {
+			names = append(names, step.Name)
+		}
 	}
-	hasEffect := func(step Step) bool { return step.Kind.HasUserValue() || step.Kind == ChildStep }
-	undone := slices.IndexFunc(s.Steps[first:], hasEffect)
-	if undone < 0 || slices.ContainsFunc(s.Steps[max(keep, first):], hasEffect) {
-		return nil
+	return names
+}
+
+// AdviseRetry is CheckPlainRetry with the names between which the operator must choose.
+func (r *Record) AdviseRetry(saves *Saves) error {
+	var choices []string
+	if f := r.Outcome.Failure; f != nil && f.Step != "" {
+		choices = append(choices,
+			fmt.Sprintf(`to go on where it has failed, use "client retry %s --from %s"`, r.ID, f.Step))
 	}
-	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
-		`to repeat all that followed the first clean-up, use "client retry %s --from %s"`,
-		taskID, taskID, s.Steps[first+undone].Name)
+	if undone := saves.MaybeUndone(""); len(undone) > 0 {
+		choices = append(choices, fmt.Sprintf(`to repeat all that followed the first clean-up, `+
+			`with its effects, use "client retry %s --from %s"`, r.ID, undone[0]))
+	}
+	if len(choices) == 0 {
+		return r.CheckPlainRetry()
+	}
+	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s may have undone its steps, "+
+		"so name the first one to repeat: %s", r.ID, strings.Join(choices, "; "))
 }
 
 // CleanUpIDs returns the IDs of the task's clean-ups.
@@ -55,8 +73,7 @@ func (s *Saves) CleanUpIDs() (ids []string) {
 	return ids
 }
 
-// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name or must not continue
-// from it. saves are all of
+// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name. saves are all of
 // the task's; their values may have been dropped.
 func (r *Record) Rewind(saves *Saves, failed []FailedStep, name string) (*Rewind, error) {
 	keep, err := r.indexToRewindTo(saves, name)
@@ -71,11 +88,9 @@ func (r *Record) Rewind(saves *Saves, failed []FailedStep, name string) (*Rewind
 		w.Run.Rewinds++
 		return w, nil
 	}
-	if err := saves.CheckContinues(r.ID, keep); err != nil {
-		return nil, err
-	}
 	w := &Rewind{Run: r.Run(), Saves: &Saves{
-		Steps: slices.Clone(saves.Steps[:keep]), Signals: saves.Signals, Outcomes: map[int]Input{},
+		Steps: slices.Clone(saves.Steps[:keep]), Signals: saves.Signals, Deleted: saves.Deleted,
+		Outcomes: map[int]Input{},
 	}}
 	forgotten := forgottenNames{}
 	forgotten.add(name)
@@ -154,14 +169,40 @@ func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {
 func (w *Rewind) forget(saves *Saves, index int) {
 	step := &saves.Steps[index]
 	w.Run.Bytes -= step.Bytes()
-	w.Notes = append(w.Notes, Note{Name: stepNote(index)})
 	if step.Kind == CleanUp {
 		w.Run.CleanUps--
 	}
-	if in, ended := saves.Outcomes[index]; ended {
+	in, ended := saves.Outcomes[index]
+	if ended {
 		w.Run.Bytes -= OutcomeBytes(in.TaskID, in.LeastBytes())
-		w.Notes = append(w.Notes, Note{Name: OutcomeNote(index)})
 	}
+	w.Notes = append(w.Notes, ForgetName(index, ended)...)
+}
+
+// DropSignal deletes the signal that a receive has taken, or returns a *StepError if there is none. The arguments are
+// those of Record.Rewind.
+func (w *Rewind) DropSignal(saves *Saves, name string) error {
+	dropped, took := 0, false
+	if i := indexOfStep(saves.Steps, name); i >= 0 {
+		dropped, took = saves.Steps[i].TakenSignal()
+	}
+	if !took || dropped >= len(saves.Signals) {
+		return StepErrorf(reason.StepNotFound,
+			`%q has taken no signal: retry from the receive that has, which "client get" shows`, name)
+	}
+	w.Notes = append(w.Notes, w.Saves.Deleted.Add(&w.Run, saves.Signals[dropped:dropped+1])...)
+	w.Saves.Signals = slices.Delete(slices.Clone(saves.Signals), dropped, dropped+1)
+	w.Run.Inbox.Unread--
+	for i := range w.Saves.Steps { // a receive for another name may have taken a later signal before
+		step := &w.Saves.Steps[i]
+		if signal, took := step.TakenSignal(); took && signal > dropped {
+			w.Run.Bytes -= step.Bytes()
+			step.Value = ReceiveValue(signal - 1)
+			w.Run.Bytes += step.Bytes()
+			w.Notes = append(w.Notes, step.Note(i))
+		}
+	}
+	return nil
 }
 
 // forgottenNames is the set of names that a Rewind removes. The sleep of a wait's timeout is saved before the name of

@@ -34,8 +34,14 @@ type Run struct {
 	Inbox InboxSum
 	// CleanUps counts the names of the kind CleanUp.
 	CleanUps int32
-	// Rewinds counts the retries from a name. The IDs of later children and the KeySeed differ by it.
+	// Rewinds counts the retries from a name, and the lives. The IDs of later children and the KeySeed differ by it.
 	Rewinds int32
+	Life    Life
+	// DeletedSignals counts all that were ever added to the task's DeletedSignals.
+	DeletedSignals int64
+	// Progressed is about when the handler last saved something, in milliseconds since 1970. It is set only once that
+	// would move the deadline by much.
+	Progressed int64
 	// TakesPages says that the worker that saved last knows pages, so the task may become Task.Paged.
 	TakesPages bool
 	// KeyHolder is the task for which keep-first has refused a child, if the handler has saved nothing since.
@@ -48,7 +54,10 @@ type Run struct {
 func (r Run) SavedBytes() int { return r.Bytes + int(r.Inbox.Bytes) }
 
 // StoredBytes returns what the task's Saves and its journal count against its owner's quota.
-func (r Run) StoredBytes() int { return r.SavedBytes() + int(r.Journal.Bytes) }
+func (r Run) StoredBytes() int {
+	deleted := int(min(r.DeletedSignals, MaxDeletedSignals)) * DeletedSignalBytes
+	return r.SavedBytes() + int(r.Journal.Bytes) + int(r.Life.PayloadBytes) + deleted
+}
 
 // Parent names the task whose handler has started a child. It is zero for all other tasks.
 type Parent struct {
@@ -66,6 +75,8 @@ type Parent struct {
 	CleanUp bool
 	// OmitResult keeps the child's result out of the parent's notes.
 	OmitResult bool
+	// Life is the parent's Life.Number when it started the child; see LifeEnded.
+	Life int32
 	// Digest is the ChildDigest of what the handler has started; 0 if an older balancer has stored the child.
 	Digest uint64
 }
@@ -123,7 +134,7 @@ func (t *Task) ParentID() string {
 }
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
-const runOverhead = 384
+const runOverhead = 448
 
 // TraceOf returns the trace context among metadata. The result is not nil.
 func TraceOf(metadata map[string]string) map[string]string {

@@ -12,14 +12,20 @@ import (
 	"reparto/gen/reason"
 )
 
-// MaxSignals is how many signals one task can get.
-const MaxSignals = 5000
+const (
+	// MaxSignals is how many signals one task can hold, read or not.
+	MaxSignals = 5000
+	// MaxSignalNames is how many names one receive or wait can have.
+	MaxSignalNames = 100
+)
 
 // Signal is a value that a caller has sent to a task. Each is a note of its own, which never changes. Only the
 // task's steps say whether it was taken; see Step.TakenSignal.
 type Signal struct {
 	// Name is what a handler asks for. ID is unique among the signals of one name and task.
 	Name, ID string
+	// Number names its note. It rises within an inbox, and has gaps where signals were deleted.
+	Number int64
 	// Principal is the sender's name as an owner; empty if callers are not identified.
 	Principal string
 	// Sent is by the wall clock.
@@ -67,13 +73,26 @@ func IsName(text string) bool {
 		!strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// CheckSignalName returns a *StepError unless a handler can wait for signals of this name.
-func CheckSignalName(name string) error {
-	if IsName(name) {
-		return nil
+// SignalNames joins the two fields in which a message names signals.
+func SignalNames(one string, several []string) []string {
+	if one == "" {
+		return several
 	}
-	return StepErrorf(reason.InvalidStep,
-		"invalid name of a signal %.64q: give 1 to %d bytes of UTF-8 without control characters", name, MaxStepName)
+	return append([]string{one}, several...)
+}
+
+// CheckSignalNames returns a *StepError unless a handler can wait for signals of these names.
+func CheckSignalNames(names []string) error {
+	if len(names) == 0 || len(names) > MaxSignalNames {
+		return StepErrorf(reason.InvalidStep, "a receive names %d signals: give 1 to %d", len(names), MaxSignalNames)
+	}
+	for _, name := range names {
+		if !IsName(name) {
+			return StepErrorf(reason.InvalidStep, "invalid name of a signal %.64q: "+
+				"give 1 to %d bytes of UTF-8 without control characters", name, MaxStepName)
+		}
+	}
+	return nil
 }
 
 // CheckTakesSignals returns a *StepError if no handler could ever take a signal for the durable task.
@@ -87,21 +106,45 @@ func (t *Task) CheckTakesSignals() error {
 	return nil
 }
 
-// SignalNotes returns the query for Saves.Signals from one index to another.
-func SignalNotes(taskID string, first, last int) NoteQuery {
+// SignalNotes returns the query for Saves.Signals from one Number to another.
+func SignalNotes(taskID string, first, last int64) NoteQuery {
 	return NoteQuery{TaskIDs: []string{taskID}, From: signalNote(first), Before: signalNote(last) + "0"}
 }
 
-func signalNote(index int) string { return fmt.Sprintf("i%04d", index) }
+// InboxNotes returns the query for Saves.Signals and Saves.Deleted.
+func InboxNotes(taskID string) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: "g", Before: "j"}
+}
+
+func signalNote(number int64) string { return fmt.Sprintf("i%04d", number) }
+
+// NextSignalNumber returns the Number that follows another. Those of four digits are followed by ones of sixteen, so
+// that the names of the notes keep ascending.
+func NextSignalNumber(last int64) int64 {
+	if last == MaxSignals-1 {
+		return MaxSignals * 1e12
+	}
+	return last + 1
+}
+
+// FindSignal returns the signal with the name and ID of again, also if that is among Deleted; nil if there is none.
+func (s *Saves) FindSignal(again *Signal) *Signal {
+	for i := range s.Signals {
+		if first := &s.Signals[i]; first.Name == again.Name && first.ID == again.ID {
+			return first
+		}
+	}
+	return s.Deleted.Find(again)
+}
 
 // Note returns the note of the signal: its time and digest in 8 bytes each, three texts that each follow their
 // length, and the value. A new format needs a new first letter.
-func (s *Signal) Note(index int) Note {
+func (s *Signal) Note() Note {
 	b := make([]byte, 0, 24+len(s.Name)+len(s.ID)+len(s.Principal)+len(s.Value))
 	b = binary.BigEndian.AppendUint64(b, uint64(s.Sent.UnixNano()))
 	b = binary.BigEndian.AppendUint64(b, s.Digest)
 	b = appendTexts(b, s.Name, s.ID, s.Principal)
-	return Note{signalNote(index), append(b, s.Value...)}
+	return Note{signalNote(s.Number), append(b, s.Value...)}
 }
 
 func (s *Signal) decode(b []byte) (ok bool) {
@@ -156,8 +199,10 @@ func cutStoredText(b []byte) (text string, rest []byte, ok bool) {
 type Receive struct {
 	// Name is that of the step that records what was taken.
 	Name string
-	// Signal names the signals of which the oldest unread one is taken. It is empty with CloseInbox.
-	Signal string
+	// Signals names the signals of which the oldest unread one is taken. It is empty with CloseInbox.
+	Signals []string
+	// Timeout names a sleep. Once that is over, the step is saved, and takes no signal that came later.
+	Timeout string
 	// OrNone saves the step also if there is no such signal.
 	OrNone bool
 	// CloseInbox takes all unread signals, and refuses later ones.

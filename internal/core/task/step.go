@@ -70,7 +70,8 @@ type Step struct {
 	Number  uint32
 	// Seen is how many names the task had when a wait first returned the failure of this child; 0: none has.
 	Seen int32
-	// Ended is by the wall clock. That of a sleep may be in the future.
+	// Ended is by the wall clock. That of a sleep may be in the future. A child has that of its outcome, or of its
+	// start if there is none or an older balancer has copied it.
 	Ended time.Time
 	Took  time.Duration
 	// Digest is the Parent.Digest of a child, which has neither Number nor Took.
@@ -90,7 +91,7 @@ type Suspend struct {
 	Any       bool
 	SleepName string
 	Sleep     time.Duration
-	Signal    string
+	Signals   []string
 }
 
 // StepError refuses a request of a handler, or a signal or a retry of its task. Repeating it does not help.
@@ -119,3 +120,19 @@ func (a *Attempt) Suspended() bool { return a.Failure != nil && a.Failure.Reason
 
 // AwaitsChildren reports whether the task is suspended until children end.
 func (r *Record) AwaitsChildren() bool { return r.Waits().Has(WaitChildren) }
+
+// EndMicros returns the end of a wait as the contract has it, where 0 stands for the zero time.
+func EndMicros(end time.Time) int64 {
+	if end.IsZero() {
+		return 0
+	}
+	return end.UnixMicro()
+}
+
+// WaitEnd returns the EndMicros of a sleep or a receive, and 0 for other steps.
+func (s *Step) WaitEnd() int64 {
+	if s.Kind.HasUserValue() {
+		return 0
+	}
+	return EndMicros(s.Ended)
+}

@@ -18,6 +18,9 @@ type Saves struct {
 	Signals []Signal
 	// AwaitedSignals are the names of the last suspension for signals.
 	AwaitedSignals []string
+	Deleted        DeletedSignals
+	// Payload is that of a later Life. Only PayloadNotes selects it.
+	Payload []byte
 
 	FailureEvents []FailureEvent // see FailedSteps
 }
@@ -39,6 +42,14 @@ func StepNotes(taskID string, first, last int) NoteQuery {
 }
 
 func stepNote(index int) string { return fmt.Sprintf("d%04d", index) }
+
+// ForgetName returns the changes that delete the name with an index, and its outcome if it has one.
+func ForgetName(index int, hasOutcome bool) []Note {
+	if hasOutcome {
+		return []Note{{Name: stepNote(index)}, {Name: OutcomeNote(index)}}
+	}
+	return []Note{{Name: stepNote(index)}}
+}
 
 // WaitNotes returns the query for Saves.AwaitedSignals.
 func WaitNotes(taskID string) NoteQuery {
@@ -165,6 +176,10 @@ func (s *Saves) Add(notes []Note) error {
 func (s *Saves) add(n Note) (ok bool) {
 	index, err := strconv.Atoi(n.Name[1:])
 	switch n.Name[0] {
+	case 'b':
+		if ok = len(n.Body) > 0 && n.Body[0] == payloadFormat; ok {
+			s.Payload = n.Body[1:]
+		}
 	case 'c':
 		var in Input
 		ok = err == nil && in.decode(n.Body)
@@ -178,9 +193,12 @@ func (s *Saves) add(n Note) (ok bool) {
 		ok = s.decodeWaits(n.Body)
 	case 'f':
 		ok = s.decodeAwaitedSignals(n.Body)
+	case 'g':
+		ok = s.Deleted.decode(n.Body)
 	case 'i':
 		var signal Signal
-		if ok = err == nil && index == len(s.Signals) && signal.decode(n.Body); ok {
+		signal.Number, err = strconv.ParseInt(n.Name[1:], 10, 64)
+		if ok = err == nil && signal.decode(n.Body); ok {
 			s.Signals = append(s.Signals, signal)
 		}
 	case 'k':
@@ -220,20 +238,21 @@ func (s *Saves) DropValues(keep int) {
 	}
 }
 
-// Values has what some notes hold beyond a ledger, by the indices of names and of signals.
+// Values has what some notes hold beyond a ledger, by the indices of names and the numbers of signals.
 type Values struct {
-	Steps, Signals map[int][]byte
-	Outcomes       map[int]Input
+	Steps    map[int][]byte
+	Signals  map[int64][]byte
+	Outcomes map[int]Input
 }
 
 // Values returns those of s.
 func (s *Saves) Values() *Values {
-	v := &Values{make(map[int][]byte, len(s.Steps)), make(map[int][]byte, len(s.Signals)), s.Outcomes}
+	v := &Values{make(map[int][]byte, len(s.Steps)), make(map[int64][]byte, len(s.Signals)), s.Outcomes}
 	for i := range s.Steps {
 		v.Steps[i] = s.Steps[i].Value
 	}
 	for i := range s.Signals {
-		v.Signals[i] = s.Signals[i].Value
+		v.Signals[s.Signals[i].Number] = s.Signals[i].Value
 	}
 	return v
 }
@@ -241,7 +260,7 @@ func (s *Saves) Values() *Values {
 // Add reads any notes of a task's Saves. The error is ErrDamagedNotes.
 func (v *Values) Add(notes []Note) error {
 	if v.Steps == nil {
-		*v = Values{map[int][]byte{}, map[int][]byte{}, map[int]Input{}}
+		*v = Values{map[int][]byte{}, map[int64][]byte{}, map[int]Input{}}
 	}
 	for _, n := range notes {
 		index, _ := strconv.Atoi(n.Name[1:])
@@ -258,7 +277,8 @@ func (v *Values) Add(notes []Note) error {
 		case 'i':
 			var signal Signal
 			ok = signal.decode(n.Body)
-			v.Signals[index] = signal.Value
+			number, _ := strconv.ParseInt(n.Name[1:], 10, 64)
+			v.Signals[number] = signal.Value
 		}
 		if !ok {
 			return fmt.Errorf("%w: %s can't be read", ErrDamagedNotes, n.Name)

@@ -119,7 +119,7 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 			continue // it was cancelled, or has expired
 		}
 		if !refuseDependent(batch, graph, i) {
-			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After(), Enqueued: d.state.Enqueued(ref)})
+			d.waits.Add(waitingTask(d.state, ref, b.Task.After()))
 		} else if r := d.state.Record(ref); d.state.Dependencies.Withdraw(d.now(), ref) {
 			deletion = d.takeBack(r)
 		}
@@ -132,12 +132,22 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 	d.unconfirmed.confirm(batch)
 }
 
+// waitingTask describes a task that waits for these dependencies.
+func waitingTask(s *balance.State, ref balance.Ref, after *task.After) waits.Task {
+	info, _ := s.RunInfo(ref)
+	t := waits.Task{Key: waitKey(ref), ID: info.ID, Owner: info.Owner, After: after, Enqueued: s.Enqueued(ref)}
+	if info.Parent.CleanUp {
+		t.Parent = new(info.Parent)
+	}
+	return t
+}
+
 func waitKey(ref balance.Ref) uint64 { return ticket(ref, 0).Task }
 
 // await carries out balance.Await. The caller holds d.mu.
 func (d *Dispatcher) await(e *balance.Effect) {
-	if owner, after := d.state.Dependencies.Waiting(e.Ref); after != nil {
-		d.waits.Add(waits.Task{Key: waitKey(e.Ref), ID: e.TaskID, Owner: owner, After: after, Enqueued: d.state.Enqueued(e.Ref)})
+	if _, after := d.state.Dependencies.Waiting(e.Ref); after != nil {
+		d.waits.Add(waitingTask(d.state, e.Ref, after))
 	}
 }
 
@@ -242,6 +252,7 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 			_, seen[i].Waiting = h.d.state.Dependencies.Waiting(ref)
 			info, _ := h.d.state.RunInfo(ref)
 			seen[i].Enqueued, seen[i].Run = h.d.state.Enqueued(ref), info.Run
+			seen[i].Life = info.StoredLife
 			if h.d.state.MayHide(id) {
 				places[id], unknown = i, append(unknown, id)
 			}

@@ -63,12 +63,7 @@ func (r *runs) startChildren(v balance.Saver, h *handlerSaves, x *saving) {
 		h.starting = append(h.starting, h.takeQueued())
 	}
 	r.d.reader.goroutines.Go(func() {
-		l.run(r.d.reader.ctx, func() bool {
-			r.d.mu.Lock()
-			defer r.d.mu.Unlock()
-			_, err := r.saver(h.ses, h.token)
-			return err == nil
-		})
+		l.run(r.d.reader.ctx, func() bool { return r.isCurrent(h) })
 		r.resume(h, func() { r.nameChildren(h, l) })
 	})
 }
@@ -260,7 +255,7 @@ func (l *launch) inherit(c *Child) {
 	}
 	t.Metadata = task.WithTraceparent(t.Metadata, p.Traceparent)
 	parent := task.Parent{
-		ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Digest: c.Digest,
+		ID: p.ID, Enqueued: p.Origin, Name: strings.Clone(c.Name), Digest: c.Digest, Life: p.Life.Number,
 		Detached: c.Detach, CleanUp: c.CleanUp, OmitResult: c.OmitResult,
 	}
 	if !c.Detach {

@@ -53,7 +53,7 @@ func TestSaves_LedgerIsDroppedAfterEachWait_IsReadAgain(t *testing.T) {
 		first, _ := w.d.state.RunInfo(ref)
 		w.d.mu.Unlock()
 		for round := range 3 {
-			w.suspend(task.Suspend{Signal: fmt.Sprint("go", round)})
+			w.suspend(task.Suspend{Signals: []string{fmt.Sprint("go", round)}})
 			synctest.Wait()
 			if used := w.d.Account().Usage().Total(); used > testMemory/4 {
 				t.Fatalf("the waiting run takes %d bytes", used)

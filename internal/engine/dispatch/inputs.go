@@ -22,6 +22,9 @@ type Input struct {
 	Name string
 	// Digest is the task.Parent.Digest of a child; 0: unknown.
 	Digest uint64
+	// Ended and Unseen are as in ledger.Child.
+	Ended  time.Time
+	Unseen bool
 	// Download says where the worker gets Blob.
 	Download *Download
 }

@@ -77,7 +77,10 @@ func (s *session) acceptOutput(token uint64) (output.Source, bool) {
 }
 
 func sourceOf(from balance.OutputSource, token uint64, worker output.Acker) output.Source {
-	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Continues: from.HasSaves, Token: token, Acker: worker}
+	return output.Source{
+		TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Continues: from.HasSaves, Life: from.Life,
+		Token: token, Acker: worker,
+	}
 }
 
 // keepProgress stores a progress report with a durable task. The caller holds d.mu.

@@ -36,7 +36,8 @@ func (r *runs) neededParentCheck(e *balance.Effect) *parentCheck {
 		return nil
 	}
 	ref, _ := r.d.state.Find(child.Parent.ID)
-	if parent, unfinished := r.d.state.RunInfo(ref); unfinished && parent.Origin.Equal(child.Parent.Enqueued) {
+	parent, unfinished := r.d.state.RunInfo(ref)
+	if unfinished && parent.Origin.Equal(child.Parent.Enqueued) && !child.Parent.LifeEnded(parent.Life.Number) {
 		return nil
 	}
 	return &parentCheck{child: e.Ref, owner: child.Owner, parent: child.Parent}

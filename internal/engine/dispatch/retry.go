@@ -19,6 +19,8 @@ type RetryOptions struct {
 	// From is a name that the task forgets, with all that it has saved after it; see task.Rewind.
 	From   string
 	Repeat task.Repeat
+	// DropSignal deletes the signal that From has taken.
+	DropSignal bool
 }
 
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is

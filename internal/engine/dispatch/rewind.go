@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -24,7 +23,10 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions
 	if opt.From != "" {
 		rewind, err = r.Rewind(saves, failed, opt.From)
 	} else if refusal != nil { // the saves may give a more helpful one
-		err = cmp.Or(saves.CheckContinues(r.ID, len(saves.Steps)), refusal)
+		err = r.AdviseRetry(saves)
+	}
+	if err == nil && opt.DropSignal {
+		err = rewind.DropSignal(saves, opt.From)
 	}
 	if err != nil {
 		return nil, err

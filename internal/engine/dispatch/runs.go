@@ -129,7 +129,7 @@ func (r *runs) prepareResult(ses *session, result *Result) {
 		result.Suspend, result.Journal = nil, task.JournalChange{}
 	}
 	r.dropUnstorableReport(result)
-	awaitsSignal := func(w task.Suspend) bool { return w.Signal != "" }
+	awaitsSignal := func(w task.Suspend) bool { return len(w.Signals) > 0 }
 	if slices.ContainsFunc(result.Suspend, awaitsSignal) && r.features()&feature.Signals == 0 {
 		result.Suspend = nil // the task is given back, and its next receive is refused
 	}
@@ -146,6 +146,10 @@ func (r *runs) accept(ses *session, save *Save) error {
 	}
 	save.Encode = nil // it keeps the worker's message
 	v, err := r.saver(ses, save.Token)
+	if save.BeginAgain != nil && errors.Is(err, balance.ErrBegunAgain) { // a repeat
+		r.answer(ses, Saved{Token: save.Token, Number: save.Number})
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -214,6 +218,10 @@ func (r *runs) advance(h *handlerSaves) {
 	}
 	for len(h.queued) > 0 && h.starting == nil {
 		x := h.takeQueued()
+		if x.BeginAgain != nil {
+			r.beginAgain(v, h, x)
+			return
+		}
 		v.TakePages(h.ses.core.Pages && r.features()&feature.Signals != 0)
 		v.ContinueTrace(x.Traceparent)
 		change := task.JournalChange{Record: x.Record, Report: x.Report, Reporting: x.Reporting}
@@ -243,6 +251,17 @@ func (r *runs) advance(h *handlerSaves) {
 		}
 		return true
 	})
+}
+
+// beginAgain answers without waiting for the write, which the result can then share. If that write is lost, the
+// task is merely given back, and its handler asks again.
+func (r *runs) beginAgain(v balance.Saver, h *handlerSaves, x *saving) {
+	if x.answer.Err = v.BeginAgain(x.BeginAgain); x.answer.Err == nil {
+		r.d.waits.RemoveRelatives(waitKey(h.ref))
+		r.join(h.ref)
+	}
+	h.send(x)
+	r.schedule(h)
 }
 
 // resume calls update and advances h, for a goroutine that does not hold Dispatcher.mu.
@@ -286,6 +305,10 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 	if x.wait != nil {
 		x.answer.Warning = v.Warning(x.wait)
 	}
+	for i := range x.Poll {
+		x.answer.Ends = append(x.answer.Ends, v.End(&x.Poll[i]))
+	}
+	x.answer.SlotNeeded = len(x.Poll) > 0 && v.SlotNeeded()
 	x.mark, h.applied = v.Position(), append(h.applied, x)
 }
 
@@ -300,6 +323,7 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 				x.page = h.plan(v, ledger.Select(ended...))
 			}
 			x.answer.Ready, x.wait, x.mark = true, nil, v.Position()
+			x.answer.Ends = []time.Time{v.End(x.Wait)}
 		case !h.suspending:
 			hold := min(v.KeepSlot(x.wait), holdCheck)
 			if h.suspending = hold == 0; again == 0 || hold < again {
@@ -309,8 +333,8 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 	}
 	if h.suspending {
 		for _, x := range h.applied {
-			if len(x.succeeded) == 0 {
-				x.wait = nil
+			if x.wait != nil && len(x.succeeded) == 0 {
+				x.wait, x.answer.SlotNeeded = nil, v.SlotNeeded()
 			}
 		}
 	}

@@ -66,6 +66,11 @@ func (d *Dispatcher) messageRoom(ses *balance.Session) int {
 // read reads the saves and the journal for an assignment.
 func (run *runFetch) read(ctx context.Context, d *Dispatcher, f *fetch) error {
 	id := f.a.TaskID
+	if run.info.Life.Number > 0 {
+		if err := readLaterPayload(ctx, d, f); err != nil {
+			return err
+		}
+	}
 	// A task that has never received has no use for the values of its signals, which may be large.
 	skipsInbox := !run.info.Paged && run.info.Inbox.Bytes > pageBytes
 	q := task.ReplayNotes(id)
@@ -87,8 +92,19 @@ func (run *runFetch) read(ctx context.Context, d *Dispatcher, f *fetch) error {
 	return err
 }
 
+// readLaterPayload gives an assignment the payload with which its task has begun again.
+func readLaterPayload(ctx context.Context, d *Dispatcher, f *fetch) error {
+	notes, err := d.readNotes(ctx, f, task.PayloadNotes(f.a.TaskID))
+	if err != nil {
+		return err
+	}
+	f.a.Blob = nil
+	f.a.Payload, err = task.ParsePayload(notes)
+	return err
+}
+
 func readWithoutSignalValues(ctx context.Context, h holder, id string) (*task.Saves, error) {
-	signals := task.SignalNotes(id, 0, task.MaxSignals-1)
+	signals := task.InboxNotes(id)
 	inbox, err := waits.ReadOutline(ctx, h, signals, 0)
 	if err != nil {
 		return nil, err
@@ -100,7 +116,7 @@ func readWithoutSignalValues(ctx context.Context, h holder, id string) (*task.Sa
 		return nil, err
 	}
 	saves, err := task.ParseSaves(notes[id])
-	saves.Signals = inbox.Signals
+	saves.Signals, saves.Deleted = inbox.Signals, inbox.Deleted
 	return saves, err
 }
 
@@ -139,7 +155,7 @@ var errSavesChanged = errors.New("the task has gone on while its saves were read
 
 func childInputs(children []ledger.Child) (inputs []Input) {
 	for _, c := range children {
-		inputs = append(inputs, Input{Input: c.Input, Name: c.Name, Digest: c.Digest})
+		inputs = append(inputs, Input{Input: c.Input, Name: c.Name, Digest: c.Digest, Ended: c.Ended, Unseen: c.Unseen})
 	}
 	return inputs
 }
@@ -161,7 +177,7 @@ func (r *runs) readPage(h *handlerSaves, x *saving) {
 			x.answer.Signals, x.answer.NextPage = content.Signals, content.Next
 		case x.answer.Ready:
 			x.answer.Ready = false
-		case isDamage(err):
+		case isDamage(err) && r.isCurrent(h): // else the task may have begun again, and deleted these notes
 			holder{r.d}.FailDamaged(waitKey(h.ref), err)
 			fallthrough
 		default:
@@ -172,6 +188,14 @@ func (r *runs) readPage(h *handlerSaves, x *saving) {
 			h.send(x)
 		})
 	})
+}
+
+// isCurrent reports whether the assignment of h may still save. The caller does not hold d.mu.
+func (r *runs) isCurrent(h *handlerSaves) bool {
+	r.d.mu.Lock()
+	defer r.d.mu.Unlock()
+	_, err := r.saver(h.ses, h.token)
+	return err == nil
 }
 
 // readContent reads the values of a page, and gives a the children among them.

@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"encoding/binary"
 	"slices"
+	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/wire/feature"
@@ -23,6 +25,11 @@ type Save struct {
 	Children []Child
 	Wait     *task.Suspend
 	Receive  *task.Receive
+	// ListsSignals says that the worker has sent the names of Wait or Receive as a list, which may have only one.
+	ListsSignals bool
+	// Poll asks when these waits have ended.
+	Poll       []task.Suspend
+	BeginAgain *task.BeginAgain
 	// Page is a NextPage that the worker was sent.
 	Page []byte
 	// Traceparent is for a run whose caller sent none; it may be empty or invalid.
@@ -53,11 +60,13 @@ func (c *Child) kind() task.StepKind {
 }
 
 // RunFeatures are those that a save may need beside steps.
-const RunFeatures = feature.Signals | feature.CleanUp | feature.OmitResult
+const RunFeatures = feature.Signals | feature.CleanUp | feature.OmitResult |
+	feature.ReceiveAny | feature.WaitOrder | feature.BeginAgain
 
 // Needs returns those of RunFeatures that the balancer which stores the save must have.
 func (s *Save) Needs() feature.Set {
-	needs := feature.Signals.If(s.Receive != nil || s.Wait != nil && s.Wait.Signal != "")
+	needs := feature.Signals.If(s.Receive != nil || s.Wait != nil && len(s.Wait.Signals) > 0) |
+		feature.ReceiveAny.If(s.ListsSignals) | feature.BeginAgain.If(s.BeginAgain != nil)
 	for i := range s.Children {
 		needs |= feature.CleanUp.If(s.Children[i].CleanUp) | feature.OmitResult.If(s.Children[i].OmitResult)
 	}
@@ -84,6 +93,10 @@ type Saved struct {
 	NextPage []byte
 	// Warning is for the worker's log.
 	Warning string
+	// Ends has balance.Saver.End for each wait of Poll, or for a Wait that is Ready.
+	Ends []time.Time
+	// SlotNeeded is for a handler that would wait in its slot.
+	SlotNeeded bool
 	// Encoded is the answer of the owner of a foreign task. It replaces all but Token and Number.
 	Encoded []byte
 }
@@ -97,7 +110,7 @@ const enqueuedBytes, refusalBytes = 256, 2048
 // size returns about what the answer adds to a frame.
 func (s *Saved) size() int {
 	n := refusalBytes + len(s.Children)*enqueuedBytes + InputBytes(s.Inputs) + len(s.Encoded)
-	n += StepBytes(s.Steps) + task.TakenBytes(s.Signals) + len(s.NextPage)
+	n += StepBytes(s.Steps) + task.TakenBytes(s.Signals) + len(s.NextPage) + len(s.Ends)*binary.MaxVarintLen64
 	for i := range s.Children {
 		if s.Children[i].Err != nil {
 			n += refusalBytes
@@ -116,9 +129,27 @@ func (s *Save) memory() int {
 		n += pageBytes
 	}
 	if s.Wait != nil {
-		for _, name := range s.Wait.Children {
-			n += 32 + len(name)
-		}
+		n += waitMemory(s.Wait)
+	}
+	for i := range s.Poll {
+		n += waitMemory(&s.Poll[i])
+	}
+	if s.Receive != nil {
+		n += namesMemory(s.Receive.Signals)
+	}
+	if next := s.BeginAgain; next != nil {
+		n += 2*len(next.Payload) + namesMemory(next.Undelivered)
+	}
+	return n
+}
+
+func waitMemory(w *task.Suspend) int {
+	return 128 + len(w.SleepName) + namesMemory(w.Children) + namesMemory(w.Signals)
+}
+
+func namesMemory(names []string) (n int) {
+	for _, name := range names {
+		n += 32 + len(name)
 	}
 	return n
 }

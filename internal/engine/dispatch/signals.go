@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/balance"
@@ -133,14 +132,13 @@ func (s signalSender) sendToStored(ctx context.Context) (existed bool, _ error) 
 	case !r.State.Terminal():
 		return false, &StoreError{&NotHeldError{Journal: r.Journal.ID}}
 	}
-	if count := int(r.Run().Inbox.Signals); count > 0 {
-		saves, err := s.d.StoredSaves(ctx, task.SignalNotes(r.ID, 0, count-1), 0)
+	if run := r.Run(); run.Inbox.Signals > 0 || run.DeletedSignals > 0 {
+		saves, err := s.d.StoredSaves(ctx, task.InboxNotes(r.ID), 0)
 		if err != nil {
 			return false, err
 		}
-		repeats := func(first task.Signal) bool { return first.Name == s.signal.Name && first.ID == s.signal.ID }
-		if i := slices.IndexFunc(saves.Signals, repeats); i >= 0 {
-			return true, saves.Signals[i].CheckRepeat(&s.signal)
+		if first := saves.FindSignal(&s.signal); first != nil {
+			return true, first.CheckRepeat(&s.signal)
 		}
 	}
 	return false, task.StepErrorf(reason.TaskFinished,

@@ -32,6 +32,7 @@ type request struct {
 	From                            string   // an option of Retry; it needs the feature retry-from
 	RepeatFailed                    bool     // likewise, with the feature failed-steps
 	RepeatSteps                     []string // likewise
+	DropSignal                      bool     // likewise, with the feature drop-signal
 }
 
 // newTask is the input of a dispatch.Enqueuing.

@@ -67,6 +67,7 @@ type wireParent struct {
 	Depth                         int
 	Detached, CleanUp, OmitResult bool
 	Digest                        uint64
+	Life                          int32 // it needs the feature begin-again
 	PlaceSince                    int64
 }
 
@@ -142,7 +143,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	if d.Run != nil {
 		p := &d.Run.Parent
 		w.Parent = &wireParent{
-			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
+			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest, Life: p.Life,
 			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult, PlaceSince: d.Run.Place.Since,
 		}
 	}
@@ -169,7 +170,7 @@ func (w *wireDurable) durable() *task.Durable {
 	}
 	if p := w.Parent; p != nil {
 		d.Run = &task.Run{Place: task.RunPlace{Since: p.PlaceSince}, Parent: task.Parent{
-			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest,
+			ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Digest: p.Digest, Life: p.Life,
 			Detached: p.Detached, CleanUp: p.CleanUp, OmitResult: p.OmitResult,
 		}}
 	}

@@ -13,26 +13,41 @@ import (
 func stepsToWire(steps []task.Step) (list []*linkpb.Step) {
 	for i := range steps {
 		s := &steps[i]
-		list = append(list, &linkpb.Step{Name: s.Name, Kind: uint32(s.Kind), Value: s.Value})
+		list = append(list, &linkpb.Step{Name: s.Name, Kind: uint32(s.Kind), Value: s.Value, EndUs: s.WaitEnd()})
 	}
 	return list
 }
 
 func stepsFromWire(list []*linkpb.Step) (steps []task.Step) {
 	for _, w := range list {
-		steps = append(steps, task.Step{Name: w.Name, Kind: task.StepKind(w.Kind), Value: w.Value})
+		steps = append(steps, task.Step{
+			Name: w.Name, Kind: task.StepKind(w.Kind), Value: w.Value, Ended: endFromWire(w.GetEndUs()),
+		})
 	}
 	return steps
 }
 
+// endFromWire is the reverse of task.EndMicros.
+func endFromWire(us int64) time.Time {
+	if us == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(us)
+}
+
 func waitsToWire(waits []task.Suspend) (list []*linkpb.Suspend) {
 	for _, w := range waits {
+		for _, name := range w.Signals {
+			list = append(list, &linkpb.Suspend{Signal: name})
+		}
+		if len(w.Signals) > 0 {
+			continue
+		}
 		list = append(list, &linkpb.Suspend{
 			Children:  w.Children,
 			Any:       w.Any,
 			SleepName: w.SleepName,
 			SleepUs:   w.Sleep.Microseconds(),
-			Signal:    w.Signal,
 		})
 	}
 	return list
@@ -45,7 +60,7 @@ func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 			Any:       w.Any,
 			SleepName: w.SleepName,
 			Sleep:     time.Duration(w.SleepUs) * time.Microsecond,
-			Signal:    w.Signal,
+			Signals:   task.SignalNames(w.Signal, nil),
 		})
 	}
 	return waits

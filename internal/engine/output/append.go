@@ -1,5 +1,7 @@
 package output
 
+import "reparto/internal/core/task"
+
 const (
 	// dueBytes is how much unwritten output of a task is written without waiting for Interval.
 	dueBytes = 64 << 10
@@ -26,6 +28,8 @@ type Source struct {
 	First bool
 	// Continues says that the output of earlier attempts counts too, as after a saved step.
 	Continues bool
+	// Life gives the steps of its items their names.
+	Life task.Life
 }
 
 // writer is the state of a stream whose items come from a worker of this balancer.
@@ -86,6 +90,7 @@ func (s *Streams) Append(from Source, items []Item) {
 			s.restart(st, w.written)
 		}
 		if st.last().Before(it.Position) {
+			it.Step = from.Life.OutputStep(it.Step)
 			s.add(st, it)
 		} else {
 			repeated = true

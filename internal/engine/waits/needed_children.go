@@ -33,7 +33,7 @@ func addParents(ctx context.Context, from Index, tasks []task.Record, ignore fun
 				return err
 			}
 			for _, c := range children[r.ID] {
-				if c.Parent().Is(r) && lacks(r, c, copies[c.ID]) {
+				if c.Parent().Is(r) && !c.Parent().LifeEnded(r.Run().Life.Number) && lacks(r, c, copies[c.ID]) {
 					needs[c.ID] = r
 				}
 			}

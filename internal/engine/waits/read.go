@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
@@ -240,8 +241,12 @@ func (t *Tracker) watch(d *dependency, stored *task.Record) {
 		d.foreign = nil
 	} else if d.foreign == nil {
 		owner, enqueued := stored.Owner, stored.Enqueued
+		var life atomic.Int32
+		life.Store(stored.Run().Life.Number)
 		d.foreign = t.watcher.Subscribe(d.id, stored, watch.Background, func(e watch.Event) {
 			if !e.Unfinished() || e.Record.Owner != owner || !e.Record.Enqueued.Equal(enqueued) { // its ID may be used again
+				t.Recheck([]string{d.id})
+			} else if present := e.Record.Run().Life.Number; life.Swap(present) != present {
 				t.Recheck([]string{d.id})
 			}
 		})

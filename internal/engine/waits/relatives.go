@@ -45,7 +45,7 @@ func (t *Tracker) relative(of Task, role Role, after *task.After) *waiter {
 func (t *Tracker) AwaitParent(child Task, p *task.Parent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	child.Enqueued = p.Enqueued
+	child.Enqueued, child.Parent = p.Enqueued, new(*p)
 	t.subscribeAt(t.relative(child, Parent, withoutResults), 0, p.ID)
 }
 
@@ -76,7 +76,7 @@ func MarkAbandoned(ctx context.Context, from Reader, page []task.Record) {
 // sighting of p.ID.
 func (s *Sighting) ParentEnded(owner string, p *task.Parent) bool {
 	f := s.finding(0)
-	return f.outcome != nil || f.lacks(Parent, owner, p.Enqueued)
+	return f.outcome != nil || f.outlives(p) || f.lacks(Parent, owner, p.Enqueued)
 }
 
 // AwaitChild begins to look for the outcome of a child that is on disk.

@@ -73,6 +73,8 @@ type Sighting struct {
 	Enqueued time.Time
 	// Run is that of an unfinished task in the Holder's memory, with its Origin set.
 	Run task.Run
+	// Life is the task.Life.Number that such a task has on disk.
+	Life int32
 }
 
 // Task is a task that waits.
@@ -81,6 +83,8 @@ type Task struct {
 	ID, Owner string
 	After     *task.After
 	Enqueued  time.Time
+	// Parent is set if the task waits for the end of its parent, as a child or as a clean-up.
+	Parent *task.Parent
 	// Drops rises when the Holder drops the saves of a task without open children.
 	Drops int
 }
@@ -280,6 +284,9 @@ func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
 				budget = min(budget, copyBytes-1) // one copy costs no more than this write did, so a chain never waits
 				resolved = t.end(resolved, d, finding{owner: r.Owner, outcome: r, whole: true, read: t.reads + 1}, &budget)
 			}
+		} else if changes[i].BeginsLife() && t.dependencies[r.ID] != nil {
+			f := finding{owner: r.Owner, life: r.Run().Life.Number, read: t.reads + 1}
+			resolved = t.end(resolved, t.dependencies[r.ID], f, &budget)
 		}
 	}
 	return resolved
@@ -309,18 +316,24 @@ type finding struct {
 	missing bool
 	owner   string
 	origin  time.Time    // see task.Record.Origin; zero if it is not known
+	life    int32        // the stored task.Life.Number of an unfinished task
 	outcome *task.Record // nil while the task is unfinished
 	whole   bool         // outcome has its result
 }
 
 func (s *Sighting) finding(read uint64) finding {
-	f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole, origin: s.Run.Origin}
+	f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole, origin: s.Run.Origin, life: s.Life}
 	if s.Stored != nil && s.Stored.State.Terminal() {
 		f.outcome = s.Stored
 	} else if s.Stored != nil {
-		f.origin = s.Stored.Origin()
+		f.origin, f.life = s.Stored.Origin(), s.Stored.Run().Life.Number
 	}
 	return f
+}
+
+// outlives reports whether the awaited task has begun again since it started a child. p may be nil.
+func (f *finding) outlives(p *task.Parent) bool {
+	return p != nil && (p.LifeEnded(f.life) || f.outcome != nil && p.LifeEnded(f.outcome.Run().Life.Number))
 }
 
 // lacks reports whether the awaited task is missing, or its ID was used again. Only a Parent has an origin.
@@ -339,6 +352,8 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *c
 			continue
 		case f.lacks(w.role, w.Owner, w.Enqueued):
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })
+		case f.outlives(w.Parent):
+			e = task.LifeEnding(d.id)
 		case f.outcome == nil:
 			continue
 		case w.After.OmitResults || f.outcome.State != task.Succeeded || w.role == Child && f.outcome.Run().Parent.OmitResult:

@@ -16,11 +16,20 @@ func (l *Ledger) OpenChildren() (indices []int) {
 	return indices
 }
 
+// LacksOutcome reports whether this child is open, and has this index. One of an earlier task.Life has none.
+func (l *Ledger) LacksOutcome(index int, childID string) bool {
+	return index < len(l.names) && l.names[index].Open() && l.names[index].ChildID == childID
+}
+
 // EndChild saves the outcome of an open child. It reports whether that ends a wait of Await.
 func (l *Ledger) EndChild(index int, end *task.Ending) (waitIsOver bool) {
 	l.names[index].State = end.State
 	l.names[index].outcomeBytes = int32(max(end.Bytes, len(end.Note)))
 	l.notes.Add(task.Note{Name: task.OutcomeNote(index), Body: end.Note})
+	if !end.Finished.IsZero() {
+		l.names[index].Ended = end.Finished
+		l.rewriteChild(index)
+	}
 	for _, needed := range l.awaited[index] {
 		*needed--
 		waitIsOver = waitIsOver || *needed == 0

@@ -4,16 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"reparto/internal/core/task"
 )
 
 // SignalBytes is what a signal takes in a Ledger beside its texts, in bytes: measured, and rounded up.
-const SignalBytes = 260
+const SignalBytes = 284
 
 // inbox has the signals of a task, without their values.
 type inbox struct {
-	signals []signal // oldest first; the index of a signal is that of its note
+	signals []signal // oldest first
+	deleted task.DeletedSignals
 	byID    map[signalID]int
 	// unread has the indices of the signals that no name has taken, by their name and oldest first. No list is empty.
 	unread map[string][]int
@@ -27,6 +29,8 @@ type signalID struct{ name, id string }
 
 type signal struct {
 	signalID
+	number int64 // task.Signal.Number
+	sent   int64 // in microseconds since 1970
 	digest uint64
 	bytes  int32 // task.Signal.Bytes
 }
@@ -37,10 +41,17 @@ func (in *inbox) add(s *task.Signal) (index int) {
 	}
 	index = len(in.signals)
 	id := signalID{strings.Clone(s.Name), strings.Clone(s.ID)} // without the memory of its message
-	in.signals = append(in.signals, signal{id, s.Digest, int32(s.Bytes())})
+	in.signals = append(in.signals, signal{id, s.Number, s.Sent.UnixMicro(), s.Digest, int32(s.Bytes())})
 	in.byID[id] = index
 	in.texts += len(id.name) + len(id.id)
 	return index
+}
+
+// outline is the reverse of add: it returns the signal without its value.
+func (s *signal) outline() task.Signal {
+	o := task.Signal{Name: s.name, ID: s.id, Number: s.number, Sent: time.UnixMicro(s.sent), Digest: s.digest}
+	o.Dropped = int(s.bytes) - o.Bytes()
+	return o
 }
 
 func (in *inbox) markUnread(index int) {
@@ -58,6 +69,7 @@ func (l *Ledger) loadInbox(saves *task.Saves) {
 			l.names[taker].signals = append(l.names[taker].signals, i)
 		}
 	}
+	l.inbox.deleted = slices.Clone(saves.Deleted)
 	l.inbox.closed = slices.ContainsFunc(saves.Steps, func(s task.Step) bool { return s.Kind == task.Closing })
 }
 
@@ -65,29 +77,41 @@ func (l *Ledger) loadInbox(saves *task.Saves) {
 func (l *Ledger) FindSignal(s *task.Signal) *task.Signal {
 	index, known := l.inbox.byID[signalID{s.Name, s.ID}]
 	if !known {
-		return nil
+		return l.inbox.deleted.Find(s)
 	}
-	return &task.Signal{Name: s.Name, ID: s.ID, Digest: l.inbox.signals[index].digest}
+	return new(l.inbox.signals[index].outline())
 }
 
 // AddSignal saves a new signal in an inbox that is not closed. It reports whether AwaitSignals has its name.
 func (l *Ledger) AddSignal(s *task.Signal) (waitIsOver bool) {
+	if n := len(l.inbox.signals); n > 0 {
+		last := &l.inbox.signals[n-1]
+		s.Number = task.NextSignalNumber(last.number)
+		if s.Sent.UnixMicro() <= last.sent { // their times must show their order
+			s.Sent = time.UnixMicro(last.sent + 1)
+		}
+	}
 	index := l.inbox.add(s)
 	l.inbox.markUnread(index)
-	l.notes.Add(s.Note(index))
+	l.notes.Add(s.Note())
 	return slices.Contains(l.inbox.awaited, s.Name)
 }
 
 // InboxClosed reports whether the handler has closed the inbox.
 func (l *Ledger) InboxClosed() bool { return l.inbox.closed }
 
-// OldestUnread returns the index of the signal that a receive of this name would take, or false.
-func (l *Ledger) OldestUnread(name string) (signal int, found bool) {
-	if unread := l.inbox.unread[name]; len(unread) > 0 {
-		return unread[0], true
+// OldestUnread returns the index of the signal that a receive of these names would take, or false.
+func (l *Ledger) OldestUnread(names []string) (signal int, found bool) {
+	for _, name := range names {
+		if unread := l.inbox.unread[name]; len(unread) > 0 && (!found || unread[0] < signal) {
+			signal, found = unread[0], true
+		}
 	}
-	return 0, false
+	return signal, found
 }
+
+// Sent returns when the signal with an index has come.
+func (l *Ledger) Sent(signal int) time.Time { return time.UnixMicro(l.inbox.signals[signal].sent) }
 
 // SignalWaitIsOver reports whether a receive of this name would take a signal, or never will.
 func (l *Ledger) SignalWaitIsOver(name string) bool {
@@ -139,7 +163,7 @@ func (in *inbox) check(sum task.InboxSum) error {
 }
 
 func (in *inbox) memory() int {
-	n := len(in.signals)*SignalBytes + in.texts
+	n := len(in.signals)*SignalBytes + in.texts + cap(in.deleted)*task.DeletedSignalBytes
 	for _, name := range in.awaited {
 		n += awaitedBytes + len(name)
 	}

@@ -7,8 +7,8 @@ type Notes struct {
 	notes   []task.Note // changed, and not known to be on disk
 	saving  int         // how many of them the last Take returned
 	written uint64      // counts those that were before them
-	// journalBytes is the memory of those notes that belong to the journal or to its failed steps. The others are
-	// counted with their saves, but the record of a result has none.
+	// journalBytes is the memory of those notes that belong to the journal or to its failed steps, and of a payload.
+	// The others are counted with their saves, but no save waits for the write of these.
 	journalBytes int
 }
 
@@ -23,7 +23,7 @@ func (q *Notes) AddRecord(index int, record []byte) {
 // journalBytes returns what notes add to Notes.journalBytes.
 func journalBytes(notes []task.Note) (bytes int) {
 	for _, n := range notes {
-		if n.InJournal() || n.InFailureLog() {
+		if n.InJournal() || n.InFailureLog() || n.IsPayload() {
 			bytes += queuedNoteBytes + len(n.Body)
 		}
 	}

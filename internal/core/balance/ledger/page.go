@@ -89,7 +89,10 @@ type Page struct {
 	// Next is the encoded Selection of what follows; nil: nothing does.
 	Next []byte
 	// The spans are the notes that have the values of the items.
-	outcomeSpans, stepSpans, signalSpans []span
+	outcomeSpans, stepSpans []span
+	signalSpans             []numberSpan
+	// Looked is the last time at which an earlier attempt may have acted on an outcome. The caller sets it.
+	Looked time.Time
 }
 
 type pageItem struct {
@@ -103,11 +106,14 @@ type pageItem struct {
 
 type pageSignal struct {
 	index int
-	signalID
+	signal
 }
 
 // span is a range of indices.
 type span struct{ first, last int }
+
+// numberSpan is a range of the numbers of signals.
+type numberSpan struct{ first, last int64 }
 
 // maxGapBytes is how much is read in vain rather than with another read.
 const maxGapBytes = 16 << 10
@@ -148,7 +154,7 @@ func (l *Ledger) Page(selected Selection, wall time.Time, bytes int) *Page {
 				p.Next = selected.from(index, sent).Encode()
 				break
 			}
-			item.signals = append(item.signals, pageSignal{n.signals[sent], s.signalID})
+			item.signals = append(item.signals, pageSignal{n.signals[sent], s})
 		}
 		p.items = append(p.items, item)
 		if p.Next != nil {
@@ -175,7 +181,10 @@ func (l *Ledger) planReads(p *Page) {
 	slices.Sort(signals)
 	p.outcomeSpans = spansOf(outcomes, func(i int) int32 { return l.names[i].outcomeBytes })
 	p.stepSpans = spansOf(steps, func(i int) int32 { return l.names[i].bytes })
-	p.signalSpans = spansOf(signals, func(i int) int32 { return l.inbox.signals[i].bytes })
+	inbox := l.inbox.signals
+	for _, s := range spansOf(signals, func(i int) int32 { return inbox[i].bytes }) {
+		p.signalSpans = append(p.signalSpans, numberSpan{inbox[s.first].number, inbox[s.last].number})
+	}
 }
 
 // spansOf returns ranges that cover ascending indices. bytesAt is the size of the note with an index.
@@ -212,7 +221,7 @@ func (p *Page) Reads(taskID string) (queries []task.NoteQuery) {
 
 // Content is what a handler gets of its saves in one message.
 type Content struct {
-	Steps    []task.Step // without children
+	Steps    []task.Step // without children; Ended of a receipt is when its signal has come
 	Children []Child
 	Signals  []task.TakenSignal
 	// Next is Page.Next.
@@ -227,6 +236,9 @@ type Child struct {
 	task.Input
 	Name   string
 	Digest uint64
+	// Ended is the time of its outcome, and Unseen says that this follows Page.Looked.
+	Ended  time.Time
+	Unseen bool
 }
 
 // Fill returns the content of the page. The error is task.ErrDamagedNotes.
@@ -243,17 +255,23 @@ func (p *Page) Fill(values *task.Values) (*Content, error) {
 				var ended bool
 				child.Input, ended = values.Outcomes[item.index]
 				c.Incomplete = c.Incomplete || !ended
+				if ended {
+					child.Ended, child.Unseen = n.Ended, n.Ended.After(p.Looked)
+				}
 			}
 			child.TaskID = n.ChildID
 			c.Children = append(c.Children, child)
 		case n.Kind.HasUserValue():
 			step.Value, found = values.Steps[item.index]
 			c.Steps = append(c.Steps, step)
+		case n.Kind == task.Receipt && len(item.signals) > 0:
+			step.Ended = time.UnixMicro(item.signals[0].sent)
+			c.Steps = append(c.Steps, step)
 		default:
 			c.Steps = append(c.Steps, step)
 		}
 		for _, s := range item.signals {
-			value, has := values.Signals[s.index]
+			value, has := values.Signals[s.number]
 			found = found && has
 			c.Signals = append(c.Signals, task.TakenSignal{Name: s.name, ID: s.id, Value: value, By: n.Name})
 		}

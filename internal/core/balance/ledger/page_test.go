@@ -38,12 +38,12 @@ func randomRun(seed uint64) *storedRun {
 			l.EndChild(index, child.Ending(false))
 		case 2:
 			step := task.Step{Name: name, Kind: task.Receipt}
-			if index, found := l.OldestUnread(signal); found {
+			if index, found := l.OldestUnread([]string{signal}); found {
 				step.Value = task.ReceiveValue(index)
 			}
 			l.Put(step)
 		default:
-			l.AddSignal(&task.Signal{Name: signal, ID: name, Value: value})
+			l.AddSignal(&task.Signal{Name: signal, ID: name, Value: value, Sent: time.Unix(1, 0)})
 		}
 	}
 	if seed%2 == 0 {

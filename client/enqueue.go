@@ -74,7 +74,8 @@ type Backoff struct {
 	Initial time.Duration `json:"initial"`
 	// Multiplier is the factor by which each further wait grows, 1 to 100; 2 by default.
 	Multiplier float64 `json:"multiplier"`
-	// Maximum is the longest wait; 10 s by default.
+	// Maximum is the longest wait; 10 s by default. If Initial reaches that, the default is Initial,
+	// and with a Multiplier at least an hour.
 	Maximum time.Duration `json:"maximum"`
 	// Jitter is the part of the wait that is random, 0 to 1.
 	Jitter float64 `json:"jitter"`

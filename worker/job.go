@@ -33,7 +33,8 @@ type job struct {
 	takesOutput     bool
 	lastAttempt     bool
 	takesSaves      bool
-	priority        int32
+	priority        int16
+	countedAttempt  int16
 	keySeed         []byte
 	steps           atomic.Pointer[steps.Run] // nil until the task has saves
 	// traceparent is for Save.traceparent. It is set before the handler begins.
@@ -82,10 +83,11 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	}
 	remaining++ // the balancer rounded it down to milliseconds
 	j := &job{attemptDeadline: attemptDeadline, pool: p, handler: p.handlerOf(t), function: t.GetFunction(), payload: t.GetPayload(), metadata: t.GetMetadata()}
-	j.key, j.priority, j.takesOutput, j.lastAttempt = t.GetKey(), t.GetPriority(), t.GetTakesOutput(), t.GetLastAttempt()
+	j.key, j.priority, j.takesOutput, j.lastAttempt = t.GetKey(), int16(t.GetPriority()), t.GetTakesOutput(), t.GetLastAttempt()
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	j.takesSaves, j.keySeed = t.GetTakesSaves(), t.GetKeySeed()
+	j.countedAttempt = int16(t.GetCountedAttempt())
 	j.restore(t)
 	return j
 }
@@ -202,6 +204,7 @@ func (j *job) run() (abandon error) {
 		}
 	}
 	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), LastAttempt: j.lastAttempt, Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
+	t.CountedAttempt = int(j.countedAttempt)
 	var err error
 	var step string
 	var returned, suspended bool

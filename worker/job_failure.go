@@ -37,6 +37,35 @@ func (l errorLog) write(j *job, message, stack string) {
 	l.logger().Error("task failed", "task_id", j.answer.TaskId, "function", j.function, "attempt", j.answer.Attempt, "error", message, "stack", stack)
 }
 
+// writeUsedUp logs the error of a last attempt, which would otherwise have been retried.
+func (l errorLog) writeUsedUp(j *job, f *pb.Failure, err error) {
+	why, message := f.GetReason(), f.GetMessage()
+	if j.attemptTimedOut() {
+		why = reasonAttemptTimeout
+	}
+	if l.redacts {
+		message = cmp.Or(failure.TypeOf(err), "an error") + "; the task's failure has its text, or set LogErrorText"
+	}
+	l.logger().Error("task failed, and has no attempts left", "task_id", j.answer.TaskId, "function", j.function,
+		"attempt", j.answer.Attempt, "reason", why, "error", message)
+}
+
+// isLastAttempt reports whether a failure now uses up the task's attempts.
+func (j *job) isLastAttempt() bool {
+	return j.lastAttempt && (j.countedAttempt == 1 || !j.steps.Load().Advanced())
+}
+
+// cancelledError is the reason for which the balancer has cancelled an attempt.
+type cancelledError string
+
+func (e cancelledError) Error() string { return "cancelled by the balancer: " + string(e) }
+
+// attemptTimedOut reports whether the attempt's time is up, by the worker's clock or the balancer's.
+func (j *job) attemptTimedOut() bool {
+	return j.attemptDeadline && errors.Is(j.Err(), context.DeadlineExceeded) ||
+		errors.Is(context.Cause(j), cancelledError(reasonAttemptTimeout))
+}
+
 // recordError stores the failure that follows from a handler's error. If the handler
 // abandons the worker, there is no failure, and recordError returns the error.
 func (j *job) recordError(err error) (abandon error) {
@@ -53,6 +82,8 @@ func (j *job) recordError(err error) (abandon error) {
 		j.pool.checkSnooze()
 	}
 	switch {
+	case j.isLastAttempt() && (j.attemptTimedOut() || ended == nil && f.GetRetry() && f.GetReason() != reasonCancelled):
+		j.pool.errorLog.writeUsedUp(j, f, err)
 	case ended != nil || !e.Unexpected():
 		j.pool.log.Debug("task failed", "task_id", j.answer.TaskId, "reason", f.GetReason())
 	case j.pool.errorLog.redacts:

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"encoding/json"
+	"reflect"
 
 	"reparto/gen/reason"
 )
@@ -10,13 +11,15 @@ import (
 // JSON returns a Handler that decodes each payload as JSON into an In, calls f, and
 // encodes its result. If the payload can't be decoded, the task fails with reason
 // INVALID_PAYLOAD and f is not called. Errors of f have the same effect as those of any
-// Handler. client.SubmitJSON is the counterpart for clients.
+// Handler. client.SubmitJSON is the counterpart for clients. If In is any, or a struct without
+// fields, the payload may be empty.
 //
 //	worker.Handlers{"resize": worker.JSON(func(ctx context.Context, t worker.Task, in Image) (Thumb, error) { … })}
 func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) Handler {
+	optional := needsNoValue(reflect.TypeFor[In]())
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		var in In
-		if err := json.Unmarshal(t.Payload, &in); err != nil {
+		if err := json.Unmarshal(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
 			return nil, Fail(string(reason.InvalidPayload), err)
 		}
 		out, err := f(ctx, t, in)
@@ -25,4 +28,11 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 		}
 		return json.Marshal(out)
 	}
+}
+
+func needsNoValue(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t == reflect.TypeFor[any]() || t.Kind() == reflect.Struct && t.NumField() == 0
 }

@@ -53,7 +53,8 @@ type Options struct {
 	// them. The worker gets no task that has saved a step, slept or started a child. Text implies it.
 	NoSteps bool
 	// Log receives sessions at INFO, problems at WARN and ERROR, and every task at DEBUG.
-	// A handler's panic, or an error without Retry, Fatal or Fail, is a problem. Log never
+	// A handler's panic, or an error without Retry, Fatal or Fail, is a problem, and so is the
+	// error that uses up a task's attempts. Log never
 	// receives payloads, results, metadata or, without LogErrorText, the text of such an error.
 	// nil: only these errors are logged, to slog.Default() and with their text.
 	Log *slog.Logger

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -294,7 +293,7 @@ func (p *pool) cancel(token uint64, reason string) {
 	toAbort := p.stop(j, reason, false)
 	p.mu.Unlock()
 	if toAbort {
-		j.abort(errors.New("cancelled by the balancer: " + reason))
+		j.abort(cancelledError(reason))
 		j.watchOverdue(reason)
 	}
 }

@@ -14,7 +14,8 @@ import (
 
 // RetryPolicy says which errors of a handler ask for another attempt, and after what time. The
 // task's MaxAttempts still limits the attempts. An error that the handler has wrapped with Retry or
-// Fatal keeps that choice, and a panic is never retried.
+// Fatal keeps that choice, and a panic is never retried. Around the handler of a typed.Job, a policy
+// replaces the rule that every error is retried.
 //
 //	policy := worker.RetryPolicy{On: []error{ErrRateLimited}, Backoff: time.Second}
 //	worker.Handlers{"mail": policy.Wrap(mail)} // or handlers.With(policy.Wrap)
@@ -23,8 +24,8 @@ type RetryPolicy struct {
 	// neither, every error is retried that has no reason from Fail.
 	On []error
 	If func(error) bool
-	// Backoff is the wait after the first attempt. It doubles with each further one, up to
-	// MaxBackoff. 0: the backoff of the task or the balancer.
+	// Backoff is the wait after the first failure. It doubles with each further one, up to
+	// MaxBackoff. 0: the backoff of the task or the balancer, with its own maximum and jitter.
 	Backoff time.Duration
 	// MaxBackoff is the longest wait. 0: an hour, or Backoff if that is longer.
 	MaxBackoff time.Duration
@@ -37,7 +38,10 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		result, err := h(ctx, t)
 		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load() != nil {
-			t.Attempt -= j.steps.Load().Names() // each wait has taken an attempt that did not fail
+			t.Attempt -= j.steps.Load().Names() // for an older balancer: each wait has taken an attempt
+			if j.steps.Load().Advanced() {
+				t.CountedAttempt = 1
+			}
 		}
 		return result, p.Apply(t, err)
 	}
@@ -50,13 +54,17 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 		return err
 	}
 	e := failure.Combine(err)
+	if e.RetryByDefault == failure.Yes {
+		err = &failure.Error{Err: err, RetryByDefault: failure.No}
+		e = failure.Combine(err)
+	}
 	matches := len(p.On) == 0 && p.If == nil && e.Unexpected() ||
 		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
 	if !matches || e.Retry != failure.Unset {
 		return err
 	}
 	wait := cmp.Or(max(p.MaxBackoff, 0), max(time.Hour, p.Backoff))
-	if doublings := max(t.Attempt-1, 0); p.Backoff <= wait>>doublings {
+	if doublings := max(cmp.Or(t.CountedAttempt, t.Attempt)-1, 0); p.Backoff <= wait>>doublings {
 		wait = max(p.Backoff, 0) << doublings
 	}
 	if p.Jitter > 0 {

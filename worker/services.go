@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -108,11 +109,17 @@ func (s *Services) GetServiceInfo() map[string]grpc.ServiceInfo {
 }
 
 // Merge returns the handlers of all its arguments, which it does not change. If several have
-// the same function, the last one applies.
+// the same function, the last one applies, and Merge logs a warning to slog.Default().
 func Merge(all ...Handlers) Handlers {
 	merged := Handlers{}
 	for _, h := range all {
-		maps.Copy(merged, h)
+		for _, function := range slices.Sorted(maps.Keys(h)) {
+			if _, duplicate := merged[function]; duplicate {
+				slog.Warn("worker.Merge got a duplicate handler, and uses the last: rename or remove one",
+					"function", function)
+			}
+			merged[function] = h[function]
+		}
 	}
 	return merged
 }

@@ -51,6 +51,9 @@ type Task struct {
 	// LastAttempt reports that a failure now uses up the task's MaxAttempts. An older balancer
 	// never sets it.
 	LastAttempt bool
+	// CountedAttempt is one more than the attempts that have failed. Unlike Attempt, it does not rise with a snooze,
+	// a wait or a lost worker. 0: an older balancer.
+	CountedAttempt int
 }
 
 // Handler runs one task and returns its result or an error, which fails the task. If it

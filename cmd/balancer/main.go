@@ -157,6 +157,9 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	}
 	o.API.NoMethods = !o.methods
 	o.HTTP.Optional = !flags.Changed("http")
+	if b := &o.Dispatch.Balance; !flags.Changed("max-backoff") {
+		b.MaxBackoff = max(b.MaxBackoff, b.Backoff)
+	}
 	if o.Disk.StopFree > o.Disk.MinFree {
 		return cli.Usagef("--store-stop-free is %d; give at most --store-min-free, %d", o.Disk.StopFree, o.Disk.MinFree)
 	}

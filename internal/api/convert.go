@@ -45,7 +45,7 @@ func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, 
 	t.FailFast = f.GetFailFast()
 	switch {
 	case timeout == 0:
-		timeout = l.DefaultTimeout
+		timeout = defaultLimit(l.DefaultTimeout, attemptTimeout, l.MaxTimeout)
 	case timeout < task.MinTimeout || timeout > l.MaxTimeout:
 		return Invalid("timeout", fmt.Sprintf("is %v; give %v to %v, or 0 for the default of %v", timeout, task.MinTimeout, l.MaxTimeout, l.DefaultTimeout))
 	}
@@ -55,6 +55,15 @@ func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, 
 	}
 	t.AttemptTimeout = cmp.Or(attemptTimeout, defaults.AttemptTimeout)
 	return nil
+}
+
+// defaultLimit returns the time limit of a task that sets none. If the usual one would cut short the attempt that
+// the caller has allowed, it is added to that, as the time for waiting.
+func defaultLimit(usual, attemptTimeout, most time.Duration) time.Duration {
+	if attemptTimeout < usual {
+		return usual
+	}
+	return usual + min(attemptTimeout, most-usual)
 }
 
 // Check validates a task from the wire and writes it to t, which must be empty except for

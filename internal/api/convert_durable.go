@@ -147,7 +147,8 @@ func (in *enqueuing) deadline(f *pb.EnqueueTask, runAt time.Time) (time.Time, ti
 // timeToLive returns the time from start, when the task may first run, to its deadline.
 func (in *enqueuing) timeToLive(f *pb.EnqueueTask, start time.Time) (time.Duration, error) {
 	if f.ExpireTime == nil {
-		return span("time_to_live", f.GetTimeToLive(), task.MinTimeout, in.limits.MaxTTL, in.limits.DefaultTTL)
+		usual := defaultLimit(in.limits.DefaultTTL, f.GetAttemptTimeout().AsDuration(), in.limits.MaxTTL)
+		return span("time_to_live", f.GetTimeToLive(), task.MinTimeout, in.limits.MaxTTL, usual)
 	}
 	if f.TimeToLive != nil {
 		return 0, Invalid("time_to_live", "is given beside expire_time; give one of them")

@@ -1148,7 +1148,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 37
+	n := 38
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1228,6 +1228,9 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if m.LastAttempt {
 		w.varint(16, protowire.EncodeBool(m.LastAttempt))
 	}
+	if m.CountedAttempt != 0 {
+		w.varint(40, uint64(m.CountedAttempt))
+	}
 	if m.TakesSaves {
 		w.varint(17, protowire.EncodeBool(m.TakesSaves))
 	}
@@ -1301,6 +1304,8 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.Priority = int32(n)
 		case 16<<3 | varint:
 			m.LastAttempt = n != 0
+		case 40<<3 | varint:
+			m.CountedAttempt = int32(n)
 		case 17<<3 | varint:
 			m.TakesSaves = n != 0
 		case 18<<3 | bytes:
@@ -1700,7 +1705,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 57
+	n := 58
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1770,6 +1775,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	}
 	if m.LastAttempt {
 		w.varint(15, protowire.EncodeBool(m.LastAttempt))
+	}
+	if m.CountedAttempt != 0 {
+		w.varint(16, uint64(m.CountedAttempt))
 	}
 	if len(m.Key) > 0 {
 		w.string(30, m.Key)
@@ -1850,6 +1858,8 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.TakesOutput = n != 0
 		case 15<<3 | varint:
 			m.LastAttempt = n != 0
+		case 16<<3 | varint:
+			m.CountedAttempt = int32(n)
 		case 30<<3 | bytes:
 			m.Key = d.string(v)
 		case 40<<3 | bytes:

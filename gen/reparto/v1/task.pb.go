@@ -2172,7 +2172,8 @@ type Backoff struct {
 	Initial *durationpb.Duration `protobuf:"bytes,1,opt,name=initial,proto3" json:"initial,omitempty"`
 	// The factor by which each further wait is longer, 1 to 100; 2 by default.
 	Multiplier float64 `protobuf:"fixed64,2,opt,name=multiplier,proto3" json:"multiplier,omitempty"`
-	// The longest wait; 10 s by default.
+	// The longest wait; 10 s by default. If `initial` reaches that, the default is `initial`, and with a `multiplier`
+	// at least an hour.
 	Maximum *durationpb.Duration `protobuf:"bytes,3,opt,name=maximum,proto3" json:"maximum,omitempty"`
 	// How much the wait varies at random, 0 to 1: a wait of 10 s with jitter 0.2 takes 8 to
 	// 12 s.

@@ -797,6 +797,10 @@ type AssignTask struct {
 	Priority int32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
 	// If this attempt fails, the task has used its max_attempts. Older balancers never set it.
 	LastAttempt bool `protobuf:"varint,16,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	// The number of this attempt among those that count towards max_attempts: one more than have failed. Snoozes,
+	// waits and lost workers don't raise it, so derive a backoff from it. Once the attempt has saved a new name, it
+	// counts as the first. 0: an older balancer.
+	CountedAttempt int32 `protobuf:"varint,40,opt,name=counted_attempt,json=countedAttempt,proto3" json:"counted_attempt,omitempty"`
 	// The task is durable, and the worker has Register.saves; see STEPS. Otherwise send no saves.
 	TakesSaves bool `protobuf:"varint,17,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
 	// The records that earlier assignments have left, oldest first; see JOURNAL.
@@ -958,6 +962,13 @@ func (x *AssignTask) GetLastAttempt() bool {
 		return x.LastAttempt
 	}
 	return false
+}
+
+func (x *AssignTask) GetCountedAttempt() int32 {
+	if x != nil {
+		return x.CountedAttempt
+	}
+	return 0
 }
 
 func (x *AssignTask) GetTakesSaves() bool {
@@ -2515,7 +2526,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xa9\a\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xd2\a\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -2534,7 +2545,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\ftakes_output\x18\r \x01(\bR\vtakesOutput\x12\x10\n" +
 	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
 	"\bpriority\x18\x0f \x01(\x05R\bpriority\x12!\n" +
-	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x12\x1f\n" +
+	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x12'\n" +
+	"\x0fcounted_attempt\x18( \x01(\x05R\x0ecountedAttempt\x12\x1f\n" +
 	"\vtakes_saves\x18\x11 \x01(\bR\n" +
 	"takesSaves\x12\x18\n" +
 	"\ajournal\x18\x12 \x03(\fR\ajournal\x12)\n" +

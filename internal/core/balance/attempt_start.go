@@ -78,6 +78,10 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
 	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
+	w.Counted = uint8(min(e.failed+1, 255))
+	if e.foreign() {
+		w.Counted = e.task.ForeignCounted
+	}
 	w.After = e.task.After()
 	w.HasSaves = e.task.HasSaves && e.d != nil
 	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0

@@ -68,6 +68,7 @@ type Work struct {
 	TakesBlob bool
 	Priority  uint8 // 1 to 5
 	Last      bool  // a failure of this attempt uses up MaxAttempts
+	Counted   uint8 // one more than the attempts that have failed; 0: unknown
 	Deadline  time.Time
 	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
 	// until Deadline.

@@ -193,7 +193,9 @@ func (s *State) settle(now time.Time, e *entry, r *Result, ended endedAttempt) {
 	case f.Snoozes():
 		snoozed := &task.Failure{Reason: task.ReasonSnoozed, Message: f.Message, Retry: true, RetryAfter: f.RetryAfter}
 		failed.Failure = snoozed
-		s.putOff(now, e, r.Token, failed, max(f.RetryAfter, firstPause))
+		wait := max(f.RetryAfter, firstPause)
+		s.outlastPause(now, e, now.Add(wait))
+		s.putOff(now, e, r.Token, failed, wait)
 	case ended.noRoom:
 		s.putOff(now, e, r.Token, failed, e.noRoomPause())
 	case f.Reason == task.ReasonCancelled && f.Retry:
@@ -237,9 +239,12 @@ func (s *State) fail(now time.Time, e *entry, o task.Outcome) {
 	e.lossesSinceFailure = 0 // it did not end its worker
 	e.keepsPlace = false     // it may have been lost and reclaimed before
 	at := now.Add(s.backoff(e, f.RetryAfter))
-	switch {
-	case !f.Retry || e.foreign() || int(e.failed) >= e.task.MaxAttempts:
+	if !f.Retry || e.foreign() || int(e.failed) >= e.task.MaxAttempts {
 		s.finish(now, e, o, task.CancelSuperseded)
+		return
+	}
+	s.outlastPause(now, e, at)
+	switch {
 	case !at.Before(e.task.Deadline):
 		o.Failure = e.tooLateForRetry(f, at.Sub(now), e.task.Deadline.Sub(now))
 		s.finish(now, e, o, task.CancelSuperseded)
@@ -285,7 +290,7 @@ func (s *State) backoffBefore(e *entry, n int) time.Duration {
 	if e.d != nil {
 		b = e.task.Durable.Backoff
 	}
-	wait, most := cmp.Or(b.Initial, s.opt.Backoff), cmp.Or(b.Maximum, s.opt.MaxBackoff)
+	wait, most := cmp.Or(b.Initial, s.opt.Backoff), b.Longest(s.opt.MaxBackoff)
 	by := cmp.Or(b.Multiplier, 2)
 	for i := 1; i < n && wait < most; i++ {
 		wait = clock.Times(wait, by)

@@ -32,6 +32,14 @@ func (s *State) outlastWait(now time.Time, e *entry, end time.Time) {
 	e.task.Deadline = clock.Later(e.task.Deadline, renewed)
 }
 
+// outlastPause is outlastWait for the backoff or the snooze of any task. These are no progress, so they move only a
+// deadline that would cut them off.
+func (s *State) outlastPause(now time.Time, e *entry, end time.Time) {
+	if e.d != nil && !end.Before(e.task.Deadline) {
+		s.outlastWait(now, e, end)
+	}
+}
+
 // worthRenewing reports whether a default time to live that counted from this time would end much later.
 func (e *entry) worthRenewing(from time.Time) bool {
 	d := e.task.Durable

@@ -39,6 +39,8 @@ type Task struct {
 	Overdraft bool
 	// ForeignRepeat says that a Foreign task comes with a Repeat.
 	ForeignRepeat bool
+	// ForeignCounted is one more than the failed attempts of a Foreign task; 0 if its owner is too old to say.
+	ForeignCounted uint8
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and

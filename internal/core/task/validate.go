@@ -1,6 +1,7 @@
 package task
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -56,7 +57,21 @@ func CheckFunction(name string) error {
 // tasks are older than the reservation; they can still be listed, paused and resumed by
 // function.
 func CheckFunctionName(name string) error {
-	return checkName("function", name, MaxFunctionLen, "._/-")
+	const punctuation = "._/-"
+	err := checkName("function", name, MaxFunctionLen, punctuation)
+	if err == nil || name == "" || len(name) > MaxFunctionLen {
+		return err
+	}
+	valid := strings.Map(func(c rune) rune {
+		if c < utf8.RuneSelf && alphanumeric[c] || strings.ContainsRune(punctuation, c) {
+			return c
+		}
+		return '.'
+	}, strings.TrimLeft(name, "_"))
+	if invalid, ok := errors.AsType[*InvalidError](err); ok {
+		invalid.Problem += fmt.Sprintf(", as in %q", valid)
+	}
+	return err
 }
 
 // ReservedFunction reports whether name is reserved for the balancer. Its metrics use

@@ -35,8 +35,10 @@ type Assignment struct {
 	TakesOutput bool
 	Priority    uint8 // 1 to 5
 	Last        bool  // a failure of this attempt uses up MaxAttempts
-	Metadata    map[string]string
-	Deadline    time.Time
+	// Counted is one more than the attempts that have failed; 0: unknown.
+	Counted  uint8
+	Metadata map[string]string
+	Deadline time.Time
 	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
 	AttemptMargin time.Duration
 	// Fetched means that payload and metadata were read from the store for this attempt.
@@ -69,7 +71,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		metadata, carry = d.trails.assigned(ses, e)
 	}
 	a := Assignment{
-		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token, Last: e.Task.Last,
+		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token, Last: e.Task.Last, Counted: e.Task.Counted,
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),

@@ -101,7 +101,8 @@ func (o *owner) run(m *linkpb.Assign) {
 		}
 		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Steps: steps, Journal: t.RunJournal, TakesSaves: saves, Task: task.Task{
 			ForeignInputs: int32(dispatch.InputBytes(inputs) + dispatch.StepBytes(steps)), HasSaves: t.HasSaves,
-			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
+			ForeignCounted: uint8(t.CountedAttempt),
+			ID:             t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})

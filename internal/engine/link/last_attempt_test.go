@@ -18,8 +18,8 @@ func TestHandOver_Retries_OnlyTheLastAttemptIsMarked(t *testing.T) {
 		a.enqueue(t, "t")
 		for i, want := range []bool{false, false, true} {
 			got := w.task(t, i)
-			if got.Last != want {
-				t.Errorf("attempt %d: Last is %v", got.Attempt, got.Last)
+			if got.Last != want || int(got.Counted) != i+1 {
+				t.Errorf("attempt %d: Last is %v, and it counts as %d", got.Attempt, got.Last, got.Counted)
 			}
 			failure := &task.Failure{Reason: "BUSY", Retry: true}
 			w.Results([]dispatch.Result{{TaskID: got.TaskID, Attempt: got.Attempt, Token: got.Token, Failure: failure}})

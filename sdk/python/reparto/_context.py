@@ -186,7 +186,7 @@ class Context(_Steps):
     @property
     def last_attempt(self) -> bool:
         """Whether a failure now uses up `max_attempts`. An older balancer never says so."""
-        reset = self._run and self._run.advanced and self._tries() > 1
+        reset = self._run and self._run.advanced and self._assigned_try() > 1
         return self._assignment.last_attempt and not reset
 
     @property
@@ -463,8 +463,14 @@ class Context(_Steps):
         return self._run.course.ending.last_record if self._run else None
 
     def _tries(self) -> int:
-        """Return the number of this attempt, without those that may have ended in a wait."""
+        """Return how many attempts have failed since the last progress, if this one does."""
+        return 1 if self._run and self._run.advanced else self._assigned_try()
+
+    def _assigned_try(self) -> int:
         task = self._assignment
+        if task.counted_attempt:
+            return int(task.counted_attempt)
+        # An older balancer counts only assignments, of which each wait may have taken one.
         waits = sum(step.slept or step.received for step in task.steps)
         waits += sum(bool(each.name) for each in task.inputs)
         return max(1, self.attempt - int(waits))

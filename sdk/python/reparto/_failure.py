@@ -22,6 +22,7 @@ STOPPING = "WORKER_STOPPING"
 
 #: How each line of the log about a failed attempt begins.
 FAILED = "task %s of %s failed"
+_USED_UP = f"{FAILED}, and has no attempts left"
 
 _INTENDED = Fail, Retry, ChildFailed
 _MESSAGE_BYTES = 8192
@@ -63,6 +64,8 @@ def _failure_of(
         return Failure(reason="CANCELLED", retry=True, message="suspended")
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx._reason or (not ctx.time_remaining and ctx._timeout_reason()):
+        if reason == "ATTEMPT_TIMEOUT" and ctx.last_attempt and not quiet:
+            log.error(f"{_USED_UP}: the attempt timed out", ctx.task_id, ctx.function)
         return cancellation(reason)
     if isinstance(error, ProcessDied):
         if not quiet:
@@ -95,6 +98,8 @@ def _failure_of(
     if unexpected and not quiet:
         outlook = "" if ends_task(failure, ctx) else f" in attempt {ctx.attempt}; retry requested"
         log_error(error, FAILED + outlook, ctx.task_id, ctx.function)
+    elif failure.retry and ends_task(failure, ctx) and not quiet:
+        log_error(error, _USED_UP, ctx.task_id, ctx.function)
     failure.message, failure.step = describe(error), ctx._failed_step(error)
     if causes := unexpected or [each.__cause__ for each in errors if each.__cause__ is not None]:
         failure.error_type = clip(type_of(causes[0]), 128)

@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable, Iterable
 from typing import Any, Union
 
-from ._backoff import Backoff
+from ._backoff import Backoff, default_maximum
 from ._errors import Fail, Retry, Snooze, StepTimeout
 from ._raised import is_a
 from ._text import quote
@@ -77,7 +77,8 @@ def _checked(backoff: Backoff) -> tuple[float, float, float, float]:
     if not isinstance(backoff, Backoff):
         raise TypeError(f"invalid backoff {quote(backoff)}: give Backoff(initial=..., ...)")
     initial = seconds("backoff.initial", backoff.initial) or 0.1
-    maximum = seconds("backoff.maximum", backoff.maximum) or max(10, initial)
+    maximum = seconds("backoff.maximum", backoff.maximum)
+    maximum = maximum or default_maximum(initial, backoff.multiplier)
     multiplier, jitter = backoff.multiplier or 2, backoff.jitter
     if not 1 <= multiplier <= 100:
         raise ValueError(f"invalid backoff.multiplier {quote(multiplier)}: give 1 to 100")

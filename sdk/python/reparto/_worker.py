@@ -476,7 +476,8 @@ class Worker:
 
 def check_function(function: str) -> None:
     if not re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", function):
+        valid = re.sub(r"[^A-Za-z0-9._/-]", ".", function).lstrip("_")[:128] or "mail.send"
         raise ValueError(
             f"invalid function {quote(function)}: give 1 to 128 letters, digits and ._/- "
-            "that don't begin with _"
+            f"that don't begin with _, as in {valid!r}"
         )

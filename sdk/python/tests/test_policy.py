@@ -1,11 +1,12 @@
 """A handler's retry policy, middleware and error hooks."""
 
+import asyncio
 import contextvars
 
 import pytest
 from conftest import echo
 
-from reparto import Backoff, Context, Fail, Retry, TaskFailed, Worker
+from reparto import Backoff, Context, Fail, Retry, Snooze, TaskFailed, Worker
 from reparto._failure import failure_of
 from reparto.v1 import worker_pb2 as pb
 
@@ -112,3 +113,37 @@ async def test_error_hooks_see_each_failure_and_change_nothing(client, worker, c
 def test_mistake_gets_a_clear_error(mistake, message):
     with pytest.raises((TypeError, ValueError), match=message):
         mistake(Worker())
+
+
+async def test_snoozes_do_not_lengthen_the_backoff(client, worker):
+    @worker.task("poll", backoff=Backoff(initial="10ms", multiplier=100, maximum="24h"))
+    def poll(ctx: Context) -> None:
+        if ctx.attempt <= 4:
+            raise Snooze(0.001) if ctx.attempt <= 3 else Retry()
+
+    async with worker:
+        assert await client.submit("poll") == b""  # a wait of hours would exceed its time limit
+
+
+def test_default_maximum_yields_to_the_first_wait_and_the_multiplier():
+    assert failure(Retry(), 2, backoff=Backoff(initial="1m"))[2] == 60_000
+    assert failure(Retry(), 2, backoff=Backoff(initial="1m", multiplier=3))[2] == 180_000
+
+
+@pytest.mark.parametrize("timeout, text", [(None, "mailbox full"), ("200ms", "timed out")])
+async def test_used_up_attempts_are_logged_once(client, worker, caplog, timeout, text):
+    @worker.task("mail")
+    async def mail() -> None:
+        if timeout:
+            await asyncio.Event().wait()
+        raise Retry("mailbox full")
+
+    async with worker:
+        with pytest.raises(TaskFailed):
+            await client.submit("mail", max_attempts=2, attempt_timeout=timeout)
+    assert caplog.text.count("no attempts left") == 1 and text in caplog.text
+
+
+def test_refused_name_shows_one_that_works():
+    with pytest.raises(ValueError, match="as in 'mail[.]send'"):
+        Worker().task("mail:send")(echo)

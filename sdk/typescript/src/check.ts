@@ -43,3 +43,9 @@ export function strings(name: string, values: Record<string, string> = {}): Reco
   for (const key in copy) string(`${name}.${shorten(key, 128)}`, copy[key]!, 16 << 10);
   return copy;
 }
+
+/** Returns what to do about an invalid name of a function, with a name that works. */
+export function adviceForFunction(name: string): string {
+  const valid = name.replace(/[^\w./-]/gu, ".").replace(/^_+/, "") || "mail.send";
+  return `use letters, digits and ._/-, and don't begin with _, as in "${valid}"`;
+}

@@ -38,6 +38,8 @@ type Error struct {
 	// whether that policy names the error.
 	ByPolicy    bool
 	PolicyNames func() bool
+	// RetryByDefault applies if no wrapper, inside or outside of this one, has chosen a consequence.
+	RetryByDefault Choice
 }
 
 // Choice is whether a handler asks for another attempt.
@@ -68,8 +70,10 @@ func Combine(err error) Error {
 	for {
 		e, ok := errors.AsType[*Error](err)
 		if !ok {
+			sum.applyDefault()
 			return sum
 		}
+		sum.RetryByDefault = cmp.Or(sum.RetryByDefault, e.RetryByDefault)
 		if sum.Retry == Unset {
 			sum.Retry, sum.After, sum.Snooze = e.Retry, e.After, e.Snooze
 		}
@@ -78,6 +82,13 @@ func Combine(err error) Error {
 		}
 		sum.Reason, sum.Stack, sum.Abandon = cmp.Or(sum.Reason, e.Reason), cmp.Or(sum.Stack, e.Stack), sum.Abandon || e.Abandon
 		sum.Type, err = cmp.Or(sum.Type, e.Type), e.Err
+	}
+}
+
+func (e *Error) applyDefault() {
+	stepTimedOut := e.Retry == Unset && e.Reason == string(reason.StepTimeout)
+	if e.RetryByDefault == Yes && (e.Unexpected() || stepTimedOut) {
+		e.Retry = Yes
 	}
 }
 

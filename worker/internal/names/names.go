@@ -29,7 +29,13 @@ func Check(what, s, specials string) error {
 	}
 	if i := strings.IndexFunc(s, func(c rune) bool { return !nameRune(c, specials) }); i >= 0 {
 		c, _ := utf8.DecodeRuneInString(s[i:])
-		return fmt.Errorf("%s %q has %q in it: letters, digits and %s are allowed", what, s, c, specials)
+		valid := strings.Map(func(c rune) rune {
+			if nameRune(c, specials) {
+				return c
+			}
+			return '.'
+		}, strings.TrimLeft(s, "_"))
+		return fmt.Errorf("%s %q has %q in it: letters, digits and %s are allowed, as in %q", what, s, c, specials, valid)
 	}
 	return nil
 }

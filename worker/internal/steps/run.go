@@ -117,6 +117,8 @@ const (
 
 // Run is one pass: one call of a handler. Its methods may be called concurrently.
 type Run struct {
+	restored int // how many names earlier attempts have saved
+
 	host  Host
 	began time.Time
 	// revision is set by Revise, and no other field is then.
@@ -230,6 +232,7 @@ func NewRun(host Host, s State) *Run {
 		r.keepChild(c)
 	}
 	r.keepSignals(s.Signals)
+	r.restored = len(r.saved)
 	if r.journal.Unreadable() {
 		host.Warn(Warning{Message: "the task's journal is from another SDK or a newer version, and is ignored: " +
 			"steps that have failed run again"})
@@ -278,6 +281,9 @@ func (r *Run) Names() int {
 	defer r.mu.Unlock()
 	return len(r.saved)
 }
+
+// Advanced reports whether this attempt has saved a new name, which renews the task's attempts. r may be nil.
+func (r *Run) Advanced() bool { return r != nil && r.Names() > r.restored }
 
 // Parallel reports whether calls have come from several goroutines, in this pass or an earlier one.
 func (r *Run) Parallel() bool {

@@ -988,7 +988,8 @@ type Task struct {
 	// The owner stores the task's output.
 	TakesOutput bool `protobuf:"varint,14,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
 	// As in AssignTask.
-	LastAttempt bool `protobuf:"varint,15,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	LastAttempt    bool  `protobuf:"varint,15,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	CountedAttempt int32 `protobuf:"varint,16,opt,name=counted_attempt,json=countedAttempt,proto3" json:"counted_attempt,omitempty"`
 	// The key of the task. Only the owner applies limits to it.
 	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	// The outcomes of the task's dependencies, and its children. Only for an offer with `notes`.
@@ -1147,6 +1148,13 @@ func (x *Task) GetLastAttempt() bool {
 		return x.LastAttempt
 	}
 	return false
+}
+
+func (x *Task) GetCountedAttempt() int32 {
+	if x != nil {
+		return x.CountedAttempt
+	}
+	return 0
 }
 
 func (x *Task) GetKey() string {
@@ -3082,7 +3090,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xa9\b\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xd2\b\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3100,7 +3108,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12!\n" +
 	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12!\n" +
-	"\flast_attempt\x18\x0f \x01(\bR\vlastAttempt\x12\x10\n" +
+	"\flast_attempt\x18\x0f \x01(\bR\vlastAttempt\x12'\n" +
+	"\x0fcounted_attempt\x18\x10 \x01(\x05R\x0ecountedAttempt\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12.\n" +
 	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x12\x1f\n" +
 	"\vtakes_saves\x18) \x01(\bR\n" +

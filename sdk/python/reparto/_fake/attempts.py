@@ -27,7 +27,7 @@ from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import saves
-from .limits import backoff
+from .limits import backoff, has_own_limit, moved_time_to_live
 from .replay import ReplayCheck
 from .tasks import Record, Tasks, wake
 
@@ -210,6 +210,9 @@ class Attempt:
         record.skipped += failure.retry_after_ms / 1000 or backoff(
             record.request, task.failed_attempts
         )
+        may_move = not record.submitted and not has_own_limit(record.request)
+        if may_move and record.skipped >= record.time_to_live:
+            record.time_to_live = moved_time_to_live(record.skipped)
         if not failure.retry:
             task.no_retry = pb.NO_RETRY_NOT_REQUESTED
         elif task.failed_attempts >= task.max_attempts:
@@ -231,6 +234,7 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         payload=record.dependencies[0].task.result if request.after.pipe else request.payload,
         attempt=len(task.attempts),
         last_attempt=task.failed_attempts + 1 >= task.max_attempts,
+        counted_attempt=task.failed_attempts + 1,
         metadata=dict(task.metadata),
         key=task.key,
         priority=task.priority,

@@ -3,6 +3,7 @@
 import re
 import time
 
+from .._backoff import default_maximum
 from .._errors import Code, NoVerdict
 from ..v1 import task_pb2 as pb
 
@@ -45,10 +46,17 @@ def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
 def time_to_live(task: pb.EnqueueTask) -> float:
     """Return the seconds from when a new task may first run to its deadline."""
     if not task.HasField("expire_time"):
-        return float(task.time_to_live.ToMilliseconds() / 1000 or _TIME_TO_LIVE)
+        return float(task.time_to_live.ToMilliseconds() / 1000 or default_limit(task))
     delayed = time.time() + task.delay.ToMilliseconds() / 1000
     start = max(delayed, task.run_at.ToMilliseconds() / 1000)
     return float(task.expire_time.ToMilliseconds() / 1000 - start)
+
+
+def default_limit(task: pb.EnqueueTask, submitted: bool = False) -> float:
+    """Return the seconds for a task that sets no limit, which leave room for a longer attempt."""
+    usual, most = (300, _MAX_TIMEOUT) if submitted else (_TIME_TO_LIVE, _MAX_TIME_TO_LIVE)
+    attempt: float = task.attempt_timeout.ToMilliseconds() / 1000
+    return usual if attempt < usual else min(usual + attempt, most)
 
 
 def has_own_limit(task: pb.EnqueueTask) -> bool:
@@ -63,5 +71,6 @@ def moved_time_to_live(end: float) -> float:
 def backoff(task: pb.EnqueueTask, failed_attempts: int) -> float:
     """Return the seconds before the next attempt, without jitter."""
     initial = task.backoff.initial.ToMilliseconds() / 1000 or 0.1
-    longest = task.backoff.maximum.ToMilliseconds() / 1000 or max(10, initial)
+    longest = task.backoff.maximum.ToMilliseconds() / 1000
+    longest = longest or default_maximum(initial, task.backoff.multiplier)
     return float(min(initial * (task.backoff.multiplier or 2) ** (failed_attempts - 1), longest))

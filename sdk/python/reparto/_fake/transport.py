@@ -26,11 +26,11 @@ from .attempts import Attempt
 from .calls import TaskService
 from .restarts import Restarts
 from .schedules import ScheduleService
+from .limits import default_limit
 from .tasks import Record, Tasks, invalid, wake
 
 M = TypeVar("M", bound=Message)
 
-_SUBMIT_TIMEOUT_MS = 300_000
 _ANSWER_SECONDS = 1.0  # between the checks whether anything is left that could answer
 
 
@@ -68,7 +68,8 @@ class FakeTransport:
             max_attempts=given.max_attempts,
         )
         task.attempt_timeout.FromMilliseconds(given.attempt_timeout_ms)
-        task.time_to_live.FromMilliseconds(given.timeout_ms or _SUBMIT_TIMEOUT_MS)
+        usual_ms = round(1000 * default_limit(task, submitted=True))
+        task.time_to_live.FromMilliseconds(given.timeout_ms or usual_ms)
         record = self._add(task, payload, submitted=True)
         try:
             await self._complete(record)

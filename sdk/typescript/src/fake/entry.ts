@@ -80,7 +80,11 @@ export class Entry {
       enqueueTime: timestampFromMs(now),
       runAt: runAt > now ? timestampFromMs(runAt) : undefined,
       expireTime:
-        spec.expireTime ?? timestampFromMs(Math.max(runAt, now) + (msOf(spec.timeToLive) || DEFAULT_LIFE_MS)),
+        spec.expireTime ??
+        timestampFromMs(
+          Math.max(runAt, now) +
+            (msOf(spec.timeToLive) || defaultLimit(DEFAULT_LIFE_MS, spec.attemptTimeout)),
+        ),
     });
   }
 
@@ -156,4 +160,9 @@ function contentOf({ function: name, key, metadata, onFinish, after, manual }: E
   const sorted = (pairs = {}) => Object.entries(pairs).sort(([a], [b]) => (a < b ? -1 : 1));
   const own = sorted(metadata).filter(([name]) => !TRACE_KEYS.includes(name));
   return JSON.stringify([name, key, own, onFinish?.function, sorted(onFinish?.metadata), after, manual]);
+}
+
+/** Returns the time limit of a task that sets none, which leaves room for a longer attempt. */
+export function defaultLimit(usualMs: number, attemptTimeout: Duration | undefined): number {
+  return msOf(attemptTimeout) < usualMs ? usualMs : usualMs + msOf(attemptTimeout);
 }

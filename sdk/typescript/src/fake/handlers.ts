@@ -213,6 +213,7 @@ function assignmentOf({ task, spec, dependencies, live }: Entry, saved: SavedPar
   return create(AssignTaskSchema, {
     ...{ taskId, function: task.function, key, priority, metadata: { ...task.metadata } },
     attempt: task.attempts.length,
+    countedAttempt: task.failedAttempts + 1,
     lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
     payload: Uint8Array.from(piped?.task.result ?? spec.payload),
     ...saved,

@@ -19,6 +19,7 @@ import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
 import { DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
 import { refusal } from "./refusals.js";
+import { extendLife } from "./time-to-live.js";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
@@ -99,6 +100,7 @@ export class Ledger {
     else task.failedAttempts++;
     Object.assign(task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
     const wanted = failure.retry && task.failedAttempts < task.maxAttempts;
+    if (wanted) extendLife(entry, dueAt);
     if (wanted && dueAt < timestampMs(task.expireTime!)) {
       if (snoozed) task.runAt = timestampFromMs(dueAt);
       return this.#set(entry, snoozed ? TaskState.SCHEDULED : TaskState.QUEUED);

@@ -2,7 +2,7 @@
 
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { quote } from "../check.js";
+import { adviceForFunction, quote } from "../check.js";
 import type { Reason } from "../errors.js";
 import { ErrorInfoSchema } from "../gen/error_details_pb.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
@@ -82,8 +82,5 @@ export function checkTimes(
 
 function checkFunction(reason: Reason, name: string): void {
   if (!/^(?!_)[\w./-]+$/.test(name))
-    throw invalid(
-      reason,
-      `invalid function ${quote(name)}: use letters, digits and ._/-, and don't begin with _`,
-    );
+    throw invalid(reason, `invalid function ${quote(name)}: ${adviceForFunction(name)}`);
 }

@@ -31,7 +31,8 @@ import { DEFAULT_LIFE_MS, msOf, type Entry } from "./entry.js";
 import { Inboxes, taken, unread } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
 import { bytesOf, Notes } from "./notes.js";
-import { checkTask, checkTimes, frameErrorOf, refusal, YEAR_MS } from "./refusals.js";
+import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
+import { extendLife, hasDefaultLife } from "./time-to-live.js";
 
 const MAX_LEVELS = 16;
 /** The time to live of a clean-up while its parent runs. */
@@ -242,20 +243,6 @@ function latestEndOf({ steps, children }: Entry, wait: Suspend): number {
   if (wait.sleepName) return endOf(steps.get(wait.sleepName)!);
   const open = wait.children.map((name) => children.get(name)!).filter(({ finished }) => !finished);
   return open.reduce((latest, { task }) => Math.max(latest, timestampMs(task.expireTime!)), 0);
-}
-
-function hasDefaultLife({ spec }: Entry): boolean {
-  return !spec.expireTime && !spec.timeToLive;
-}
-
-/** Moves a default deadline behind the end of a wait. */
-function extendLife(entry: Entry, waitEnd: number): void {
-  const { task } = entry;
-  if (!hasDefaultLife(entry) || waitEnd < timestampMs(task.expireTime!)) return;
-  const longest = timestampMs(task.enqueueTime!) + YEAR_MS;
-  task.expireTime = timestampFromMs(
-    Math.max(Math.min(waitEnd + DEFAULT_LIFE_MS, longest), timestampMs(task.expireTime!)),
-  );
 }
 
 function warningOf(entry: Entry, wait: Suspend): string {

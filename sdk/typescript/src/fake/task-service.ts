@@ -16,7 +16,7 @@ import {
   type TaskService,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
-import { msOf, type Entry } from "./entry.js";
+import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
 import { forgetFrom, repeat } from "./notes.js";
@@ -89,7 +89,8 @@ export class TaskCalls {
 
   async #submit(request: SubmitRequest, signal: AbortSignal) {
     const { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout } = request;
-    const timeToLive = durationFromMs(msOf(request.timeout) || SUBMIT_MS);
+    const usual = Math.min(defaultLimit(SUBMIT_MS, request.attemptTimeout), LONGEST_SUBMIT_MS);
+    const timeToLive = durationFromMs(msOf(request.timeout) || usual);
     const fields = { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout };
     const spec = create(EnqueueTaskSchema, { ...fields, timeToLive });
     checkTask(spec, this.handlers.limits.payload);

@@ -22,6 +22,8 @@ export class Job {
   state: "waiting" | "running" | "finished" | "flushing" | "sent" = "waiting";
   /** Its handler was called, or it was sent to a child process. */
   begun = false;
+  /** It has saved a new name after earlier attempts had failed, which renews the task's attempts. */
+  advanced = false;
   /** A session has ended, and the balancer has not confirmed since that this is its task's current attempt. */
   doubted = false;
   /** What its steps await while the pool makes sure of that. */

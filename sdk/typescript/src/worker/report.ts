@@ -3,6 +3,7 @@
 import { isError } from "../causes.js";
 import { shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { countedAttempt, isLastAttempt } from "./attempts.js";
 import { cut } from "./cut.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
 import type { Task } from "./handler.js";
@@ -17,32 +18,41 @@ export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
   if (performance.now() >= job.deadline) job.expire();
   if (job.cancelled) return failureOf(job.cancelled);
   if (!offer) return failureOf(error);
-  // Each sleep, receive and child may have cost an attempt, which must not lengthen the backoff.
-  const { attempt, steps, inputs } = job.assigned;
-  const waits =
-    steps.filter(({ slept, received }) => slept || received).length +
-    inputs.filter(({ name }) => name).length;
-  const failure = offer.failure(error, attempt - waits);
+  const failure = offer.failure(error, countedAttempt(job));
   failure.step = cut(job.run?.failedCall(error) ?? "", 128);
   return failure;
 }
 
-/** Logs the error unless it is a Fail or a Retry, and passes it to `onError`. */
-export function reportFailure(settings: Settings, error: unknown, task: Task, failure: Failure): void {
-  if (isUnexpected(error)) {
-    // The message may quote a payload, which must neither control a terminal nor pass for a line of the log.
-    const stack = stackOf(error)
-      .replace(/[^\P{Cc}\n\t]/gu, "\ufffd")
-      .replaceAll("\n", "\n  ");
-    settings.logger.warn(
-      `${task.function} has failed for task ${task.id}, attempt ${task.attempt}: ${stack}`,
-    );
-  }
+/** Logs the error unless it is a Fail, or a Retry with attempts left, and passes it to `onError`. */
+export function reportFailure(
+  settings: Settings,
+  error: unknown,
+  { job, task }: { job: Job; task: Task },
+  failure: Failure,
+): void {
+  if (isUnexpected(error)) logFailure(settings, error, job);
+  else logIfUsedUp(settings, error, job, failure);
   if (settings.onError && !isSnooze(failureOf(error)))
     callOnError(settings, error, task, {
-      willRetry: failure.retry && !task.lastAttempt,
+      willRetry: failure.retry && !isLastAttempt(job),
       ...(failure.step && { step: failure.step }),
     });
+}
+
+/** Logs the error of a last attempt, which would otherwise have been retried. */
+export function logIfUsedUp(settings: Settings, error: unknown, job: Job, failure: Failure): void {
+  if (failure.retry && failure.reason !== "CANCELLED" && isLastAttempt(job))
+    logFailure(settings, error, job, ", and has no attempts left");
+}
+
+function logFailure({ logger }: Settings, error: unknown, { assigned }: Job, outlook = ""): void {
+  // The message may quote a payload, which must neither control a terminal nor pass for a line of the log.
+  const stack = stackOf(error)
+    .replace(/[^\P{Cc}\n\t]/gu, "\ufffd")
+    .replaceAll("\n", "\n  ");
+  logger.warn(
+    `${assigned.function} has failed for task ${assigned.taskId}, attempt ${assigned.attempt}${outlook}: ${stack}`,
+  );
 }
 
 /** Calls `onError`. If that returns a promise, the process waits for it before it ends. */

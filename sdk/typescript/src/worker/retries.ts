@@ -17,8 +17,8 @@ export interface HandlerOptions {
   retryOn?: ErrorMatcher | readonly ErrorMatcher[];
   /**
    * The waits after such errors, and after a `Retry` without `after`: `initial` (100 ms) after the first
-   * attempt, times `multiplier` (2) for each further one, up to `maximum` (10 s, or `initial` if that is
-   * longer). `jitter` is 0 to 1. Default: the task's backoff.
+   * failure, times `multiplier` (2) for each further one, up to `maximum` (10 s; if `initial` reaches that,
+   * `initial`, and with a `multiplier` at least an hour). `jitter` is 0 to 1. Default: the task's backoff.
    */
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
 }
@@ -76,7 +76,8 @@ function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
 export function waitsOf(backoff: Backoff): (attempt: number) => number {
   checkBackoff(backoff);
   const initial = milliseconds("backoff.initial", backoff.initial) || 100;
-  const maximum = milliseconds("backoff.maximum", backoff.maximum) || Math.max(initial, 10_000);
+  const usual = backoff.multiplier && initial >= 10_000 ? 3_600_000 : 10_000;
+  const maximum = milliseconds("backoff.maximum", backoff.maximum) || Math.max(initial, usual);
   const multiplier = between("backoff.multiplier", backoff.multiplier ?? 2, 1, 100);
   const jitter = between("backoff.jitter", backoff.jitter ?? 0, 0, 1);
   return (attempt) => {

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { onAbort } from "../abort.js";
 import { Blobs } from "../blobs.js";
-import { string } from "../check.js";
+import { adviceForFunction, string } from "../check.js";
 import type { Client } from "../client/client.js";
 import { grpcClient } from "../client/grpc-client.js";
 import type { Data, TypedFunction } from "../content.js";
@@ -129,7 +129,7 @@ export class Worker {
     const typed = typeof fn === "string" ? undefined : fn;
     const name = string("function", typed?.name ?? (fn as string));
     if (!/^(?!_)[\w./-]+$/.test(name)) {
-      throw new TypeError(`invalid function "${name}": use letters, digits and ._/-, and don't begin with _`);
+      throw new TypeError(`invalid function "${name}": ${adviceForFunction(name)}`);
     }
     if (typeof handler !== "function") throw new TypeError(`invalid handler for "${name}": pass a function`);
     if (this.#offers.has(name)) throw new Error(`"${name}" has a handler already`);

@@ -6,7 +6,7 @@ import { Task, type Cancelled } from "../handler.js";
 import type { Host, Job } from "../job.js";
 import type { Offer } from "../offer.js";
 import type { Settings } from "../options.js";
-import { callOnError, failureFor, reportFailure } from "../report.js";
+import { callOnError, failureFor, logIfUsedUp, reportFailure } from "../report.js";
 import { Child, type ProcessDied } from "./child.js";
 import { REPORT_MS, type Event, type Role } from "./messages.js";
 
@@ -229,10 +229,11 @@ export class Processes {
     const task = new Task(assigned, assigned.payload, offer?.typed?.input);
     if (!job.cancelled) {
       Object.assign(failure, { reason: death.reason, stack: death.stderr });
-      reportFailure(this.settings, death, task, failure);
+      reportFailure(this.settings, death, { job, task }, failure);
     } else if (job.cancelled.reason === "ATTEMPT_TIMEOUT" && task.lastAttempt && !aborted) {
       callOnError(this.settings, job.cancelled, task); // nothing in the child could report that the task has failed
     }
+    if (job.cancelled) logIfUsedUp(this.settings, job.cancelled, job, failure);
     host.finish(job, { failure });
   }
 }

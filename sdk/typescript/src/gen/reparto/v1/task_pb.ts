@@ -1120,7 +1120,8 @@ export type Backoff = Message<"reparto.v1.Backoff"> & {
   multiplier: number;
 
   /**
-   * The longest wait; 10 s by default.
+   * The longest wait; 10 s by default. If `initial` reaches that, the default is `initial`, and with a `multiplier`
+   * at least an hour.
    *
    * @generated from field: google.protobuf.Duration maximum = 3;
    */

@@ -48,10 +48,23 @@ func (o *options) prepare(ctx context.Context, t *Task) {
 
 // prepared returns a durable task after the middleware. t may be the caller's, and is not changed.
 func (o *options) prepared(ctx context.Context, t *DurableTask) *DurableTask {
-	if len(o.middleware) == 0 {
+	if len(o.middleware) == 0 || ctx.Value(preparedKey{}) != nil {
 		return t
 	}
 	own := *t
 	own.Key, own.Priority, own.Metadata = o.outgoing(ctx, Outgoing{t.Function, t.Key, t.Priority, t.Metadata})
 	return &own
+}
+
+// Prepare returns a task after the Client's middleware, for calls that have no Client, such as OutboxRow. t is not
+// changed.
+func (c *Client) Prepare(ctx context.Context, t DurableTask) DurableTask {
+	return *c.opt.prepared(ctx, &t)
+}
+
+type preparedKey struct{}
+
+// Prepared returns a context for enqueuing tasks that come from Prepare: middleware is not applied to them again.
+func Prepared(ctx context.Context) context.Context {
+	return context.WithValue(ctx, preparedKey{}, true)
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -79,7 +80,8 @@ func (b *Balancer) relay(ctx context.Context, c *client.Client, function string,
 	if err != nil {
 		b.t.Fatalf("relay a task of %s: %v", function, err)
 	}
-	if e := response.GetResults()[0].GetError(); e != nil {
+	// Like the real relay, it drops a duplicate under keep-first.
+	if e := response.GetResults()[0].GetError(); e != nil && e.GetReason() != string(reason.KeyInUse) {
 		b.t.Fatalf("relay a task of %s: %s: %s", function, e.GetReason(), e.GetMessage())
 	}
 }

@@ -4,11 +4,13 @@
 // A worker connects to the balancer, registers the functions that it offers, and runs a
 // handler for each task it receives. It opens no port. This is a complete worker:
 //
-//	err := worker.Run(ctx, conn, worker.Handlers{
+//	err := worker.Serve(ctx, "localhost:9090", worker.Handlers{
 //		"sum": func(ctx context.Context, t worker.Task) ([]byte, error) {
 //			return sum(t.Payload)
 //		},
 //	}, worker.Options{Slots: 8})
+//
+// Package worker/typed defines jobs and functions with types of your own. Serve connects and calls Run.
 //
 // Run continues until ctx ends. If the connection breaks, Run reconnects; meanwhile the
 // handlers continue, and Run keeps their results for the next session. When ctx ends, Run

@@ -1,9 +1,18 @@
 // Package typed defines a function once, with the types of its payload and result, for its clients
 // and its workers. Both are encoded as JSON, so the other side may be in any language.
 //
+// A Job is background work without a result, which is retried for hours:
+//
+//	var Welcome = typed.DefineJob[User]("mail.welcome")
+//
+//	worker.Serve(ctx, "", Welcome.Handlers(welcome), worker.Options{})
+//	id, err := Welcome.Enqueue(ctx, c, user) // or EnqueueTx, or Schedule
+//
+// A Function has a result, and the defaults of a remote call:
+//
 //	var Resize = typed.Define[Image, Thumb]("resize") // in a package that both import
 //
-//	worker.Run(ctx, conn, Resize.Handlers(resize), worker.Options{})
+//	worker.Serve(ctx, "", Resize.Handlers(resize), worker.Options{})
 //	thumb, err := Resize.Run(ctx, c, Image{URL: url}, client.DurableTask{})
 package typed
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
-	"slices"
 	"strings"
 	"testing"
 
@@ -31,10 +29,9 @@ func resize(_ context.Context, _ worker.Task, in Image) (Thumb, error) {
 
 // One definition serves the worker and the client.
 func Example() {
-	var t cleanups
-	defer t.run()
-	b := repartotest.Start(&t)
-	b.Work(Resize.Handlers(resize), worker.Options{}) // in a program: worker.Run
+	b, stop := start()
+	defer stop()
+	b.Work(Resize.Handlers(resize), worker.Options{}) // in a program: worker.Serve
 	ctx, c := context.Background(), b.Client()        // in a program: client.Dial
 
 	thumb, err := Resize.Submit(ctx, c, Image{640, 480}, client.Task{})
@@ -85,17 +82,3 @@ func TestFunction_Mismatch_IsAnError(t *testing.T) {
 }
 
 func errOf[T any](_ T, err error) error { return err }
-
-// cleanups replaces *testing.T, which examples don't have.
-type cleanups []func()
-
-func (c *cleanups) Helper()                           {}
-func (c *cleanups) Errorf(format string, args ...any) { log.Printf(format, args...) }
-func (c *cleanups) Fatalf(format string, args ...any) { log.Panicf(format, args...) }
-func (c *cleanups) Cleanup(f func())                  { *c = append(*c, f) }
-
-func (c *cleanups) run() {
-	for _, f := range slices.Backward(*c) {
-		f()
-	}
-}

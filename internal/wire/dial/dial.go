@@ -57,8 +57,18 @@ func Token(token, target string) (grpc.DialOption, error) {
 	if token == "" {
 		return grpc.EmptyDialOption{}, nil
 	}
-	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, errors.New("the token has white space in it, or characters that are not ASCII")
+	if err := checkToken(token); err != nil {
+		return nil, err
 	}
 	return grpc.WithPerRPCCredentials(bearer{map[string]string{"authorization": "Bearer " + token}, !Loopback(target)}), nil
+}
+
+func checkToken(token string) error {
+	if token == "" {
+		return errors.New("the token is empty")
+	}
+	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return errors.New("the token has white space in it, or characters that are not ASCII")
+	}
+	return nil
 }

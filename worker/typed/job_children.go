@@ -1,0 +1,56 @@
+package typed
+
+import (
+	"context"
+
+	"reparto/client"
+	"reparto/worker"
+)
+
+// Start starts the job as a child of the handler's task, as worker.Start does. With ChildTask.Detach, it continues
+// after its parent has ended.
+func (j Job[In]) Start(ctx context.Context, name string, in In, t worker.ChildTask) (worker.Child, error) {
+	t, err := j.childTask(ctx, name, in, t)
+	if err != nil {
+		return worker.Child{}, err
+	}
+	return worker.Start(ctx, name, t)
+}
+
+// Call starts the job as a child and waits for it, as worker.Call does.
+func (j Job[In]) Call(ctx context.Context, name string, in In, t worker.ChildTask) error {
+	t, err := j.childTask(ctx, name, in, t)
+	if err == nil {
+		_, err = worker.Call(ctx, name, t)
+	}
+	return err
+}
+
+// OnAbort registers the job as a clean-up, as worker.OnAbort does.
+func (j Job[In]) OnAbort(ctx context.Context, name string, in In, t worker.ChildTask) error {
+	t, err := j.childTask(ctx, name, in, t)
+	if err != nil {
+		return err
+	}
+	return worker.OnAbort(ctx, name, t)
+}
+
+func (j Job[In]) childTask(ctx context.Context, name string, in In, t worker.ChildTask) (worker.ChildTask, error) {
+	o := withJobDefaults(inherit(Options{
+		Key: t.Key, Metadata: t.Metadata, Priority: t.Priority, OnFinish: t.OnFinish,
+		MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout,
+		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention,
+	}, j.options))
+	t.Key, t.Metadata, t.Priority, t.OnFinish = o.Key, o.Metadata, o.Priority, o.OnFinish
+	t.MaxAttempts, t.Backoff, t.AttemptTimeout = o.MaxAttempts, o.Backoff, o.AttemptTimeout
+	t.TTL, t.Retention, t.FailedRetention = o.TTL, o.Retention, o.FailedRetention
+	t, err := j.function.childTask(name, in, t)
+	if err != nil || j.unique == nil {
+		return t, err
+	}
+	t.Key = uniqueKey(t.Key, t.Payload)
+	if c := client.FromContext(ctx); c != nil { // workertest has none
+		err = j.unique.ensure(ctx, c)
+	}
+	return t, err
+}

@@ -1,0 +1,58 @@
+package typed
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"reparto/client/schedules"
+)
+
+// Schedule says when a function runs: it needs Every or Cron. Its Task may have further options.
+type Schedule = schedules.Schedule
+
+// Schedule stores a schedule whose tasks have this argument, the job's options and what the middleware of c adds.
+// Every instance of a program may call it at each start: each tick still has one task, and a schedule that an
+// operator has paused stays paused.
+//
+// It replaces the schedule with the same ID, which is the job's name by default, with ":" for "/". So a second
+// schedule of one job needs an ID of its own. A schedule outlives the program; package client/schedules deletes it.
+func (j Job[In]) Schedule(ctx context.Context, c *Client, in In, s Schedule) error {
+	t, err := j.Task(ctx, c, in, optionsOf(s.Task))
+	if err != nil {
+		return err
+	}
+	return put(ctx, c, s, t)
+}
+
+// Schedule stores a schedule for the function, like Job.Schedule.
+func (f Function[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule) error {
+	t, err := f.prepare(ctx, c, in, optionsOf(s.Task))
+	if err != nil {
+		return err
+	}
+	return put(ctx, c, s, t)
+}
+
+func put(ctx context.Context, c *Client, s Schedule, t Options) error {
+	s.ID = cmp.Or(s.ID, strings.ReplaceAll(t.Function, "/", ":"))
+	s.KeepPaused, s.Task = true, scheduledTask(t)
+	_, err := schedules.New(c).Put(ctx, s)
+	return err
+}
+
+func optionsOf(t schedules.Task) Options {
+	return Options{
+		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority,
+		MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL,
+		Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+	}
+}
+
+func scheduledTask(t Options) schedules.Task {
+	return schedules.Task{
+		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority,
+		MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL,
+		Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+	}
+}

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"reparto/client"
 	"reparto/repartotest"
 	"reparto/worker"
@@ -36,21 +34,16 @@ func add(ctx context.Context, t worker.Task, numbers []int) (total int, err erro
 }
 
 func work(ctx context.Context, address string) error {
-	conn, err := grpc.NewClient(address, worker.DialOptions(nil)...) // nil: without TLS
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return worker.Run(ctx, conn, worker.Handlers{
+	return worker.Serve(ctx, address, worker.Handlers{
 		"add": worker.JSON(add),
 		"upper": func(ctx context.Context, t worker.Task) ([]byte, error) {
 			return bytes.ToUpper(t.Payload), nil
 		},
-	}, worker.Options{Slots: 8, DrainTimeout: 30 * time.Second, Log: slog.Default()})
+	}, worker.Options{Slots: 8, DrainTimeout: 30 * time.Second})
 }
 
 func runTasks(ctx context.Context, address string, w io.Writer) error {
-	c, err := client.Dial(address) // such as "localhost:9090"
+	c, err := client.Connect(address) // such as "localhost:9090"
 	if err != nil {
 		return err
 	}
@@ -281,12 +274,18 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 		return strings.ReplaceAll(string(content), "\t", "")
 	}
 	source := read("guide_test.go") + read("../worker/example_chat_test.go")
-	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(read("../docs/guides/go.md")+read("../docs/guides/output.md"), -1)
+	source += read("guide_jobs_test.go") + read("../cmd/outbox/jobs_test.go")
+	guides := ""
+	for _, name := range []string{"go", "output", "steps", "signals", "river"} {
+		guides += read("../docs/guides/" + name + ".md")
+	}
+	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(guides, -1)
 	if len(blocks) == 0 {
 		t.Error("the guide has no code")
 	}
 	for _, block := range blocks {
-		if !strings.Contains(source, block[1]) {
+		isProgram, isRivers := strings.HasPrefix(block[1], "\npackage main"), strings.Contains(block[1], "river.")
+		if !isProgram && !isRivers && !strings.Contains(source, block[1]) {
 			t.Errorf("the guide has code that this file lacks:%s", block[1])
 		}
 	}

@@ -27,8 +27,8 @@ func chat(ctx context.Context, _ worker.Task, user string) (turns int, _ error) 
 			return 0, err
 		}
 		options := worker.StepOptions{Attempts: 5, Timeout: time.Minute}
-		_, err = worker.StepWith(ctx, fmt.Sprint("reply/", turns), options, func(ctx context.Context) (bool, error) {
-			return true, worker.Emit(ctx, []byte("You asked: "+text))
+		err = worker.DoWith(ctx, fmt.Sprint("reply/", turns), options, func(ctx context.Context) error {
+			return worker.Emit(ctx, []byte("You asked: "+text))
 		})
 		if err != nil {
 			return 0, err

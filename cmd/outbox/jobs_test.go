@@ -3,15 +3,19 @@
 package main
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"reparto/client"
+	"reparto/repartotest"
 	"reparto/worker/typed"
 )
 
@@ -50,7 +54,40 @@ func TestUniqueJob_NoRightToSetLimits_OnlyDeclareFails(t *testing.T) {
 	s := (&shop{t: t}).startBalancer("--auth", authFile(t)).dial(client.WithToken("secret"))
 	job := typed.DefineJob[int]("f").Unique()
 	must(job.Enqueue(t.Context(), s.client, 1))(t)
-	if err := job.Declare(t.Context(), s.client); !strings.Contains(fmt.Sprint(err), "MAY_NOT_ADMINISTER") {
+	if err := job.Declare(t.Context(), s.client); !strings.Contains(fmt.Sprint(err), "principal shop may not") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The rest is code of docs/guides/go.md.
+
+type Mail struct{ To, Text string }
+
+var SendMail = typed.DefineJob[Mail]("mail.send")
+
+func signUp(ctx context.Context, db *pgxpool.Pool, c *typed.Client, address string) error {
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "INSERT INTO users VALUES ($1)", address); err != nil {
+			return err
+		}
+		_, err := SendMail.EnqueueTx(ctx, c, tx, Mail{To: address, Text: "Welcome"})
+		return err
+	})
+}
+
+func TestGuide_SignUp_EnqueuesTheMail(t *testing.T) {
+	ctx, b, s := t.Context(), repartotest.Start(t), newShop(t)
+	db := must(pgxpool.New(ctx, s.url))(t)
+	defer db.Close()
+	s.exec("CREATE TABLE users (address text)")
+	must(0, signUp(ctx, db, b.Client(), "ada"))(t)
+	rows, err := db.Query(ctx, repartotest.TakeOutboxSQL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.RelayQuery(ctx, rows)
+	mails := repartotest.Enqueued(ctx, b, SendMail)
+	if len(mails) != 1 || mails[0].To != "ada" {
+		t.Errorf("got %v", mails)
 	}
 }

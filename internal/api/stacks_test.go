@@ -144,7 +144,7 @@ func TestExplainTask_FailedTask_SaysWhyNoAttemptFollowed(t *testing.T) {
 	for want, sent := range map[string]*pb.EnqueueTask{
 		"did not ask for a retry": {Function: "f", TaskId: "final"},
 		"used up: 1 of 1":         {Function: "f", TaskId: "once", MaxAttempts: 1},
-		"time to live ended":      {Function: "f", TaskId: "late"},
+		"time to live ended":      {Function: "f", TaskId: "late", TimeToLive: durationpb.New(time.Hour)},
 	} {
 		h.finish(h.ctx, sent)
 		if x, err := h.tasks.ExplainTask(h.ctx, &pb.ExplainTaskRequest{TaskId: sent.GetTaskId()}); err != nil || !strings.Contains(x.GetExplanation(), want) {

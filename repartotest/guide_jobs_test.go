@@ -1,0 +1,142 @@
+package repartotest_test
+
+import (
+	"context"
+	"errors"
+	"log"
+	"testing"
+	"time"
+
+	"reparto/repartotest"
+	"reparto/worker"
+	"reparto/worker/typed"
+	"reparto/worker/workertest"
+)
+
+// This file has the jobs of docs/guides/go.md and river.md, and the order of steps.md.
+
+func createAccount(context.Context, string) error { return nil }
+func mail(context.Context, string) error          { return nil }
+func price(context.Context, string) (int, error)  { return 40, nil }
+func writeInvoice(context.Context, int) error     { return nil }
+func purgeCarts(context.Context) error            { return nil }
+
+type Mail struct{ To, Text string }
+
+var SendMail = typed.DefineJob[Mail]("mail.send", typed.Options{MaxAttempts: 10})
+
+func sendMail(ctx context.Context, t worker.Task, m Mail) error {
+	if m.To == "" {
+		return worker.Fatal(errors.New("no address")) // any other error is retried
+	}
+	log.Println("mail to", m.To)
+	return nil
+}
+
+var Onboard = typed.DefineJob[string]("onboard")
+
+func onboard(ctx context.Context, t worker.Task, address string) error {
+	err := worker.Do(ctx, "account", func(ctx context.Context) error { return createAccount(ctx, address) })
+	if err != nil {
+		return err
+	}
+	if err := worker.Sleep(ctx, "pause", 72*time.Hour); err != nil { // holds no slot
+		return err
+	}
+	return SendMail.Call(ctx, "tips", Mail{To: address, Text: "Three tips"}, worker.ChildTask{})
+}
+
+func TestSendMail(t *testing.T) {
+	b := repartotest.Start(t)
+	b.Work(SendMail.Handlers(sendMail), worker.Options{})
+	id, err := SendMail.Enqueue(t.Context(), b.Client(), Mail{To: "ada@example.com"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Finish(t.Context(), id); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestOnboard(t *testing.T) {
+	run := workertest.Run{Children: SendMail.Handlers(sendMail), CheckReplay: t}
+	handler := Onboard.Handlers(onboard)[Onboard.Name()]
+	if _, err := run.Call(t.Context(), handler, worker.Task{Payload: []byte(`"ada@example.com"`)}); err != nil {
+		t.Error(err)
+	}
+}
+
+var Approve = typed.Define[int, typed.None]("approve")
+var Pay = typed.Define[int, string]("pay")
+
+func place(ctx context.Context, t worker.Task, item string) (string, error) {
+	amount, err := worker.Step(ctx, "price", func(ctx context.Context) (int, error) { return price(ctx, item) })
+	if err != nil {
+		return "", err
+	}
+	ask, err := Approve.Start(ctx, "ask", amount, worker.ChildTask{Manual: true, OmitResult: true, TTL: 72 * time.Hour})
+	if err != nil {
+		return "", err
+	}
+	if err := worker.Do(ctx, "mail", func(ctx context.Context) error { return mail(ctx, ask.ID) }); err != nil {
+		return "", err
+	}
+	_, err = ask.Result(ctx) // occupies no slot
+	if failed, ok := errors.AsType[*worker.ChildError](err); ok {
+		return "not ordered: " + failed.Reason, nil // rejected or expired
+	} else if err != nil {
+		return "", err
+	}
+	return Pay.Call(ctx, "pay", amount, worker.ChildTask{})
+}
+
+var (
+	Invoice = typed.DefineJob[int]("invoice", typed.Options{MaxAttempts: 10}).Unique()
+	Purge   = typed.DefineJob[typed.None]("purge")
+)
+
+func invoice(ctx context.Context, t worker.Task, order int) error { return writeInvoice(ctx, order) }
+
+func purge(ctx context.Context, t worker.Task, _ typed.None) error { return purgeCarts(ctx) }
+
+func ordered(ctx context.Context, c *typed.Client, tx typed.Tx, order int) error {
+	_, err := Invoice.EnqueueTx(ctx, c, tx, order)
+	return err
+}
+
+func serve(ctx context.Context, c *typed.Client) error {
+	if err := Purge.Schedule(ctx, c, typed.None{}, typed.Schedule{Every: time.Hour}); err != nil {
+		return err
+	}
+	handlers := worker.Merge(Invoice.Handlers(invoice), Purge.Handlers(purge))
+	return worker.Serve(ctx, "", handlers, worker.Options{Slots: 16, DrainTimeout: 30 * time.Second})
+}
+
+func TestGuide_Order_PaysOnlyIfApproved(t *testing.T) {
+	for want, answer := range map[string]error{`"paid"`: nil, `"not ordered: NO"`: worker.Fail("NO", errFull)} {
+		children := Pay.Handlers(func(context.Context, worker.Task, int) (string, error) { return "paid", nil })
+		children["approve"] = func(context.Context, worker.Task) ([]byte, error) { return []byte("yes"), answer }
+		run := workertest.Run{Children: children, CheckReplay: t}
+		got, err := run.Call(t.Context(), worker.JSON(place), worker.Task{Payload: []byte(`"lamp"`)})
+		if string(got) != want {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
+func TestGuide_ServiceFromRiver_RunsBothJobs(t *testing.T) {
+	b := repartotest.Start(t)
+	t.Setenv("REPARTO_BALANCER", b.Address())
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	c, tx, served := b.Client(), b.Begin(), make(chan error, 1)
+	err := errors.Join(ordered(ctx, c, tx, 7), tx.Commit(ctx))
+	id, duplicateErr := Invoice.Enqueue(ctx, c, 7)
+	go func() { served <- serve(ctx, c) }()
+	err = errors.Join(err, duplicateErr, b.Finish(ctx, id), b.Finish(ctx, b.Trigger(ctx, "purge")))
+	invoices := repartotest.Enqueued(ctx, b, Invoice)
+	stop()
+	if err := errors.Join(err, <-served); err != nil || len(invoices) != 1 {
+		t.Errorf("got %v, %v", invoices, err)
+	}
+}

@@ -86,3 +86,15 @@ func TestCheckpoints_Zero_IsRefused(t *testing.T) {
 }
 
 func TestFlags_TaskPrefix_IsNotUsed(t *testing.T) { clitest.NoTaskFlags(t, newCommand()) }
+
+func TestBackoff_AboveTheMaximum_IsCutOnlyByAGivenOne(t *testing.T) {
+	for args, want := range map[string]string{"--backoff=1m": "1m0s", "--backoff=1m --max-backoff=10s": "10s"} {
+		cmd, o := newSettings()
+		if err := cmd.ParseFlags(strings.Fields(args)); err != nil {
+			t.Fatal(err)
+		}
+		if err := o.check(cmd.Flags()); err != nil || o.Dispatch.Balance.MaxBackoff.String() != want {
+			t.Errorf("%s: the maximum is %v, %v", args, o.Dispatch.Balance.MaxBackoff, err)
+		}
+	}
+}

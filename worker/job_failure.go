@@ -44,7 +44,7 @@ func (l errorLog) writeUsedUp(j *job, f *pb.Failure, err error) {
 		why = reasonAttemptTimeout
 	}
 	if l.redacts {
-		message = cmp.Or(failure.TypeOf(err), "an error") + "; the task's failure has its text, or set LogErrorText"
+		message = cmp.Or(failure.TypeOf(err), "an error") + "; the task's failure has its text"
 	}
 	l.logger().Error("task failed, and has no attempts left", "task_id", j.answer.TaskId, "function", j.function,
 		"attempt", j.answer.Attempt, "reason", why, "error", message)

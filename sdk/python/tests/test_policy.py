@@ -8,6 +8,7 @@ from conftest import echo
 
 from reparto import Backoff, Context, Fail, Retry, Snooze, TaskFailed, Worker
 from reparto._failure import failure_of
+from reparto.testing import FakeClient
 from reparto.v1 import worker_pb2 as pb
 
 
@@ -130,7 +131,7 @@ def test_default_maximum_yields_to_the_first_wait_and_the_multiplier():
     assert failure(Retry(), 2, backoff=Backoff(initial="1m", multiplier=3))[2] == 180_000
 
 
-@pytest.mark.parametrize("timeout, text", [(None, "mailbox full"), ("200ms", "timed out")])
+@pytest.mark.parametrize("timeout, text", [(None, "mailbox full"), ("1s", "timed out")])
 async def test_used_up_attempts_are_logged_once(client, worker, caplog, timeout, text):
     @worker.task("mail")
     async def mail() -> None:
@@ -147,3 +148,17 @@ async def test_used_up_attempts_are_logged_once(client, worker, caplog, timeout,
 def test_refused_name_shows_one_that_works():
     with pytest.raises(ValueError, match="as in 'mail[.]send'"):
         Worker().task("mail:send")(echo)
+
+
+async def test_fake_extends_default_limits_for_a_long_snooze_or_attempt():
+    worker = Worker()
+
+    @worker.task("hours")
+    def hours(ctx: Context, snooze: str) -> int:
+        if snooze and ctx.attempt == 1:
+            raise Snooze(snooze)
+        return round(ctx.time_remaining / 3600)
+
+    async with FakeClient(worker) as fake:
+        assert await fake.run("hours", "30d", returns=int) == 7 * 24
+        assert await fake.submit("hours", "", attempt_timeout="2h", returns=int) == 2

@@ -28,11 +28,13 @@ test("used up attempts are logged once, also after a timeout or progress", async
   void worker.run();
   const c = client(b.grpc);
   await expect(c.run("mail", "", { maxAttempts: 2 })).rejects.toThrow("mailbox full");
-  await expect(c.run("slow", "", { maxAttempts: 2, attemptTimeout: 200 })).rejects.toThrow("TIMEOUT");
+  await expect(c.run("slow", "", { maxAttempts: 1, attemptTimeout: "1s" })).rejects.toMatchObject({
+    reason: "ATTEMPT_TIMEOUT",
+  });
   await worker.stop();
   expect(lines).toEqual([
     expect.stringMatching(/attempt 3, and has no attempts left: .*mailbox full/),
-    expect.stringMatching(/^slow .*attempt 2/),
+    expect.stringMatching(/^slow .*attempt 1/),
   ]);
 });
 
@@ -40,7 +42,9 @@ test("in the fake, a long snooze extends the default time to live", async () => 
   const fake = new FakeClient().task("f", (task) =>
     task.attempt > 1 ? "ok" : Promise.reject(new Snooze("30d")),
   );
-  expect((await fake.run("f", "")).text()).toBe("ok");
+  const id = await fake.enqueue("f", "");
+  await fake.advance("721h");
+  expect((await fake.wait(id)).text()).toBe("ok");
 });
 
 test("the refusal of a name shows one that works", () => {

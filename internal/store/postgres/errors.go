@@ -17,6 +17,7 @@ import (
 const (
 	fenced       = "RP001" // error code of the function reparto.fence
 	lockTimeout  = "55P03"
+	deadlock     = "40P01"
 	readOnly     = "25006"
 	noTable      = "42P01"
 	duplicateKey = "23505"

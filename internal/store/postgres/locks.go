@@ -31,7 +31,7 @@ func (e *inUseError) Error() string { return "the tables are in use by " + strin
 // isBusy reports whether other sessions have prevented a change of the tables.
 func isBusy(err error) bool {
 	var inUse *inUseError
-	return errors.As(err, &inUse) || isCode(err, lockTimeout)
+	return errors.As(err, &inUse) || isCode(err, lockTimeout) || isCode(err, deadlock) || errors.Is(err, errAgain)
 }
 
 // describeSession names the row a of pg_stat_activity by what every user may see of it.

@@ -89,6 +89,9 @@ func (s *Store) partition(ctx context.Context, ahead int) error {
 	if _, err := conn.Exec(ctx, s.settings()+"; "+liftLimits(false)); err != nil {
 		return err
 	}
+	if err := excludeIndexing(ctx, conn); err != nil {
+		return err
+	}
 	if seals {
 		if err := sealRest(ctx, conn); err != nil {
 			return err
@@ -105,6 +108,17 @@ func (s *Store) partition(ctx context.Context, ahead int) error {
 		}
 	}
 	return nil
+}
+
+// excludeIndexing keeps other sessions from building indexes until conn is closed, or returns errAgain if one does.
+// That waits for older snapshots while it has locked a partition, so a wait for this lock would deadlock.
+func excludeIndexing(ctx context.Context, conn *pgx.Conn) error {
+	var locked bool
+	err := conn.QueryRow(ctx, "SELECT pg_try_advisory_lock_shared($1, 0)", lockIndexes).Scan(&locked)
+	if err == nil && !locked {
+		return errAgain
+	}
+	return err
 }
 
 // changePartitions runs the statements that plan returns. No other balancer changes partitions meanwhile.

@@ -71,3 +71,23 @@ SELECT 'waits', n, to_char(n, 'FM00000') FROM unnest(ARRAY[1, %[1]d, %[1]d + 1])
 		t.Errorf("%.100s are kept, want %s", kept, want)
 	}
 }
+
+func TestOpen_AnotherSessionBuildsIndexes_LocksNoPartition(t *testing.T) {
+	t.Parallel()
+	url := database(t)
+	_, err := Migrate(t.Context(), url, MigrateOptions{})
+	check(t, err)
+	conn := session(t, url)
+	var s *Store
+	check(t, whileIndexing(t.Context(), conn, func() error {
+		s = open(t, url, "a")
+		return nil
+	}))
+	if ask(t, conn, isSealed) != "" {
+		t.Error("a partition was changed beside the build, which can deadlock")
+	}
+	check(t, s.partition(t.Context(), 0))
+	if ask(t, conn, isSealed) != "true" {
+		t.Error("the partitions are not maintained after the build")
+	}
+}

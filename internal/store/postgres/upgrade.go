@@ -137,7 +137,7 @@ func (u *upgrade) retry(ctx context.Context, attempt func() error) error {
 			loop.Sleep(ctx, lockPause)
 		case errors.Is(err, errAgain):
 			loop.Sleep(ctx, lockPause)
-		case isCode(err, lockTimeout):
+		case isBusy(err):
 			loop.Sleep(ctx, afterTimeout)
 			afterTimeout = min(2*afterTimeout, maxLockPause)
 		default:

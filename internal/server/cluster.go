@@ -86,7 +86,8 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 	features := func() feature.Set {
 		return s.cluster.Features() &^ (feature.Output | feature.Signals).If(!p.HasNotes())
 	}
-	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 } // 0.3.0 and before
+	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 }        // 0.3.0 and before
+	o.AllMarkEnds = func() bool { return s.cluster.ConfirmedFeatures()&feature.StepKeys != 0 } // from 0.6.0 on
 	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
 	o.TakesSaves = func() bool { return features()&feature.Steps != 0 && p.HasNotes() }
 	o.RunFeatures = features

@@ -8,6 +8,7 @@ package backlog
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -58,8 +59,10 @@ func BenchmarkBacklog(b *testing.B) {
 type run struct {
 	b        *testing.B
 	programs *testkit.Binaries
+	program  string // another balancer than that of programs, or empty
 	store    string
 	shared   bool
+	keyed    bool // each run has its own key
 	tasks    int64
 
 	balancer *testkit.Process
@@ -98,7 +101,7 @@ func (r *run) start(node string) {
 	if r.shared {
 		args = append(args, "--node", node)
 	}
-	r.balancer = testkit.Start(r.b, exec.Command(r.programs.Path(r.b, "balancer"), args...))
+	r.balancer = testkit.Start(r.b, exec.Command(cmp.Or(r.program, r.programs.Path(r.b, "balancer")), args...))
 	c, err := client.Dial(r.address)
 	if err != nil {
 		r.b.Fatal(err)
@@ -155,14 +158,16 @@ func (r *run) list() {
 }
 
 // await waits until a number of the backlog's function has a value.
-func (r *run) await(number func(*admin.Function) int64, want int64) {
+func (r *run) await(number func(*admin.Function) int64, want int64) { r.awaitOf("echo", number, want) }
+
+func (r *run) awaitOf(function string, number func(*admin.Function) int64, want int64) {
 	last, changed := int64(0), time.Now()
 	for ; time.Since(changed) < patience; time.Sleep(time.Second) {
 		got := int64(0)
 		for f, err := range admin.New(r.client).Functions(r.b.Context()) {
 			if err != nil {
 				got = -1
-			} else if f.Name == "echo" {
+			} else if f.Name == function {
 				got = number(&f)
 			}
 		}

@@ -21,17 +21,16 @@ func BenchmarkWaitingRuns(b *testing.B) {
 	programs := &testkit.Binaries{Programs: []string{"balancer"}}
 	defer programs.Remove()
 	r := &run{b: b, programs: programs, store: "file:" + b.TempDir(), tasks: 5 * int64(*tasks)}
-	scheduled := func(f *admin.Function) int64 { return f.Scheduled }
 	for b.Loop() {
 		r.start("a")
 		leave := r.receiveSignals()
 		r.fillWithRuns()
-		r.await(scheduled, r.tasks)
+		r.await(scheduledRuns, r.tasks)
 		r.report("fill")
 		_ = leave()
 		r.balancer.Kill()
 		r.start("a")
-		r.await(scheduled, r.tasks)
+		r.await(scheduledRuns, r.tasks)
 		r.report("start")
 		r.receiveSignals()
 		r.sendSignals()
@@ -43,13 +42,10 @@ func BenchmarkWaitingRuns(b *testing.B) {
 
 // receiveSignals connects a worker whose handler returns the first signal.
 func (r *run) receiveSignals() (leave func() error) {
-	conn := testkit.Dial(r.b, r.address, worker.DialOptions(nil)...)
 	handlers := worker.Handlers{"echo": func(ctx context.Context, _ worker.Task) ([]byte, error) {
 		return worker.Receive(ctx, "first", "message")
 	}}
-	return testkit.Background(r.b, func(ctx context.Context) error {
-		return worker.Run(ctx, conn, handlers, worker.Options{Slots: 16_384}) // each lingers for a second
-	})
+	return r.serve(16_384, handlers) // each lingers for a second
 }
 
 func runID(number int64) string { return fmt.Sprintf("run-%08d", number) }
@@ -59,6 +55,9 @@ func (r *run) fillWithRuns() {
 		var all []client.DurableTask
 		for number := done; number < min(done+batch, r.tasks); number++ {
 			all = append(all, client.DurableTask{ID: runID(number), Function: "echo"})
+			if r.keyed {
+				all[len(all)-1].Key = runID(number)
+			}
 		}
 		r.enqueue(all)
 	}

@@ -16,7 +16,7 @@ type admission struct {
 	core *State
 
 	// surplus counts warm tasks that have come in beyond Options.MaxWarmTasks without asking: by a start, an
-	// adoption, an overdraft or a lower limit. They take none of the headroom.
+	// adoption or a lower limit. They take none of the headroom.
 	surplus int
 	// lastFull is the last error of queueFull.
 	lastFull *QueueFullError
@@ -31,8 +31,8 @@ func (ad *admission) checkLimits(now time.Time, t *task.Task, f *function, bytes
 			return err
 		}
 	}
-	if t.Overdraft {
-		return nil
+	if t.Parent() != nil {
+		return ad.checkChild(t.Owner, bytes)
 	}
 	if t.Owner != "" {
 		if err := ad.checkOwnerLimits(t.Owner, bytes); err != nil {
@@ -90,6 +90,15 @@ func (ad *admission) checkOwnerLimits(owner string, bytes int) error {
 		return ad.ownerFull("tasks without an outcome of principal ", owner, l.Tasks)
 	case l.Bytes > 0 && has.Bytes+bytes > l.Bytes:
 		return ad.ownerFull("bytes in tasks without an outcome of principal ", owner, l.Bytes)
+	}
+	return nil
+}
+
+// checkChild returns an error if the owner of a run has no bytes left for a child. No number of tasks refuses one:
+// parents that have filled it would wait for each other.
+func (ad *admission) checkChild(owner string, bytes int) error {
+	if quota, over := ad.core.Quotas.ChildExceeds(owner, bytes); over {
+		return ad.ownerFull("bytes in tasks without an outcome of principal ", owner, quota)
 	}
 	return nil
 }

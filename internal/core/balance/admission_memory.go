@@ -20,6 +20,9 @@ func (ad *admission) admitMemory(t *task.Task, f *function) error {
 	} else { // its payload leaves memory with the write
 		need = costOf(t, f).total() + awaited
 	}
+	if ad.levelHasFew(t) {
+		return nil
+	}
 	// The rest of the memory is for the tasks themselves, which must get there to end a wait.
 	if allAwaited := awaited + ad.core.outside.Awaited*task.DependencyBytes; awaited > 0 && allAwaited > most/4 {
 		fitsHeadroom := allAwaited <= most/4+most/16 && ad.usesLittle(t, f, need)
@@ -34,9 +37,6 @@ func (ad *admission) admitMemory(t *task.Task, f *function) error {
 	over := used - m.Attempts - ad.core.outside.Reserved - most
 	cools := t.Durable != nil && ad.core.Pager.enabled && f != nil && !willBePinned(t, f)
 	if cools && over <= most/16 || over <= most/8 && ad.usesLittle(t, f, need) {
-		return nil
-	}
-	if t.Overdraft && over <= overdraftBytes(t, most, need) {
 		return nil
 	}
 	return ad.queueFull(limitMemory, "", most)
@@ -55,31 +55,21 @@ func (ad *admission) usesLittle(t *task.Task, f *function, need int) bool {
 	return t.Durable != nil && ad.keyHasFew(t, f, share/need)
 }
 
-// hasRoomForNames reports whether the ledger of e may grow. Runs must go on to free their memory, so they
-// may use more of the headroom than a backlog, and small ones all of it; see admitMemory.
-func (ad *admission) hasRoomForNames(e *entry, names int) bool {
-	most, over := ad.core.opt.MaxMemory, ad.beyondLimit(names*ledger.NameBytes)
-	return most == 0 || over <= most/12 || over <= most/8 && e.task.Run().Names+names < smallRun
+// levelHasFew reports whether a task is a child, and few children of its depth are pinned. Whatever has filled the
+// memory, the deepest children can then start and end, and so can their parents. The shares add up to a sixteenth.
+func (ad *admission) levelHasFew(t *task.Task) bool {
+	level := levelOf(t)
+	return t.Parent() != nil && ad.core.tasks.runs.children[level] <= ad.core.opt.MaxMemory/32>>level
 }
 
 // hasRoomForSignal reports whether the inbox of e may grow. A signal that lets its run go on counts like a step.
 // Those that pile up leave the headroom to the handlers that must take them.
 func (ad *admission) hasRoomForSignal(e *entry) bool {
-	if e.task.Run().Inbox.Unread == 0 {
-		return ad.hasRoomForNames(e, 1)
-	}
-	return ad.core.opt.MaxMemory == 0 || ad.beyondLimit(ledger.SignalBytes) <= 0
+	return e.task.Run().Inbox.Unread == 0 || ad.core.opt.MaxMemory == 0 || ad.beyondLimit(ledger.SignalBytes) <= 0
 }
 
 // beyondLimit returns by how much so many more bytes would exceed the memory, once all is freed that can be.
 func (ad *admission) beyondLimit(bytes int) int {
 	m := ad.core.Memory()
 	return m.total() - m.Attempts + ad.core.outside.Bytes - ad.core.outside.Reserved + bytes - ad.core.opt.MaxMemory
-}
-
-// overdraftBytes returns by how much a new task of this size may exceed a limit on memory: by less than a
-// sixteenth, or by itself. It grows with the level, so that children can't block grandchildren.
-func overdraftBytes(t *task.Task, limit, size int) int {
-	level, most := max(t.Parent().Depth, 1), limit/16
-	return max(most-most>>level, level*size)
 }

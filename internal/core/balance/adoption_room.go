@@ -38,7 +38,7 @@ func (s *State) PinnedBytes(page []task.Record) (bytes int) {
 		t := &page[i].Task
 		c := costOf(t, s.functions[t.Function])
 		bytes += c.pinnedBytes()
-		if run := t.Run(); run.Open > 0 {
+		if run := t.Run(); run.Open > 0 && !run.Dormant {
 			bytes += ledger.BaseBytes + run.Names*ledger.NameBytes + int(run.Inbox.Signals)*ledger.SignalBytes
 		}
 	}

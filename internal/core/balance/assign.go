@@ -124,7 +124,7 @@ func (s *State) next(f *function, of queueSet, limit ring.Capacity) *entry {
 		of = of &^ bigQueues
 		limit = 0 // none of them is accepted: this saves a search through all keys
 	}
-	if s.Writes.storeDown {
+	if s.withholdsDurables(f) {
 		of &^= durableQueues
 	}
 	if s.submittedFirst() {
@@ -205,3 +205,6 @@ func (s *State) assignBehind(now time.Time, e *entry) {
 		s.assignWaiting(now, e.fn)
 	}
 }
+
+// withholdsDurables reports whether f may start only submitted tasks.
+func (s *State) withholdsDurables(f *function) bool { return s.Writes.storeDown || f.held }

@@ -33,7 +33,7 @@ type assignmentExtra struct {
 	progress         Progress
 	cancelled        time.Time // when the worker was asked to stop
 	noRoom           bool      // see Saver.NoteNoRoom
-	overdrawn        bool      // see Saver.TakeOverdraft
+
 }
 
 // ensureExtra returns a.extra and allocates it if necessary.

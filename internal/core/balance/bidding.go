@@ -43,7 +43,7 @@ func (bd *Bidding) Bids(now time.Time, ses *Session) (bids []Bid) {
 	}
 	for _, o := range ses.offers {
 		queues := ses.acceptedQueues(o.fn)
-		if bd.core.Writes.storeDown {
+		if bd.core.withholdsDurables(o.fn) {
 			queues &^= durableQueues
 		}
 		next := bd.core.next(o.fn, queues, ses.capacity())

@@ -59,11 +59,9 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 
 // MayRevive returns a *QueueFullError if there is no memory for a finished task, or if it has a callback
 // and there is no space for another task. Otherwise, retrying and cancelling it in turn would add
-// callbacks without limit. overdraft is as task.Task.Overdraft, for the memory.
-func (s *State) MayRevive(r *task.Record, overdraft bool) error {
-	t := r.Task
-	t.Overdraft = overdraft
-	if err := s.admission.admitMemory(&t, s.functions[r.Function]); err != nil {
+// callbacks without limit.
+func (s *State) MayRevive(r *task.Record) error {
+	if err := s.admission.admitMemory(&r.Task, s.functions[r.Function]); err != nil {
 		return err
 	}
 	switch {

@@ -12,7 +12,7 @@ func (s *State) demand(now time.Time, f *function) int {
 		return q.gate.Running()
 	}
 	assignable := func(b *backlog) int {
-		if s.Writes.storeDown {
+		if s.withholdsDurables(f) {
 			return b.submitted
 		}
 		return b.len

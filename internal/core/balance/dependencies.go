@@ -46,7 +46,7 @@ func (ds *Dependencies) begin(e *entry) {
 	if e.d.stored == task.None {
 		w.notes = task.OpenNotes(a.IDs)
 		a.IDs = slices.Clone(a.IDs[:min(len(a.IDs), task.ListedDependencies)])
-	} else {
+	} else if !e.task.IsCleanUp() || !e.task.Dormant() {
 		ds.core.effects = append(ds.core.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID})
 	}
 	a.Cause = nil // of the outcome before a retry
@@ -205,7 +205,7 @@ func (ds *Dependencies) Withdraw(now time.Time, ref Ref) bool {
 	return true
 }
 
-// abort ends the wait of a task that is about to end, if it has one.
+// abort ends the wait of a task that is about to end or to become cold, if it has one.
 func (ds *Dependencies) abort(e *entry) {
 	ds.core.leaveRun(e)
 	if e.waitsForTasks() {

@@ -15,6 +15,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 		s.endOpenAttempts(now, e, &o, reason)
 		s.nameCallback(now, e, &o)
 		s.Dependencies.abort(e)
+		e.endDormancy()
 	}
 	s.leaveState(e)
 	s.become(e, o.State)

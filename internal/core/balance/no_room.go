@@ -9,15 +9,14 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A run can't go on while there is no room for its child or its step, or while its child's key has an unfinished
-// task under keep-first. That is no fault of the task, so the
-// attempt that ends with the refusal does not count as failed. The task backs off, and may be cold meanwhile.
+// A run can't go on while there is no room for its child, or while its child's key has an unfinished task under
+// keep-first. That is no fault of the task, so the attempt that ends with the refusal does not count as failed. The
+// task backs off, and may be cold meanwhile.
 
 // The pause of such a task doubles from the first to the longest.
 const firstNoRoomPause, longestNoRoomPause = time.Second, 2 * time.Minute
 
-// LacksRoom reports whether a step was refused for a limit that all tasks share. A full quota of bytes uses
-// an attempt: steps get no overdraft, so the runs of an owner could otherwise wait for each other.
+// LacksRoom reports whether err is the refusal by a limit that all tasks share, and not by a quota.
 func LacksRoom(err error) bool {
 	full, is := errors.AsType[*QueueFullError](err)
 	return is && !full.Own
@@ -60,20 +59,4 @@ func (e *entry) noRoomWait() time.Duration {
 		return 0
 	}
 	return last.Started.Sub(before.Ended)
-}
-
-// TakeOverdraft reports whether the next child of the task gets task.Task.Overdraft. Parents and the tasks that
-// wait for them may fill a limit, and would then wait for each other. So a run that has backed off for long gets
-// one child beyond the limits in each attempt.
-func (v Saver) TakeOverdraft() bool {
-	if v.e.noRoomWait() < longestNoRoomPause/2 {
-		return false
-	}
-	if attempts := v.e.d.attempts; attempts[len(attempts)-2].Failure.Reason != string(reason.QueueFull) {
-		return false
-	}
-	extra := v.e.current.ensureExtra()
-	taken := extra.overdrawn
-	extra.overdrawn = true
-	return !taken
 }

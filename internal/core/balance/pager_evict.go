@@ -77,6 +77,9 @@ func (pg *Pager) setIndexEntry(e *entry, index *task.Cold) {
 
 // shelfFor returns where e belongs, or false if it should stay warm.
 func (pg *Pager) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
+	if e.task.Dormant() { // it has become so to free its memory
+		pressure = max(pressure, pg.window()+1)
+	}
 	if !pg.enabled || pressure <= pg.window() && len(e.fn.shelves) == 0 || pinned(e) != notPinned {
 		return name, false
 	}
@@ -239,7 +242,8 @@ func (pg *Pager) evictIfIdle(now time.Time, e *entry) {
 func (pg *Pager) evict(now time.Time, e *entry) {
 	cold, f, id := e.d.cold, e.fn, e.task.ID
 	place := task.Place{At: cold.At, Seq: e.seq, ID: id}
-	pg.core.leaveRun(e)
+	pg.core.Dependencies.abort(e)
+	pg.core.Dependencies.drop(e)
 	sh := pg.openShelf(f, cold.Shelf, place, e)
 	pg.count(sh, 1, cold.Bytes)
 	sh.lastSeq = max(sh.lastSeq, e.seq)

@@ -12,7 +12,7 @@ const (
 	// These follow from the task and the limits of its function, and may last as long as it waits.
 
 	hasDependencies // the caller reports outcomes only to tasks in memory
-	hasRelatives    // likewise for its parent and its open children
+	hasRelatives    // likewise for its parent and its open children, until it is dormant
 	leadsLine       // it is among the first of its line, or the line has no cold end
 
 	// These pass soon, or concern few tasks.
@@ -26,7 +26,7 @@ const (
 // pinned returns why a durable task in the tables can't become cold.
 func pinned(e *entry) pin {
 	switch {
-	case e.task.After() != nil:
+	case pinnedByAfter(&e.task, e.fn):
 		return hasDependencies
 	case watchesRelatives(&e.task):
 		return hasRelatives
@@ -49,7 +49,13 @@ func (p pin) lasting() bool { return hasDependencies <= p && p <= leadsLine }
 
 // willBePinned reports whether a task that is not in the tables yet will probably get a lasting pin. f may be nil.
 func willBePinned(t *task.Task, f *function) bool {
-	return t.After() != nil || watchesRelatives(t) || f != nil && f.lined() && f.lineShelf(t.Owner, t.Key) == nil
+	return pinnedByAfter(t, f) || watchesRelatives(t) || f != nil && f.lined() && f.lineShelf(t.Owner, t.Key) == nil
+}
+
+// pinnedByAfter reports whether a task has dependencies. That of a clean-up counts as a relative, unless other tasks
+// of its key are ordered by it. f may be nil.
+func pinnedByAfter(t *task.Task, f *function) bool {
+	return t.After() != nil && (!t.IsCleanUp() || f != nil && (f.lined() || f.keepsLatest()))
 }
 
 // mayBeReclaimed reports whether the last attempt of e was lost with a worker that may still run it.

@@ -90,6 +90,7 @@ func (s *State) outlastChildren(now time.Time, e *entry) bool {
 	if !e.waitsFor.Has(task.WaitChildren) || !s.latestDeadline(now, e).After(now) {
 		return false
 	}
+	s.Dormancy.watch(e) // a child whose record is damaged leaves no mark
 	s.outlastWait(now, e, now)
 	if e.waitsFor.Has(task.WaitSleep) {
 		s.waitFor(e, e.waitsFor, e.due)

@@ -49,23 +49,25 @@ func (s *State) openLedger(e *entry) bool {
 	if run := e.task.Run(); e.ledger() == nil && !e.task.HasSaves && run.Inbox.Signals == 0 {
 		run.Origin = e.origin()
 		e.task.SetRun(run)
+		s.Dormancy.watch(e)
 		e.addLedger(nil)
 	}
 	return e.ledger() != nil
 }
 
-// dropLedger frees the ledger of a run that waits, if memory is short and the store has all of it. A pinned run would
-// otherwise keep its names, until the steps of running handlers can't be saved and so run twice. A run with open
-// children needs its ledger for their outcomes.
-func (ws *Writes) dropLedger(e *entry) {
-	if e.ledger() == nil || e.d.changed || !ws.core.memoryShort() {
-		return
-	}
-	waits := e.unassigned() && len(e.late()) == 0 && !e.mayBeReclaimed()
-	if run := e.task.Run(); waits && run.Open == 0 && run.Awaited == 0 {
+// atRest reports whether no handler of e can save, and the store has all its notes.
+func (e *entry) atRest() bool {
+	notes := e.queuedRunNotes()
+	return e.unassigned() && e.confirmed() && len(e.late()) == 0 && !e.mayBeReclaimed() &&
+		(notes == nil || notes.Written(notes.Position()))
+}
+
+// dropLedger frees the ledger of a run that is atRest, unless it watches children and so needs their names.
+func (s *State) dropLedger(e *entry) {
+	if e.ledger() != nil && e.atRest() && (e.task.Run().Open == 0 || e.task.Dormant()) {
 		e.history.ledger, e.history.trace = nil, nil
 		e.history.drops++
-		ws.core.tasks.recharge(e)
+		s.tasks.recharge(e)
 	}
 }
 
@@ -80,6 +82,7 @@ func (s *State) LoadSaves(now time.Time, ref Ref, saves *task.Saves) (open []Ope
 	if err := e.checkSaves(saves); err != nil {
 		return nil, err
 	}
+	s.Dormancy.watch(e)
 	l := e.addLedger(saves)
 	if e.task.Run().Retried {
 		s.prepareRestarts(e, saves)

@@ -97,10 +97,8 @@ func (v Saver) Admit(steps []task.Step) error {
 			steps[0].Name, task.MaxSteps)
 	case tooLarge != "":
 		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, tooLarge)
-	case names > 0 && !s.admission.hasRoomForNames(e, names):
-		return s.admission.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
-	if quota, over := s.Quotas.NotesExceed(e.task.Owner, bytes); over {
+	if quota, over := s.Quotas.StepsExceed(e.task.Owner, bytes); over {
 		return s.admission.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
 	}
 	return nil
@@ -195,6 +193,8 @@ type RunInfo struct {
 	Trace map[string]string
 	// StoredLife is the Life.Number that is on disk.
 	StoredLife int32
+	// HasLedger says that its notes need not be read.
+	HasLedger bool
 	// Drops rises when the task drops its ledger. Notes that were read before may be out of date then.
 	Drops int
 }
@@ -209,6 +209,7 @@ func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
 	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
 	info.Origin, info.StoredLife = e.origin(), e.storedLife()
 	info.QueuedSince = s.queuedSince(e)
+	info.HasLedger = e.ledger() != nil
 	info.MessageBytes, info.Paged = e.messageBytes(), t.Paged
 	if e.history != nil {
 		info.Drops = e.history.drops

@@ -54,10 +54,6 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	}
 	e := s.tasks.add()
 	e.task = *t
-	if t.Overdraft { // it takes none of the headroom
-		e.task.Overdraft = false
-		s.admission.surplus++
-	}
 	e.fn = f
 	e.bytes = bytes
 	e.size = size

@@ -10,6 +10,8 @@ import (
 
 // taskTable owns the entries, and finds them by Ref, by ID, by token and by time.
 type taskTable struct {
+	runs runCounts
+
 	entries     []*entry          // by Ref.Index
 	unused      []uint32          // free indices of entries
 	pool        []*entry          // empty entries for reuse

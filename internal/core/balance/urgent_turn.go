@@ -77,7 +77,7 @@ func (s *State) urgentBeside(head *entry, ses *Session) *entry {
 	if of == 0 {
 		return nil
 	}
-	if s.Writes.storeDown || s.submittedFirst() && head.d == nil {
+	if s.withholdsDurables(head.fn) || s.submittedFirst() && head.d == nil {
 		of &^= durableQueues
 	}
 	e := head.key.head(of&ses.acceptedQueues(head.fn), ses.capacity())

@@ -131,6 +131,10 @@ func (ws *Writes) Written(now time.Time) {
 			ws.core.tasks.recharge(e)
 			ws.core.runEffect(RunChanged, e)
 		}
+		if e.inRun() && !r.State.Terminal() {
+			ws.core.Dormancy.written(now, e, r)
+			ws.core.held.review(e.fn)
+		}
 		if r.State.Terminal() {
 			ws.completeStored(now, e)
 		} else if isNew {
@@ -139,13 +143,13 @@ func (ws *Writes) Written(now time.Time) {
 		} else {
 			ws.core.makeAbsent(e) // a retry has brought the payload back
 			ws.abridge(e)
-			ws.dropLedger(e)
 			if r := e.rival(); revived && r != nil {
 				ws.core.KeepLatest.replaceRivals(now, r) // it may start now
 			}
 		}
 	}
 	ws.core.Pager.evictWritten(now)
+	ws.core.held.release(now)
 	if cap(ws.records) > maxPooledEntries && !ws.urgent() { // so that memory shrinks again after a burst
 		ws.records, ws.writing = nil, nil
 	}

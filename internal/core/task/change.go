@@ -31,6 +31,9 @@ type Change struct {
 	// change can be repeated, and it needs no room for new tasks. In a Write, no other change of
 	// the two tasks may follow.
 	Callback *Record
+	// EndMarks are the names of marks of the kind EndMark. They are stored if Record is, even after an error or a
+	// crash, and need no room. They may exist already.
+	EndMarks []string
 	// Notes of the task are set or deleted if and only if Record is stored. Its other notes stay. A
 	// later one replaces an earlier one of its name. Record.HasNotes must be true.
 	Notes []Note

@@ -18,7 +18,7 @@ const (
 )
 
 // IsMark reports whether settings of this kind are marks.
-func (k SettingKind) IsMark() bool { return k == OrphanMark || k == StartMark }
+func (k SettingKind) IsMark() bool { return k == OrphanMark || k == StartMark || k == EndMark }
 
 func newMark(kind SettingKind, name string, body any) *Setting {
 	encoded, _ := json.Marshal(body) // it has only strings and numbers

@@ -22,6 +22,10 @@ type Run struct {
 	Open, Awaited int
 	// Retried says that the task was retried by hand, and Step.Restart is yet to be set.
 	Retried bool
+	// Dormant says that the task does not watch its parent and its children, and relies on their End marks.
+	Dormant bool
+	// MarksEnd says that the task's end is stored with a mark, so that its children may be Dormant.
+	MarksEnd bool
 	// Journal is not part of the Saves: a task may have one without HasSaves.
 	Journal RunJournal
 	// Failures has events only if the Journal is Used, by which older balancers know that the task has notes.

@@ -35,8 +35,6 @@ type Task struct {
 	// Paged means that only a worker that knows pages and signals can continue the task: it has saved more than
 	// fits into an assignment, or has received signals. It implies HasSaves, and never ends.
 	Paged bool
-	// Overdraft lets a new child exceed the limits, because its run has been refused one for long. It is not stored.
-	Overdraft bool
 	// ForeignRepeat says that a Foreign task comes with a Repeat.
 	ForeignRepeat bool
 	// ForeignCounted is one more than the failed attempts of a Foreign task; 0 if its owner is too old to say.

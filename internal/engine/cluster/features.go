@@ -11,8 +11,9 @@ import (
 // features tracks what other balancers lack. One of them may adopt any task, and would ignore
 // the options that it does not know.
 type features struct {
-	lacking atomic.Uint64 // a feature.Set: what at least one live balancer lacks
-	beat    chan struct{} // wakes runFeatures
+	lacking   atomic.Uint64 // a feature.Set: what at least one live balancer lacks
+	confirmed atomic.Uint64 // a feature.Set; see ConfirmedFeatures
+	beat      chan struct{} // wakes runFeatures
 }
 
 // Features returns the features that all live balancers have. A balancer counts from its first
@@ -21,9 +22,13 @@ func (c *Cluster) Features() feature.Set {
 	return c.opt.Features &^ feature.Set(c.features.lacking.Load())
 }
 
+// ConfirmedFeatures is like Features, but has none until each live balancer has answered.
+func (c *Cluster) ConfirmedFeatures() feature.Set { return feature.Set(c.features.confirmed.Load()) }
+
 // runFeatures asks each balancer that appears for its features, until it has answered.
 func (c *Cluster) runFeatures(ctx context.Context) error {
 	answered := map[string]feature.Set{} // by JournalInfo.Holder
+	sawOlder := false                    // it counts while it is silent, since it may go on
 	for {
 		select {
 		case <-ctx.Done():
@@ -43,6 +48,9 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 				asked[journal] = holder
 			}
 		}
+		if len(asked) > 0 {
+			c.features.confirmed.Store(0)
+		}
 		c.askLoads(ctx, asked, message{}, func(holder string, l *load) {
 			answered[holder] = l.features()
 			c.mail.SetTooOld(holder, !l.Topics)
@@ -50,6 +58,10 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 		var lacking feature.Set
 		for _, has := range answered {
 			lacking |= c.opt.Features &^ has &^ feature.ClusterViews // a view names the balancers that lack it
+		}
+		if _, silent := c.others(); len(answered) == len(live) && (len(silent) == 0 || !sawOlder) {
+			c.features.confirmed.Store(uint64(c.opt.Features &^ lacking))
+			sawOlder = lacking != 0
 		}
 		if was := c.features.lacking.Swap(uint64(lacking)); lacking != 0 && was != uint64(lacking) {
 			c.log.Info("an older balancer shares the store; clients can't use these features until it is updated", "features", lacking.Names())

@@ -30,6 +30,7 @@ func (c *Cluster) Mail() *mail.Box { return c.mail }
 // serveMail sets the handlers of all messages of this package.
 func (c *Cluster) serveMail() {
 	holdTasks.Serve(c.mail, c.holdForPeer)
+	alertTasks.Serve(c.mail, c.alertForPeer)
 	answerTask.Serve(c.mail, c.answerForPeer)
 	rescheduleTask.Serve(c.mail, c.rescheduleForPeer)
 	sendSignal.Serve(c.mail, c.signalForPeer)

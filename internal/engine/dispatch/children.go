@@ -26,6 +26,8 @@ const (
 	// startPatience is how long a start is repeated while the store or a home fails. A failover should
 	// cost the parent no attempt.
 	startPatience = 30 * time.Second
+	// roomPatience is how long it is repeated while memory is full. Other tasks become dormant meanwhile.
+	roomPatience = 3 * time.Second
 	// maxRestarts is how many children of a task are retried at a time.
 	maxRestarts = 64
 )
@@ -50,9 +52,6 @@ func (r *runs) startChildren(v balance.Saver, h *handlerSaves, x *saving) {
 	if err := l.add(v, x); err != nil {
 		h.refuse(x, err)
 		return
-	}
-	if len(l.children) > 0 {
-		l.children[0].Task.Overdraft = v.TakeOverdraft()
 	}
 	h.starting = []*saving{x}
 	for room := min(MaxFrameChildren, task.MaxSteps-l.parent.Names); len(h.queued) > 0; {
@@ -135,11 +134,17 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 
 // run sets the result of each child. wanted reports whether the handler still waits for that.
 func (l *launch) run(ctx context.Context, wanted func() bool) {
-	open, end := l.children, time.Now().Add(startPatience)
+	open, end, progress := l.children, time.Now().Add(startPatience), time.Now()
 	for pause := firstRetry; len(open) > 0; pause = min(2*pause, lastRetry) {
 		l.store(ctx, open)
 		l.readDigests(ctx, open)
-		open = slices.DeleteFunc(slices.Clone(open), func(c *Child) bool { return !passes(c.Err) })
+		if slices.ContainsFunc(open, func(c *Child) bool { return c.Err == nil }) {
+			pause, progress, end = firstRetry, time.Now(), time.Now().Add(startPatience)
+		}
+		awaitsRoom := time.Since(progress) < roomPatience && l.d.opt.Cold != nil
+		open = slices.DeleteFunc(slices.Clone(open), func(c *Child) bool {
+			return !passes(c.Err) && !(awaitsRoom && balance.LacksRoom(c.Err))
+		})
 		if len(open) == 0 || time.Now().After(end) || !loop.Sleep(ctx, pause) || !wanted() {
 			return
 		}
@@ -348,7 +353,7 @@ func (l *launch) retry(ctx context.Context, c *Child) error {
 	}
 	r := seen[0].Stored
 	if r != nil && task.RetryableStates.Has(r.State) {
-		r, err = l.d.allTasks().RetryTask(ctx, r.ID, RetryOptions{Overdraft: c.Task.Overdraft})
+		r, err = l.d.allTasks().RetryTask(ctx, r.ID, RetryOptions{})
 	}
 	switch {
 	case errors.Is(err, ErrTaskNotFound):

@@ -227,3 +227,7 @@ func (p idlePeers) Reload()                                   { loop.Wake(p.relo
 func (p idlePeers) RunningSince() time.Time                   { return p.since }
 func (idlePeers) Watcher() *watch.Watcher                     { return nil }
 func (idlePeers) Tasks() Tasks                                { return nil }
+
+func (idlePeers) AlertTasks(_ context.Context, _ uint32, ids []string) ([]string, error) {
+	return ids, nil
+}

@@ -45,7 +45,7 @@ func (s *session) saveWaiter(token uint64) (_ SaveWaiter, number uint64) {
 }
 
 func (s *session) forwardSave(w SaveWaiter, number uint64, save *Save) error {
-	held, err := s.d.account.Take(account.Calls, s.core.Principal, save.memory())
+	held, err := s.holdSave(save)
 	if err == nil {
 		w.Save(number, &ForeignSave{*save, &s.sendQueue, held})
 	}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 )
 
@@ -19,4 +20,18 @@ func (d *Dispatcher) reconcile() {
 	a.Set(account.Attempts, m.Attempts)
 	a.Set(account.Dependencies, m.Dependencies)
 	a.Set(account.Outcomes, m.Outcomes)
+}
+
+// holdSave counts the memory of a save until its answer. A step whose save is refused would run again, so the
+// account refuses one only if more is unanswered than the handlers of all running attempts may save. The caller
+// holds d.mu.
+func (s *session) holdSave(save *Save) (account.Holding, error) {
+	d := s.d
+	held, err := d.account.Take(account.Calls, s.core.Principal, save.memory())
+	ofOneRun := 2*d.opt.MaxPayload + task.MaxSteps*saveBytes
+	if err != nil && d.account.Usage()[account.Calls] < d.account.Limit()+d.state.Running()*ofOneRun {
+		held.Overdraw(save.memory())
+		return held, nil
+	}
+	return held, err
 }

@@ -15,7 +15,7 @@ var queueFull = task.Failure{Reason: string(reason.QueueFull), Retry: true}
 
 func TestChildren_RefusedForLackOfRoom_ParentBacksOffAndKeepsItsAttempts(t *testing.T) {
 	withRun(t, Options{}, func(t *testing.T, w *stepper) {
-		w.d.LimitOwners(OwnerLimits{Tasks: 1}, nil)
+		w.d.LimitOwners(OwnerLimits{Bytes: 1, Soft: true}, nil)
 		var pause time.Duration
 		for range 5 { // the parent has two attempts
 			if _, err := w.try(childSave("c", "a")); !isFull(err) {
@@ -40,20 +40,14 @@ func TestChildren_RefusedForLackOfRoom_ParentBacksOffAndKeepsItsAttempts(t *test
 	})
 }
 
-func TestChildren_ParentsAloneFillTheQuota_OneGetsItsChild(t *testing.T) {
-	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+func TestChildren_NumbersOfTasksAreFull_OnlyClientsAreRefused(t *testing.T) {
+	withRun(t, Options{Balance: balance.Options{MaxDurableTasks: 1}}, func(t *testing.T, w *stepper) {
 		w.d.LimitOwners(OwnerLimits{Tasks: 1}, nil)
-		for began := time.Now(); ; w.take() {
-			if _, err := w.try(childSave("c", "a")); err == nil {
-				break
-			}
-			if time.Since(began) > 10*time.Minute {
-				t.Fatal("the parent still backs off")
-			}
-			w.endWith(queueFull, task.JournalChange{})
-		}
-		if _, err := w.try(childSave("c", "b")); !isFull(err) {
-			t.Errorf("a second child got %v, want a full queue", err)
+		w.save(childSave("c", "a", "b"))
+		batch := []Enqueuing{{Task: dependent("other")}}
+		w.d.Enqueue(t.Context(), batch)
+		if !isFull(batch[0].Err) {
+			t.Errorf("a client got %v, want a full queue", batch[0].Err)
 		}
 	})
 }
@@ -67,7 +61,7 @@ func TestFailure_QueueFullWithoutARefusal_UsesAnAttempt(t *testing.T) {
 	})
 }
 
-func TestChildren_MemoryIsFull_ParentGetsItsChildInTheEnd(t *testing.T) {
+func TestChildren_MemoryIsFull_ParentSavesAndGetsItsChild(t *testing.T) {
 	for name, prepare := range map[string]func(*testing.T, *stepper){
 		"a new child": func(*testing.T, *stepper) {},
 		"a child that has failed before a retry": func(t *testing.T, w *stepper) {
@@ -86,17 +80,8 @@ func TestChildren_MemoryIsFull_ParentGetsItsChildInTheEnd(t *testing.T) {
 					tk.Function, tk.Owner, tk.Key = "a", "ann", "k"
 					tk.SetAfter(task.After{IDs: []string{"p"}, Count: 1, Open: 1}) // it can't become cold
 				})
-				refusals := 0
-				for ; refusals < 20; refusals++ {
-					if _, err := w.try(childSave("a", "a")); !isFull(err) {
-						break
-					}
-					w.endWith(queueFull, task.JournalChange{})
-					w.take()
-				}
-				if refusals == 0 || refusals == 20 {
-					t.Errorf("the child was refused %d times; want a backoff of minutes, and then the child", refusals)
-				}
+				w.save(manySteps(2000))
+				w.save(childSave("a", "a"))
 			})
 		})
 	}

@@ -42,6 +42,9 @@ type Options struct {
 	// BesideOlder reports whether a balancer shares the store that could not take over a backlog
 	// beyond its memory; see balance.Options.BoundedByDisk. It must not block. Default: never.
 	BesideOlder func() bool
+	// AllMarkEnds reports whether each balancer on the store is known to write task.End marks. It must not block.
+	// Default: they are.
+	AllMarkEnds func() bool
 	// TakesOutput reports whether new attempts may send output. It must not block. Default: always.
 	TakesOutput func() bool
 	// TakesSaves is like TakesOutput, for the first save of a task.

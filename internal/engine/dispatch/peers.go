@@ -27,6 +27,8 @@ type Peers interface {
 	RunningSince() time.Time
 	// Tasks returns the tasks of all balancers. It may block until Open has returned.
 	Tasks() Tasks
+	// AlertTasks calls Alerts.Alert at the other balancer that holds a journal.
+	AlertTasks(ctx context.Context, journal uint32, ids []string) (missed []string, _ error)
 	// Watcher returns what waits for the tasks of other balancers.
 	Watcher() *watch.Watcher
 }

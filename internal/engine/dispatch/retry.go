@@ -14,8 +14,6 @@ type RetryOptions struct {
 	// UnlessOutdated is for a task that the caller has not named. The retry fails with ErrOutdated if the task is
 	// Outdated at the moment when it would be queued.
 	UnlessOutdated bool
-	// Overdraft is for a child that is started again with task.Task.Overdraft.
-	Overdraft bool
 	// From is a name that the task forgets, with all that it has saved after it; see task.Rewind.
 	From   string
 	Repeat task.Repeat
@@ -60,7 +58,6 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string, opt RetryOptions)
 		}
 		call.arrivals = arrivals
 	}
-	call.overdraft = opt.Overdraft
 	return d.revive(ctx, r, call)
 }
 
@@ -90,7 +87,7 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 		d.mu.Unlock()
 		return nil, ErrOutdated
 	}
-	if err := d.state.MayRevive(r, call.overdraft); err != nil {
+	if err := d.state.MayRevive(r); err != nil {
 		d.mu.Unlock()
 		return nil, err
 	}
@@ -124,9 +121,8 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall
 
 // retryCall is a retry in progress.
 type retryCall struct {
-	overdraft bool                  // see task.Task.Overdraft
-	arrivals  *balance.ArrivalWatch // nil unless newer tasks matter
-	rewind    *task.Rewind          // nil for a plain retry
+	arrivals *balance.ArrivalWatch // nil unless newer tasks matter
+	rewind   *task.Rewind          // nil for a plain retry
 	// revived is set, under Dispatcher.mu, once any call has revived the task. It may have finished
 	// again or gone cold since, so the record that this call has read must not be used.
 	revived bool

@@ -158,7 +158,7 @@ func (r *runs) accept(ses *session, save *Save) error {
 	}
 	save.Traceparent = cmp.Or(save.Traceparent, r.d.trails.traceparentOf(ses, save.Token))
 	x := &saving{Save: *save, answer: Saved{Token: save.Token, Number: save.Number}}
-	if x.memory, err = r.d.account.Take(account.Calls, ses.core.Principal, save.memory()); err != nil {
+	if x.memory, err = ses.holdSave(save); err != nil {
 		return err
 	}
 	h := r.open[v.Ref()]
@@ -357,7 +357,7 @@ func (r *runs) join(ref balance.Ref) {
 	if t.Parent.ID != "" && !t.Parent.Detached {
 		r.d.waits.AwaitParent(relative(ref, &t), &t.Parent)
 	}
-	if t.Open > 0 && !t.Retried {
+	if t.Open > 0 && !t.Retried && !t.HasLedger {
 		r.readSaves(ref)
 	}
 }

@@ -237,8 +237,9 @@ func TestSaves_Misuse_IsRefusedByName(t *testing.T) {
 		w.limit("f", task.FunctionLimits{KeyOrder: task.StrictOrder})
 		w.wantRefused(childSave("f", "c"), reason.ChildBehindAncestor)
 		w.d.LimitOwners(OwnerLimits{Bytes: 4000}, nil)
+		w.save(stepSave(task.PlainStep, "within twice the quota", strings.Repeat("x", 4000)))
 		if _, err := w.try(stepSave(task.PlainStep, "big", strings.Repeat("x", 4000))); !overLimit(err) {
-			t.Errorf("a step beyond the quota: %v", err)
+			t.Errorf("a step beyond twice the quota: %v", err)
 		}
 		w.suspend(allOf("unknown"))
 		w.wantState("p", task.Failed, string(reason.InvalidStep))

@@ -121,7 +121,7 @@ func (s *Saved) size() int {
 
 // memory returns what the save takes until it is answered: its values are also in their notes.
 func (s *Save) memory() int {
-	n := 512 + len(s.Record) + s.Report.Bytes() + 2*StepBytes(s.Steps) + 128*len(s.Steps)
+	n := saveBytes + len(s.Record) + s.Report.Bytes() + 2*StepBytes(s.Steps) + 128*len(s.Steps)
 	for i := range s.Children {
 		n += 512 + s.Children[i].Task.Bytes()
 	}
@@ -193,3 +193,6 @@ func (q *savedQueue) take(f *Frame) {
 		q.answers = nil
 	}
 }
+
+// saveBytes is the memory of a Save beside its content.
+const saveBytes = 512

@@ -27,7 +27,6 @@ type request struct {
 
 	// Older balancers ignore these.
 	UnlessOutdated                  bool     // a condition of Retry
-	Overdraft                       bool     // an option of Retry
 	EvenRunning, UnlessAcknowledged bool     // the conditions of Cancel
 	From                            string   // an option of Retry; it needs the feature retry-from
 	RepeatFailed                    bool     // likewise, with the feature failed-steps

@@ -11,7 +11,7 @@ import (
 // RetryTask is like the dispatcher's, but queues the task at the home of its function.
 func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOptions) (*task.Record, error) {
 	q := request{
-		Retry: id, UnlessOutdated: opt.UnlessOutdated, Overdraft: opt.Overdraft, From: opt.From,
+		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From,
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
 	}
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
@@ -32,7 +32,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
 	return r.Dispatcher.RetryTask(ctx, q.Retry, dispatch.RetryOptions{
-		UnlessOutdated: q.UnlessOutdated, Overdraft: q.Overdraft, From: q.From,
+		UnlessOutdated: q.UnlessOutdated, From: q.From,
 		Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps}, DropSignal: q.DropSignal,
 	})
 }

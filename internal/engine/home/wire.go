@@ -14,7 +14,7 @@ type wireTask struct {
 	ID, Owner, Key, Function, Fingerprint                      string
 	OwnID, FreshID, FailFast, TakesBlob, AtMostOnce, HasOutput bool
 	ForeignCounted                                             uint8
-	HasSaves, Paged, Overdraft, ForeignRepeat                  bool
+	HasSaves, Paged, ForeignRepeat                             bool
 	Foreign, ForeignInputs                                     int32
 	Payload                                                    []byte
 	Blob                                                       *wireBlob
@@ -107,7 +107,7 @@ func wireTaskOf(t *task.Task) wireTask {
 		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
 		HasSaves: t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
 		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
-		Overdraft: t.Overdraft, Paged: t.Paged, ForeignRepeat: t.ForeignRepeat, ForeignCounted: t.ForeignCounted,
+		Paged: t.Paged, ForeignRepeat: t.ForeignRepeat, ForeignCounted: t.ForeignCounted,
 	}
 	if b := t.Blob; b != nil {
 		w.Blob = &wireBlob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}
@@ -121,7 +121,7 @@ func (w *wireTask) task() task.Task {
 		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
 		HasSaves: w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
 		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
-		Overdraft: w.Overdraft, Paged: w.Paged, ForeignRepeat: w.ForeignRepeat, ForeignCounted: w.ForeignCounted,
+		Paged: w.Paged, ForeignRepeat: w.ForeignRepeat, ForeignCounted: w.ForeignCounted,
 	}
 	if b := w.Blob; b != nil {
 		t.Blob = &task.Blob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}

@@ -26,14 +26,15 @@ const (
 	Payloads     Kind = "payloads"     // payloads or inputs of tasks can't be read
 	Dependencies Kind = "dependencies" // the tasks that others wait for can't be read
 	Mail         Kind = "mail"         // the messages of other balancers can't be read
-	Runs         Kind = "runs"         // there is no room for the steps or children of runs
+	Runs         Kind = "runs"         // there is no room for the children of runs
+	Relatives    Kind = "relatives"    // dormant tasks can't be alerted to the ends of their relatives
 )
 
 // RepairStore is the remedy for a read that fails.
 const RepairStore = "repair the store; the balancer tries again by itself"
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs}
+var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives}
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
 type Stall struct {

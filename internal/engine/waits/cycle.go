@@ -152,10 +152,10 @@ func (t *Tracker) awaitedBy(ctx context.Context, id string, s Sighting) (ids []s
 	if first != "" {
 		ids = append(ids, first)
 	}
-	if s.Run.Awaited > 0 {
+	if s.Run.Awaited > 0 && !s.Run.Dormant {
 		return append(ids, t.holder.AwaitedChildren(id)...), nil
 	}
-	if s.Stored != nil && s.Stored.AwaitsChildren() {
+	if s.Run.Awaited > 0 || s.Stored != nil && s.Stored.AwaitsChildren() {
 		children, err := t.storedAwaited(ctx, id)
 		return append(ids, children...), err
 	}

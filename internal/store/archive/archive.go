@@ -88,8 +88,10 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 			return err
 		}
 	}
-	if err := eachStart(ctx, from, f); err != nil {
-		return err
+	for _, kind := range [...]task.SettingKind{task.StartMark, task.EndMark} {
+		if err := eachMark(ctx, from, kind, f); err != nil {
+			return err
+		}
 	}
 	for before := ""; ; {
 		page, next, err := from.List(ctx, task.Query{Before: before, Limit: listPage})
@@ -155,13 +157,15 @@ func (b *batch) write(ctx context.Context) error {
 	return err
 }
 
-// eachStart is each for the marks of starts. Those of orphans name journals, and are left out.
-func eachStart(ctx context.Context, from Source, f func(task.Change) error) error {
-	for r := (task.SettingRange{Kind: task.StartMark, Limit: listPage}); ; {
+// eachMark calls f with each mark of a kind.
+func eachMark(ctx context.Context, from Source, kind task.SettingKind, f func(task.Change) error) error {
+	for r := (task.SettingRange{Kind: kind, Limit: listPage}); ; {
 		page, err := from.ReadSettings(ctx, r)
 		for i := 0; i < len(page) && err == nil; i++ {
 			r.From = page[i].Name + "\x00"
-			page[i].Name = task.ForAllJournals(page[i].Name)
+			if kind == task.StartMark {
+				page[i].Name = task.ForAllJournals(page[i].Name)
+			}
 			err = f(task.Change{Setting: &page[i]})
 		}
 		if err != nil || len(page) < r.Limit {

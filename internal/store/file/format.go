@@ -37,6 +37,10 @@ import (
 // must not run. Older data is valid without changes.
 const format = 9
 
+// dormantFormat is format 9 with dormant tasks, for which an older balancer would write no marks. A directory gets it
+// with the first such task, so most can still go back to 0.5.0.
+const dormantFormat = 10
+
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
 
@@ -67,8 +71,8 @@ func checkFormat(db *pebble.DB) error {
 			db.Set([]byte(unlinkedKey), []byte(indexedAll), pebble.NoSync),
 		)
 	}
-	if has > format {
-		return fmt.Errorf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", has, format)
+	if has > dormantFormat {
+		return fmt.Errorf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", has, dormantFormat)
 	}
 	return nil
 }
@@ -97,8 +101,8 @@ func checkReadable(db *pebble.DB) error {
 	if err == nil && has == 0 {
 		return errNoFormat
 	}
-	if err == nil && (has < oldestReadable || has > format) {
-		err = fmt.Errorf("its format is %d, and this program reads %d to %d: use the version that wrote it", has, oldestReadable, format)
+	if err == nil && (has < oldestReadable || has > dormantFormat) {
+		err = fmt.Errorf("its format is %d, and this program reads %d to %d: use the version that wrote it", has, oldestReadable, dormantFormat)
 	}
 	return err
 }

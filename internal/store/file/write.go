@@ -85,6 +85,7 @@ type writer struct {
 	dropMessages bool
 	dec          record.Decoder
 	cold         coldChanges
+	raisedFormat bool // this Write has set dormantFormat
 }
 
 // keyPair holds the keys of a finished task's record and of its entry in the retention
@@ -294,6 +295,9 @@ func (w *writer) record(c *task.Change) error {
 		return err
 	}
 	if err := w.notes(c); err != nil {
+		return err
+	}
+	if err := w.addEndMarks(c); err != nil {
 		return err
 	}
 	if r.State.Terminal() {

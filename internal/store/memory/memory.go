@@ -110,6 +110,9 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 		case c.Record != nil:
 			s.remember(c)
 			s.setNotes(c)
+			for _, name := range c.EndMarks {
+				s.set(&task.Change{Setting: &task.Setting{Kind: task.EndMark, Name: name}})
+			}
 			if c.Callback != nil {
 				s.rememberCallback(c.Callback)
 			}

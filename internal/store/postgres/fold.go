@@ -128,6 +128,7 @@ func (e *entry) store(c *task.Change) {
 	case before.Record != nil:
 		e.change.New, e.change.Was, e.change.WasCold = before.New, before.Was, before.WasCold
 		e.change.Notes = slices.Concat(before.Notes, c.Notes)
+		e.change.EndMarks = slices.Concat(before.EndMarks, c.EndMarks)
 		e.change.FromAttempt, e.change.Resumed = min(before.FromAttempt, c.FromAttempt), before.Resumed || c.Resumed
 	}
 }

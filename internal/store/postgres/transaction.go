@@ -51,7 +51,7 @@ func (t *transaction) sort(entries []*entry) error {
 			t.finished, t.finishedStates = append(t.finished, e.id), append(t.finishedStates, int16(state))
 		}
 		c := &e.change
-		if c.Setting != nil {
+		if c.Setting != nil && c.Setting.Kind != task.EndMark {
 			t.settings = append(t.settings, c)
 		}
 		if (c.NotesOf != "" || c.New && c.Record.HasNotes()) && !t.s.HasNotes() {

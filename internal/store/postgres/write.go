@@ -187,6 +187,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	notes := s.notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
 	notes.QueueUnfold(&t.batch)
 	t.queueSettings()
+	t.queueEndMarks(entries)
 	t.queueSwaps()
 	t.queueSwappedMarks()
 	t.queueNew(conflicts)

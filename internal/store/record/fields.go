@@ -76,6 +76,8 @@ func runFields(c *coder, run *task.Run) {
 	number(c, 42|maySkip, &run.Failures.Covered)
 	number(c, 43|maySkip, &run.Repeat.Attempt)
 	text(c, 44|maySkip, &run.Repeat.Steps)
+	flag(c, 45|mustKnow, &run.Dormant)
+	flag(c, 46|maySkip, &run.MarksEnd)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

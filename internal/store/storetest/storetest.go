@@ -94,6 +94,7 @@ var Cases = []Case{
 	{"a callback is stored with its outcome", callbacks},
 	{"a callback may be written again", callbacksAgain},
 	{"a callback and its outcome are refused together", callbacksRefused},
+	{"marks for relatives are stored with an outcome", endMarks},
 	{"a dependency leads to its dependents", edgesLife},
 	{"notes stay with their task", notesLife},
 	{"a change without notes leaves them", notesUntouched},

@@ -27,7 +27,7 @@ var notStored = []string{
 	"ListedAttempt",                 // only in listings
 	"Journal",                       // a shared store sets it
 	"Graced", "Abandoned", "Damage", // only on the way from a store to the state
-	"Durable.FixedDeadline", "Overdraft", // only until the task is accepted
+	"Durable.FixedDeadline", // only until the task is accepted
 }
 
 // filled returns a task in which every stored field is set.

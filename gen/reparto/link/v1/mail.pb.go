@@ -545,6 +545,97 @@ func (*OutputFollowed) Descriptor() ([]byte, []int) {
 	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{7}
 }
 
+// AlertTasks says that a parent or a child of each of these tasks may have ended.
+type AlertTasks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TaskIds       []string               `protobuf:"bytes,1,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AlertTasks) Reset() {
+	*x = AlertTasks{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AlertTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AlertTasks) ProtoMessage() {}
+
+func (x *AlertTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AlertTasks.ProtoReflect.Descriptor instead.
+func (*AlertTasks) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AlertTasks) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+// TasksAlerted follows AlertTasks, once the store has the tasks as watching their relatives.
+type TasksAlerted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These were not alerted, for example because another balancer has them by now.
+	MissedIds     []string `protobuf:"bytes,1,rep,name=missed_ids,json=missedIds,proto3" json:"missed_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TasksAlerted) Reset() {
+	*x = TasksAlerted{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TasksAlerted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TasksAlerted) ProtoMessage() {}
+
+func (x *TasksAlerted) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TasksAlerted.ProtoReflect.Descriptor instead.
+func (*TasksAlerted) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TasksAlerted) GetMissedIds() []string {
+	if x != nil {
+		return x.MissedIds
+	}
+	return nil
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -588,7 +679,13 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\")\n" +
 	"\fFollowOutput\x12\x19\n" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\"\x10\n" +
-	"\x0eOutputFollowedB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\x0eOutputFollowed\"'\n" +
+	"\n" +
+	"AlertTasks\x12\x19\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds\"-\n" +
+	"\fTasksAlerted\x12\x1d\n" +
+	"\n" +
+	"missed_ids\x18\x01 \x03(\tR\tmissedIdsB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once
@@ -602,7 +699,7 @@ func file_reparto_link_v1_mail_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_mail_proto_rawDescData
 }
 
-var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*AnswerTask)(nil),      // 0: reparto.link.v1.AnswerTask
 	(*TaskAnswered)(nil),    // 1: reparto.link.v1.TaskAnswered
@@ -612,6 +709,8 @@ var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*SignalSent)(nil),      // 5: reparto.link.v1.SignalSent
 	(*FollowOutput)(nil),    // 6: reparto.link.v1.FollowOutput
 	(*OutputFollowed)(nil),  // 7: reparto.link.v1.OutputFollowed
+	(*AlertTasks)(nil),      // 8: reparto.link.v1.AlertTasks
+	(*TasksAlerted)(nil),    // 9: reparto.link.v1.TasksAlerted
 }
 var file_reparto_link_v1_mail_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -632,7 +731,7 @@ func file_reparto_link_v1_mail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_mail_proto_rawDesc), len(file_reparto_link_v1_mail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

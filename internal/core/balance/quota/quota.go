@@ -85,6 +85,21 @@ func (t *Table) NotesExceed(owner string, more int) (limit int, exceeds bool) {
 	return l.Bytes, l.Bytes > 0 && !l.Soft && t.UsageOf(owner).Bytes+more > l.Bytes
 }
 
+// ChildExceeds is like NotesExceed, for a child. Runs must go on to free their bytes, so they may use twice the limit.
+func (t *Table) ChildExceeds(owner string, more int) (limit int, exceeds bool) {
+	if owner == "" {
+		return 0, false
+	}
+	limit = t.LimitsOf(owner).Bytes
+	return limit, limit > 0 && t.UsageOf(owner).Bytes+more-limit > limit
+}
+
+// StepsExceed is ChildExceeds for steps, which a Soft limit never refuses.
+func (t *Table) StepsExceed(owner string, more int) (limit int, exceeds bool) {
+	limit, exceeds = t.ChildExceeds(owner, more)
+	return limit, exceeds && !t.LimitsOf(owner).Soft
+}
+
 // Check verifies that the counts are those of another Table, to which the caller has added all tasks anew.
 func (t *Table) Check(recounted *Table) error {
 	for owner, u := range t.usage {

@@ -1,0 +1,34 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/engine/mail"
+)
+
+var alertTasks = mail.NewTopic[*linkpb.AlertTasks, *linkpb.TasksAlerted]("alert-tasks")
+
+// AlertTasks implements dispatch.Peers.
+func (c *Cluster) AlertTasks(ctx context.Context, journal uint32, ids []string) (missed []string, _ error) {
+	select {
+	case <-c.joined:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if held, _ := c.journalState(journal); held {
+		return ids, nil
+	}
+	reply, err := alertTasks.Ask(ctx, c.mail, journal, &linkpb.AlertTasks{TaskIds: ids})
+	if err != nil && !errors.Is(err, mail.ErrTooOld) { // the tasks of an older balancer always watch
+		return nil, fmt.Errorf("balancer %s holds them: %w", c.holderName(journal), err)
+	}
+	return reply.GetMissedIds(), nil
+}
+
+func (c *Cluster) alertForPeer(ctx context.Context, m *linkpb.AlertTasks) (*linkpb.TasksAlerted, error) {
+	missed, err := c.local.Alerts().Alert(ctx, m.GetTaskIds())
+	return &linkpb.TasksAlerted{MissedIds: missed}, err
+}

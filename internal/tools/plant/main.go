@@ -16,7 +16,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -71,11 +70,6 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if len(o.only) == 0 {
-		if finding := try(ctx, program, "", o); finding != "" {
-			return fmt.Errorf("without a fault, the simulation finds %s: fix that, or choose other seeds with -from", finding)
-		}
-	}
 	var scores string
 	for i, faults := range lists {
 		found, tried := tryAll(ctx, program, faults, o, out)
@@ -109,7 +103,7 @@ func tryAll(ctx context.Context, program string, faults []*fault, o options, out
 			continue
 		}
 		began := time.Now()
-		finding := try(ctx, program, f.name, o)
+		finding := search(ctx, simulationAt(program), f.name, o)
 		tried++
 		if finding == "" {
 			finding = "NOT FOUND"
@@ -119,18 +113,4 @@ func tryAll(ctx context.Context, program string, faults []*fault, o options, out
 		_, _ = fmt.Fprintf(out, "%-36s promise %-2s %3.0fs  %s\n", f.name, f.promise, time.Since(began).Seconds(), finding) // run checks out
 	}
 	return found, tried
-}
-
-// firstFinding matches what the simulation prints for a broken promise, or for a crash of the product.
-var firstFinding = regexp.MustCompile(`seed \d+ breaks promise "[^"]*"|(?m)^panic: .{0,80}`)
-
-// try runs seeds with a fault switched on, and returns the first finding; empty if there is none in time.
-func try(ctx context.Context, program, name string, o options) string {
-	ctx, cancel := context.WithTimeout(ctx, o.limit)
-	defer cancel()
-	sim := exec.CommandContext(ctx, program, "-test.run", "^TestClusters_", "-sim.first",
-		"-sim.for", o.limit.String(), "-sim.from", fmt.Sprint(o.firstSeed))
-	sim.Dir, sim.Env = simulation, append(os.Environ(), switchVariable+"="+name)
-	output, _ := sim.CombinedOutput() // it fails for a finding, and is killed at the limit
-	return string(firstFinding.Find(output))
 }

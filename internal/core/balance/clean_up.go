@@ -28,6 +28,9 @@ func (s *State) releaseCleanUp(now time.Time, e *entry, parent *task.Ending) (ca
 	return true
 }
 
+// mayBeUndone reports whether a clean-up of e or of an ancestor may have to wait for the handlers of e.
+func (e *entry) mayBeUndone() bool { return e.task.Run().CleanUps > 0 || e.task.EndsWithParent() }
+
 // Rewind completes a retry with a task.Rewind. ref is the result of Revive for a record with w.Run, and no fact has come
 // since. The result is as for LoadSaves.
 func (s *State) Rewind(now time.Time, ref Ref, w *task.Rewind) []OpenChild {

@@ -59,7 +59,7 @@
 //   - room: how much more fits below a limit.
 //   - shelf: cold tasks that are counted together.
 //   - standing: how sure a task is to run, and so which others it may replace.
-//   - suspect: a task whose worker was lost while it ran. It is on trial while it runs apart from other suspects.
+//   - suspect: a task that was lost with two workers in a row. It is on trial while it runs apart from other suspects.
 //   - unsettled: a durable task without an outcome on disk.
 //
 // # Cost

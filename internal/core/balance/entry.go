@@ -59,6 +59,8 @@ type attemptHistory struct {
 
 	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
 	trialTime time.Duration // how long a suspect runs apart from others
+	suspicion
+	restored restoredAttempt
 
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
@@ -105,10 +107,11 @@ type pastAttempt struct {
 	worker  string
 	// principal is that of the worker.
 	principal   string
-	lost        bool      // with its worker, which may reclaim it
-	counted     bool      // counted in entry.lost
-	blamed      bool      // counted in entry.lossesSinceFailure
-	notBlamed   bool      // not blamed for the loss: its worker was draining, or had a suspect on trial
+	lost        bool // with its worker, which may reclaim it
+	counted     bool // counted in entry.lost
+	blamed      bool // counted in entry.lossesSinceFailure
+	notBlamed   bool // not blamed for the loss: its worker was draining, or had a suspect on trial
+	company     lostCompany
 	began       time.Time // when it was assigned
 	lastHeard   time.Time // when its worker was last heard; zero if the attempt was restored from the store
 	lossNoticed time.Time // when its loss was noticed

@@ -56,7 +56,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 	s.Drain(ses)
 	s.Orphans.leave(now, l)
 	held := append(ses.assignments, ses.pendingResults...)
-	trial := slices.ContainsFunc(held, (*assignment).onTrial)
+	company := companyOf(held)
 	ses.assignments = nil
 	ses.pendingResults = nil
 	ses.adopted = nil
@@ -67,7 +67,8 @@ func (s *State) remove(now time.Time, l Leaving) {
 		e := a.entry
 		p := pastAttempt{
 			token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal,
-			began: a.started(), lastHeard: l.Heard, lossNoticed: now, notBlamed: stopping || trial && !a.onTrial(),
+			began: a.started(), lastHeard: l.Heard, lossNoticed: now,
+			company: company, notBlamed: stopping || company.onTrial > 0 && !a.doubtful(),
 		}
 		s.recycle(a)
 		switch {
@@ -151,6 +152,9 @@ func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
 	}
 	p.lost, p.counted, p.blamed = false, false, false
 	e.resumed(a.token)
+	if p.lastHeard.IsZero() {
+		e.noteRestored(a.attempt)
+	}
 	a.trial = e.suspect()
 	s.run(e, a)
 	if a.trial {
@@ -183,8 +187,8 @@ func (s *State) loseAwaited(now time.Time, e *entry) {
 }
 
 // loseAttempt takes a task back from a lost worker. The task is retried after a pause
-// that grows with each loss, and apart from other suspects, or fails after MaxLost
-// losses. If the worker had a suspect on trial, only that task is blamed. If it was
+// that grows with each loss, or fails after MaxLost losses; see suspects.go. If the worker
+// had a suspect on trial, only doubtful tasks are blamed. If it was
 // draining, none is: it was probably killed at the end of a grace period.
 func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	if e.foreign() {
@@ -223,16 +227,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(1)))
 		return
 	}
-	p.counted = s.countsAsLoss(e, p)
-	if p.counted {
-		e.lost++
-	}
-	if p.counted || !e.suspect() {
-		e.history.lossSeen = p.lossNoticed
-	}
-	e.lossesSinceFailure++
-	p.blamed = true
-	e.history.trialTime = trialAfter(int(e.lossesSinceFailure), p.lossNoticed.Sub(p.began))
+	s.blame(e, p)
 	if most := s.maxLost(e); p.counted && int(e.lost) >= most {
 		s.finish(now, e, task.Outcome{
 			State: task.Failed, Attempt: p.attempt, WorkerID: p.worker,
@@ -268,7 +263,7 @@ func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker str
 // that counted (or its first). So an event that ends many workers at once counts once,
 // and a task that always ends its worker before the worker can send anything counts too.
 func (s *State) countsAsLoss(e *entry, p *pastAttempt) bool {
-	return p.lastHeard.After(p.began) || e.suspect() && p.lastHeard.After(e.history.lossSeen)
+	return p.lastHeard.After(p.began) || e.lossesSinceFailure > 0 && p.lastHeard.After(e.history.lossSeen)
 }
 
 func (s *State) maxLost(e *entry) int {
@@ -278,29 +273,10 @@ func (s *State) maxLost(e *entry) int {
 	return s.opt.MaxLost
 }
 
-// suspect reports whether e may have caused the loss of its worker: from the first loss
-// until a worker reports a failure of it, or an attempt times out. A worker gets one
-// suspect at a time.
-func (e *entry) suspect() bool { return e.lossesSinceFailure > 0 }
-
-// firstTrial limits the trial after a first loss. Most workers are lost for other
-// reasons, and the tasks that they ran should not wait for each other for long.
-const firstTrial = 10 * time.Second
-
-// trialAfter returns how long a suspect runs apart from others: somewhat longer than
-// the attempt that was lost.
-func trialAfter(losses int, lived time.Duration) time.Duration {
-	trial := lived + lived/2 + 100*time.Millisecond
-	if losses == 1 {
-		trial = min(trial, firstTrial)
-	}
-	return trial
-}
-
 // endTrial ends the trial of a suspect that has run for longer than its lost attempt.
 func (s *State) endTrial(e *entry) {
 	a := e.current
-	a.trial = false
+	a.trial, e.history.cleared = false, true
 	s.setTimer(e)
 	if a.session.trial == a {
 		s.sessions.trialsEnded = append(s.sessions.trialsEnded, a.session)

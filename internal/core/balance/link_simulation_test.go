@@ -252,7 +252,7 @@ func (w *network) settle() {
 			}
 		}
 		for _, e := range n.s.tasks.entries {
-			if w.calm && e != nil && (e.failed > 0 || e.lost > 0 || e.suspect() || e.returned > 0) {
+			if w.calm && e != nil && (e.failed > 0 || e.lost > 0 || e.lossesSinceFailure > 0 || e.returned > 0) {
 				w.fail("%s: %s counts %d failures and %d losses, and only a link failed", n.name, e.task.ID, e.failed, e.lost)
 			}
 		}

@@ -38,12 +38,12 @@ func (b *model) isHead(j *job, holds func(*task.Task) bool) bool {
 // startsAtOnce reports whether a new task is assigned at once: a big one queues behind
 // others.
 func (b *model) startsAtOnce(t *task.Task) bool {
-	return b.hasFreeSession(t, false) && (!b.big(t) || !slices.ContainsFunc(b.waiting[t.Function], func(w *job) bool { return w.losses == 0 && b.big(&w.t) }))
+	return b.hasFreeSession(t, false) && (!b.big(t) || !slices.ContainsFunc(b.waiting[t.Function], func(w *job) bool { return w.losses < 2 && b.big(&w.t) }))
 }
 
 // hasOrdinary reports whether an ordinary task of j's owner waits for its function.
 func (b *model) hasOrdinary(j *job) bool {
-	return slices.ContainsFunc(b.waiting[j.t.Function], func(w *job) bool { return w.t.Owner == j.t.Owner && w.losses == 0 })
+	return slices.ContainsFunc(b.waiting[j.t.Function], func(w *job) bool { return w.t.Owner == j.t.Owner && w.losses < 2 })
 }
 
 // most returns the largest payload that a session of the function accepts; 0 if there

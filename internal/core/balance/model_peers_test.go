@@ -67,10 +67,12 @@ func (b *model) leave(l Leaving) {
 		}
 	}
 	trial := slices.ContainsFunc(lost, func(h *occupiedSlot) bool { return h.trial })
+	doubtful := slices.DeleteFunc(slices.Clone(lost), func(h *occupiedSlot) bool { return !h.trial && (h.job.losses != 1 || h.job.cleared) })
 	for _, h := range lost {
 		j := h.job
 		j.current = nil
-		j.past[h.token] = &past{attempt: h.attempt, worker: p.worker, lost: true, began: j.since, heard: l.Heard, noticed: b.now, spared: p.draining || trial && !h.trial}
+		j.past[h.token] = &past{attempt: h.attempt, worker: p.worker, lost: true, began: j.since, heard: l.Heard, noticed: b.now, spared: p.draining || trial && !slices.Contains(doubtful, h)}
+		j.past[h.token].shared = len(doubtful) > 1
 		switch {
 		case b.draining:
 			b.cancelForShutdown(j)
@@ -104,15 +106,16 @@ func (b *model) loseAttempt(j *job, p *past) {
 		return
 	}
 	p.counted = p.heard.After(p.began) || j.losses > 0 && p.heard.After(j.lostAt)
+	if j.losses > 0 && p.shared && (j.losses == 1 || j.lost+1 >= b.opt.MaxLost) {
+		p.counted = false
+	}
 	if p.counted || j.losses == 0 {
 		j.lostAt = p.noticed
 	}
 	j.losses++
 	p.blamed = true
 	lived := p.noticed.Sub(p.began)
-	if j.trial = lived + lived/2 + 100*time.Millisecond; j.losses == 1 {
-		j.trial = min(j.trial, 10*time.Second)
-	}
+	j.trial, j.cleared = lived+lived/2+100*time.Millisecond, false
 	if p.counted {
 		j.lost++
 	}
@@ -155,7 +158,7 @@ func (b *model) join(ses *Session, r *Registration) {
 			if past.blamed {
 				j.losses = max(0, j.losses-1)
 			}
-			past.lost, past.counted, past.blamed, h.trial, h.trialEnd = false, false, false, j.losses > 0, b.now.Add(j.trial)
+			past.lost, past.counted, past.blamed, h.trial, h.trialEnd = false, false, false, j.losses > 1, b.now.Add(j.trial)
 			h.job, j.current, j.state, j.since, j.awaited = j, h, task.Running, b.now, ""
 		default:
 			h.job = j

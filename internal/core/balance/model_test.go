@@ -65,10 +65,11 @@ type job struct {
 	keepsPlace     bool      // when it is queued again, it regains its old place
 	place          time.Time // its place in the queue: when it was submitted, or last retried after a failure
 	retried        bool      // after a failure
-	losses         int       // since a worker last reported a failure; a suspect if not 0
+	losses         int       // since a worker last reported a failure; a suspect from 2 on
 	lostAt         time.Time // when the first, or the last that counted, was noticed
 	returned       int       // how often a worker returned it unfinished
 	awaited        string    // the disconnected worker that may reclaim it; empty: none
+	cleared        bool      // it has outlived its trial
 	trial          time.Duration
 	awaitedAttempt *past // the attempt that the awaited worker has
 	runAt          time.Time
@@ -86,6 +87,7 @@ type past struct {
 	attempt       int
 	worker        string
 	lost, counted bool
+	shared        bool // several tasks may have caused the loss
 	blamed        bool // counted in job.losses
 	spared        bool // another job was blamed
 	began, heard  time.Time
@@ -233,13 +235,13 @@ func (b *model) dequeue(j *job) {
 // longer.
 func (b *model) checkTurn(j *job, p *modelSession) {
 	waiters := b.waiters(j.t.Function)
-	if j.losses > 0 {
+	if j.losses > 1 {
 		delete(waiters, j.t.Owner)
 		return
 	}
 	for owner, passed := range waiters {
 		if !slices.ContainsFunc(b.waiting[j.t.Function], func(w *job) bool {
-			return w.t.Owner == owner && w.losses == 0 && w.fact != b.facts && b.isHead(w, p.accepts)
+			return w.t.Owner == owner && w.losses < 2 && w.fact != b.facts && b.isHead(w, p.accepts)
 		}) {
 			continue
 		}
@@ -255,7 +257,7 @@ func (b *model) checkTurn(j *job, p *modelSession) {
 func (b *model) waiters(function string) map[string]map[string]int {
 	waits := map[string]map[string]int{}
 	for _, w := range b.waiting[function] {
-		if w.fact == b.facts || w.losses > 0 {
+		if w.fact == b.facts || w.losses > 1 {
 			continue
 		}
 		if waits[w.t.Owner] = b.turnsSince[function][w.t.Owner]; waits[w.t.Owner] == nil {

@@ -24,6 +24,7 @@ func (b *model) tick() {
 			b.failed(h, j, &task.Failure{Reason: task.ReasonAttemptTimeout, Retry: true}, b.session(h.ses).worker)
 		case j.state == task.Running && j.current.trial && !j.current.trialEnd.After(b.now):
 			j.current.trial, j.current.trialEndFact = false, b.facts
+			j.cleared = true
 		}
 	}
 	slices.SortStableFunc(due, func(x, y *job) int { return x.runAt.Compare(y.runAt) })
@@ -43,7 +44,7 @@ func (b *model) tick() {
 func (b *model) restartTurns() {
 	for function, owners := range b.turnsSince {
 		for owner := range owners {
-			if !slices.ContainsFunc(b.waiting[function], func(w *job) bool { return w.t.Owner == owner && w.losses == 0 && w.fact != b.facts }) {
+			if !slices.ContainsFunc(b.waiting[function], func(w *job) bool { return w.t.Owner == owner && w.losses < 2 && w.fact != b.facts }) {
 				delete(owners, owner)
 			}
 		}

@@ -71,7 +71,7 @@ func (b *model) checkAssign(e *Effect) {
 		b.fail("attempt %d of %s follows attempt %d", e.Attempt, e.TaskID, j.attempt)
 	case !b.isFirst(j):
 		b.fail("%s was assigned before another of its owner", e.TaskID)
-	case j.losses > 0 && p.hasSuspect():
+	case j.losses > 1 && p.hasSuspect():
 		b.fail("%s was assigned to %s, which has another suspect", e.TaskID, p.worker)
 	case e.Task.Function != j.t.Function || !bytes.Equal(e.Task.Payload, j.t.Payload) || !e.Task.Deadline.Equal(j.t.Deadline):
 		b.fail("%s was assigned as %+v, want %+v", e.TaskID, e.Task, j.t)
@@ -80,13 +80,13 @@ func (b *model) checkAssign(e *Effect) {
 	b.known = append(b.known, assignmentRef{e.Session, e.TaskID, e.Token, e.Attempt})
 	b.checkTurn(j, p)
 	b.dequeue(j)
-	h := &occupiedSlot{slotKey: slotKey{e.Session, e.Token}, taskID: e.TaskID, attempt: e.Attempt, job: j, trial: j.losses > 0, trialEnd: b.now.Add(j.trial)}
+	h := &occupiedSlot{slotKey: slotKey{e.Session, e.Token}, taskID: e.TaskID, attempt: e.Attempt, job: j, trial: j.losses > 1, trialEnd: b.now.Add(j.trial)}
 	j.state, j.current, j.attempt, j.since = task.Running, h, e.Attempt, b.now
 	p.held = append(p.held, h)
 	if e.Attempt > 1 {
 		b.totalsOf(j.t.Function).Retried++
 	}
-	if w := b.taskCounts[j.t.Function]; w != nil && j.losses == 0 && !b.big(&j.t) {
+	if w := b.taskCounts[j.t.Function]; w != nil && j.losses < 2 && !b.big(&j.t) {
 		if _, all := w[e.Session]; all {
 			w[e.Session]++
 		}
@@ -100,7 +100,7 @@ func (b *model) isFirst(j *job) bool {
 
 // sameQueue reports whether two jobs belong in the same queue.
 func (b *model) sameQueue(w, j *job) bool {
-	return w.t.Owner == j.t.Owner && b.big(&w.t) == b.big(&j.t) && (w.losses > 0) == (j.losses > 0)
+	return w.t.Owner == j.t.Owner && b.big(&w.t) == b.big(&j.t) && (w.losses > 1) == (j.losses > 1)
 }
 
 // checkFinish verifies that the model expects this outcome, and expects it only once.
@@ -155,7 +155,7 @@ func (b *model) forget() {
 func (b *model) checkFairness() {
 	for function, q := range b.waiting {
 		for _, w := range q {
-			if b.isHead(w, func(t *task.Task) bool { return b.hasFreeSession(t, w.losses > 0) }) {
+			if b.isHead(w, func(t *task.Task) bool { return b.hasFreeSession(t, w.losses > 1) }) {
 				b.fail("%s waits for %s while a worker is free", w.t.ID, function)
 			}
 		}

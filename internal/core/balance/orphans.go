@@ -93,10 +93,11 @@ func (a *assignment) asPast() *pastAttempt {
 }
 
 // leavesOrphan reports whether an attempt that ends for this reason must be followed. Without limits
-// that excludes time limits, which the worker enforces itself, and attempts that another has superseded.
+// that excludes time limits, which the worker enforces itself, and attempts that another has superseded,
+// unless a clean-up may wait for them.
 func (e *entry) leavesOrphan(reason string) bool {
 	harmless := reason == task.CancelDeadline || reason == task.CancelAttemptTimeout || reason == task.CancelSuperseded
-	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && !harmless)
+	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && (!harmless || e.mayBeUndone()))
 }
 
 // addAssignment is for an assignment whose session is being asked to stop it.

@@ -113,8 +113,7 @@ func (v Saver) put(step task.Step) int {
 	if isNew || step.Kind != task.Checkpoint {
 		e.failed, e.returned = 0, 0
 	}
-	e.lost = 0
-	e.lossesSinceFailure = min(e.lossesSinceFailure, 1)
+	e.noteProgress()
 	run.Names = l.Len()
 	run.Bytes += more
 	v.noteProgress(&run)

@@ -43,8 +43,11 @@ type Orphan struct {
 
 // Mark returns the stored form.
 func (o *Orphan) Mark() *Setting {
-	return newMark(OrphanMark, fmt.Sprintf("%s %x %s", o.TaskID, o.Token, o.WorkerID), o)
+	return newMark(OrphanMark, fmt.Sprintf("%s%x %s", OrphanPrefix(o.TaskID), o.Token, o.WorkerID), o)
 }
+
+// OrphanPrefix returns what the names of the marks of a task's orphans begin with.
+func OrphanPrefix(taskID string) string { return taskID + " " }
 
 // Start is the newest task of a key that has started under KeepLatest.
 type Start struct {

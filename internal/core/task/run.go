@@ -9,8 +9,9 @@ import (
 // Run is a task's part in a run: a task whose handler saves steps or starts children, and all its
 // descendants. Like Durable, it must not be modified.
 type Run struct {
-	Parent Parent
-	Place  RunPlace
+	Parent   Parent
+	Place    RunPlace
+	LastSave LastSave
 
 	// Origin is Record.Enqueued as of the first save. It stays if the clock is set.
 	Origin time.Time

@@ -88,6 +88,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	switch after, run, parent := neededNotes(e), d.runs.neededSaves(e), d.runs.neededParentCheck(e); {
 	case after != nil || run != nil || parent != nil:
 		f := &fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run, parent: parent}
+		f.cleanUp = d.runs.neededCleanUpCheck(e)
 		d.page(f, e.Task.After)
 		d.fetch(f)
 	case e.Task.Absent:

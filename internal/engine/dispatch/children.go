@@ -210,8 +210,11 @@ func (l *launch) keyInUse(ctx context.Context, first *KeyInUseError) error {
 	return &KeyBusyError{first}
 }
 
+var errCleanUpSpent = errors.New("an earlier end of the task has released this clean-up")
+
 // readDigests sets the digests of the children that existed without a name in their parent, as after a crash
-// between the two writes. The handler may have started them with other content.
+// between the two writes. The handler may have started them with other content. A clean-up that no longer waits
+// gets another ID, under which the next round stores it.
 func (l *launch) readDigests(ctx context.Context, children []*Child) {
 	existed := map[string]*Child{}
 	for _, c := range children {
@@ -232,7 +235,13 @@ func (l *launch) readDigests(ctx context.Context, children []*Child) {
 		return
 	}
 	for i := range stored {
-		existed[stored[i].ID].Digest = stored[i].Run().Parent.Digest
+		c := existed[stored[i].ID]
+		if c.CleanUp && (stored[i].State.Terminal() || stored[i].Open() == 0) {
+			c.Task.ID = l.parent.ChildID(l.parent.ID, "\n"+c.Task.ID) // no name has a control character
+			c.Existed, c.Err = false, &StoreError{errCleanUpSpent}
+			continue
+		}
+		c.Digest = stored[i].Run().Parent.Digest
 	}
 }
 

@@ -44,6 +44,7 @@ type fetch struct {
 	after    *task.After             // if set, the inputs must be read
 	run      *runFetch               // if set, the saves must be read
 	parent   *parentCheck            // if set, the task's parent must be read
+	cleanUp  *cleanUpCheck           // if set, the task is a clean-up that has not begun
 	page     *notePage               // may have these; nil: none
 	notes    []task.Note             // set by the read of the page
 	outdated []balance.OutdatedInput // set by the read
@@ -237,6 +238,9 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 	if f.run != nil && err == nil {
 		err = f.run.read(ctx, d, f)
 	}
+	if f.cleanUp != nil && err == nil {
+		err = f.cleanUp.read(ctx, d)
+	}
 	if f.parent != nil && err == nil { // last, so that little time passes until the assignment is sent
 		err = f.parent.read(ctx, holder{d})
 	}
@@ -264,7 +268,7 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 		d.failFetch(f, err)
 		return
 	}
-	if d.awaitAgain(f) {
+	if d.awaitAgain(f) || d.runs.withholdCleanUp(f) {
 		return
 	}
 	delete(ses.fetching, f.a.Token)

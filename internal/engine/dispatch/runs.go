@@ -18,6 +18,8 @@ import (
 // runs takes each Save from its arrival to its answer. The state decides what a save means, and the
 // waits.Tracker finds the outcomes of parents and children. Dispatcher.mu guards it.
 type runs struct {
+	endedRuns endedRuns
+
 	d    *Dispatcher
 	open map[balance.Ref]*handlerSaves
 	due  []*handlerSaves // they may be able to advance
@@ -153,6 +155,9 @@ func (r *runs) accept(ses *session, save *Save) error {
 	if err != nil {
 		return err
 	}
+	if err := v.Arrive(save.Number); err != nil {
+		return err
+	}
 	if err := r.checkFeatures(save); err != nil {
 		return err
 	}
@@ -237,6 +242,10 @@ func (r *runs) advance(h *handlerSaves) {
 			h.beginWait(v, x)
 		}
 	}
+	if slices.ContainsFunc(h.applied, func(x *saving) bool { return balance.SavesLost(x.answer.Err) }) {
+		v.BeginFromStored() // the next advance refuses all saves
+		return
+	}
 	if again := h.decideWaits(v); again > 0 {
 		h.timer = time.AfterFunc(again, func() { r.resume(h, func() {}) })
 	}
@@ -309,6 +318,7 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 		x.answer.Ends = append(x.answer.Ends, v.End(&x.Poll[i]))
 	}
 	x.answer.SlotNeeded = len(x.Poll) > 0 && v.SlotNeeded()
+	v.Applied(x.Number)
 	x.mark, h.applied = v.Position(), append(h.applied, x)
 }
 

@@ -143,16 +143,13 @@ func TestSession_SendBlocks_Ends(t *testing.T) {
 		if err := stuck.Next(&f); !errors.Is(err, ErrSendBlocked) {
 			t.Fatalf("Next: %v, want ErrSendBlocked", err)
 		}
-		for moved := range 2 { // one by one, since either task may have stopped the worker
-			advance(t, 250*time.Millisecond)
-			f := <-q.frames
-			for len(f.Assign) == 0 {
-				f = <-q.frames
-			}
-			if len(f.Assign) != 1 || string(f.Assign[0].Payload) != string(rune('1'+moved)) {
-				t.Fatalf("moved in place %d: %+v", moved, f.Assign)
-			}
-			answer(other, f.Assign[0], "moved")
+		advance(t, 250*time.Millisecond)
+		var moved []Assignment
+		for len(moved) < 2 {
+			moved = append(moved, (<-q.frames).Assign...)
+		}
+		if moved[0].Attempt != 2 || moved[1].Attempt != 2 || moved[0].TaskID == moved[1].TaskID {
+			t.Fatalf("moved: %+v", moved)
 		}
 	})
 }

@@ -24,6 +24,12 @@ type episode struct {
 
 func enact(t *testing.T, balancers int, function string, act func(*episode)) {
 	t.Helper()
+	enactWith(t, balancers, function, func(*plan) {}, act)
+}
+
+// enactWith is enact with a change of the plan.
+func enactWith(t *testing.T, balancers int, function string, change func(*plan), act func(*episode)) {
+	t.Helper()
 	p := &plan{
 		Balancers: balancers, Functions: []string{function}, Workers: []workerPlan{{Serves: everyBalancer, Slots: 16}},
 		Lease: 4 * time.Second, Heartbeat: 10 * time.Second, ClaimWindow: 20 * time.Second, DrainTimeout: time.Second, Retention: 24 * time.Hour,
@@ -32,6 +38,7 @@ func enact(t *testing.T, balancers int, function string, act func(*episode)) {
 	if function == latest {
 		p.Limits[latest] = admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster}
 	}
+	change(p)
 	synctest.Test(t, func(t *testing.T) {
 		f := inWorld(t.Context(), p, "", func(w *world) {
 			home := max(slices.IndexFunc(w.balancers, func(b *balancer) bool { return w.isHome(b, function) }), 0)

@@ -32,6 +32,7 @@ const (
 	workStarts        promise = "16 work starts"
 	troubleStaysApart promise = "17 trouble stays apart"
 	turnsAreTaken     promise = "17 keys and owners take turns"
+	priorityCounts    promise = "17 a priority counts"
 	troubleIsReported promise = "18 trouble is reported"
 	allIsCounted      promise = "19 all is counted and given back"
 	callsAreBounded   promise = "20 no call of the store is unbounded"
@@ -102,6 +103,7 @@ func (f *findings) checkPromises() {
 	f.history.dropRefused()
 	f.checkNoDamage()
 	for _, s := range f.history.stories {
+		f.checkNoGapInSaves(s)
 		if !f.checkAcrossSetbacks(s) {
 			continue
 		}
@@ -111,6 +113,7 @@ func (f *findings) checkPromises() {
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
 			f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
+			f.checkCleanUpComesLast, f.checkCleanUpsUnspent,
 			f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.countOutcome,
 		} {
 			if !s.foreign {

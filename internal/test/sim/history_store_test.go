@@ -34,11 +34,13 @@ type version struct {
 
 	state    task.State // None: the task is deleted
 	seq      uint64
+	priority int
 	due      moment
 	finished time.Time
 	// awaitsDependencies and awaitsChildren say why a scheduled task waits beside its time.
 	awaitsDependencies, awaitsChildren bool
 	steps                              []string // the names that this write saves
+	cleanUps                           []string // the IDs of those that it names
 	signals                            []string // the IDs of those that it saves
 	awaitsSignal                       bool
 	unreadSignals                      int
@@ -95,7 +97,8 @@ func (h *history) beginWrite(by *life, changes []task.Change) [][]*version {
 	for i, c := range changes {
 		if c.Record != nil {
 			v := &version{span: began, by: by, new: c.New, cold: c.Cold != nil}
-			v.steps, v.signals = stepsIn(c.Notes), signalsIn(c.Notes)
+			v.steps, v.cleanUps = stepsIn(c.Notes)
+			v.signals = signalsIn(c.Notes)
 			v.overflow = v.cold && c.Cold.Shelf.Key == overflowKey
 			versions[i] = append(versions[i], h.addVersion(c.Record, v))
 		}
@@ -128,6 +131,7 @@ func (h *history) addVersion(r *task.Record, v *version) *version {
 	v.state, v.seq, v.due, v.finished = r.State, r.Seq, h.at(r.Due), r.Finished
 	v.awaitsDependencies, v.awaitsChildren = r.Open() > 0, r.AwaitsChildren()
 	v.awaitsSignal, v.unreadSignals = r.Waits().Has(task.WaitSignal), int(r.Run().Inbox.Unread)
+	v.priority = r.Priority
 	v.hasSaves, v.attempts = r.HasSaves, slices.Clone(r.Attempts)
 	t.versions = append(t.versions, v)
 	if *showLog {

@@ -92,6 +92,7 @@ type story struct {
 	failed failedSteps
 
 	calls     []namedCall
+	waits     []handlerWait
 	answers   []*answer
 	signals   []*signalling
 	inbox     []client.TaskSignal // as of the end, if inboxRead

@@ -20,7 +20,7 @@ type knownFault struct {
 }
 
 var knownFaults = []knownFault{
-	{"tasks in an overflow wait although it is their turn", 1021, []promise{turnsAreTaken, workStarts}, behindOverflow},
+	{"tasks in an overflow wait although it is their turn", 1021, []promise{turnsAreTaken, workStarts, priorityCounts}, behindOverflow},
 	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
 	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
 	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},

@@ -99,7 +99,7 @@ func (f *findings) checkOneChild(s *story) {
 		}
 	}
 	for name, children := range s.children {
-		if len(children) > 1 {
+		if replaced := children[0].cleanUp && !f.once(s); len(children) > 1 && !replaced {
 			f.report(oneChild, append([]*story{s}, children...), "the name %s has %d children", name, len(children))
 		}
 	}
@@ -135,7 +135,7 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if v.ended() {
 			alive = h.at(v.Finished)
 		}
-		if reasonOf(v.Err) == string(reason.ParentFinished) && (s.detached || known && alive < ended-f.plan.tolerance()) {
+		if reasonOf(v.Err) == string(reason.ParentFinished) && (s.detached && !f.unnamedCleanUp(s) || known && alive < ended-f.plan.tolerance()) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}
 		if !seen || s.detached || v.missing || alive < ended-f.plan.tolerance() {

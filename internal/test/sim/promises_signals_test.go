@@ -13,6 +13,7 @@ var (
 	signalIsStored  = newCheck(signalsArrive, "an acknowledged signal is stored before, and stays visible")
 	signalTakenOnce = newCheck(signalsArrive, "a receive keeps its signal, which no other has")
 	signalsInOrder  = newCheck(signalsArrive, "no receive passes over an earlier signal")
+	signalRefused   = newCheck(signalsArrive, "a closed inbox, an outcome and a used ID refuse a signal")
 	signalWakes     = newCheck(signalsArrive, "a run is not suspended for a signal that it has")
 	timeoutStays    = newCheck(decisionsStay, "a wait with a timeout ends the same way in each attempt")
 	cleanUpIfNeeded = newCheck(cleanUpsRun, "a clean-up starts only after its parent has ended without success")
@@ -31,6 +32,7 @@ func (f *findings) checkSignalsStay(s *story) {
 		if c.acked() && !f.storedBy(s, c.to, has) {
 			f.report(signalsArrive, about, "%v was acknowledged before it was stored", c)
 		}
+		f.checkSignalRefused(s, c)
 		copies := 0
 		for _, shown := range s.inbox {
 			if shown.ID == c.text {
@@ -47,6 +49,22 @@ func (f *findings) checkSignalsStay(s *story) {
 		if v.awaitsSignal && f.judges(signalWakes, false) && v.unreadSignals > 0 {
 			f.report(signalsArrive, about, "the run waits for a signal at %v, and has one", v.span)
 		}
+	}
+}
+
+// checkSignalRefused: no signal is acknowledged that the handler can't get any more.
+func (f *findings) checkSignalRefused(s *story, c *signalling) {
+	if c.conflictAcked {
+		f.report(signalsArrive, []*story{s}, "another value was acknowledged under the ID of %v", c)
+	}
+	closed := f.history.stored[s.id].endedSince(c.to)
+	for _, call := range s.calls {
+		if call.kind == closeInbox && call.err == nil && f.unique(s) {
+			closed = min(closed, call.to)
+		}
+	}
+	if closed < c.from && f.judges(signalRefused, false) && c.acked() {
+		f.report(signalsArrive, []*story{s}, "%v was acknowledged, and the inbox is closed since %s", c, short(closed))
 	}
 }
 

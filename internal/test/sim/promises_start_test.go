@@ -51,6 +51,10 @@ func (f *findings) checkWorkStarts() {
 		if s.submitted && s.task.Function == plain && s.sent.to != never {
 			c.checkSubmitted(s)
 		}
+		if !s.foreign && f.history.stored[s.id] != nil {
+			c.checkWaitsEnd(s)
+			c.checkPriority(s)
+		}
 	}
 }
 
@@ -222,9 +226,7 @@ func (c *capacity) checkAssigned(t *storedTask, v *version, wait span) {
 		return
 	}
 	open = open.without(c.faults).without(c.history.shortagesOf(t.line.function))
-	// A task that was on a lost worker is kept apart from others of its kind.
-	suspect := slices.ContainsFunc(v.attempts, isLost)
-	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || suspect) && idle.length() > startsWithin {
+	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || v.maybeSuspect()) && idle.length() > startsWithin {
 		c.reportWait(workStarts, t, idle, "it may run, and a slot is free")
 	}
 }

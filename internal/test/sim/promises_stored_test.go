@@ -56,7 +56,7 @@ func (f *findings) checkStoredFirst(s *story) {
 }
 
 // stepsIn returns the names of the steps among the notes of a change.
-func stepsIn(notes []task.Note) (names []string) {
+func stepsIn(notes []task.Note) (names, cleanUpIDs []string) {
 	first := task.StepNotes("", 0, task.MaxSteps-1)
 	for _, n := range notes {
 		if n.Name < first.From || n.Name >= first.Before {
@@ -65,9 +65,12 @@ func stepsIn(notes []task.Note) (names []string) {
 		alone := task.Note{Name: new(task.Step).Note(0).Name, Body: n.Body}
 		if saves, err := task.ParseSaves([]task.Note{alone}); err == nil {
 			names = append(names, saves.Steps[0].Name)
+			if !saves.Steps[0].Restart {
+				cleanUpIDs = append(cleanUpIDs, saves.CleanUpIDs()...)
+			}
 		}
 	}
-	return names
+	return names, cleanUpIDs
 }
 
 // checkCauseOfOutcome: only a cancel, or a deadline, ends an enqueued task as if by one.

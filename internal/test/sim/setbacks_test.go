@@ -23,23 +23,29 @@ func (p *plan) addSetbacks(d dice) {
 
 // setStoreBack makes the store lose its last writes, once or twice in the first half of the load.
 func (w *world) setStoreBack(ctx context.Context) {
-	h, d := w.history, diceOf(w.plan.Seed, string(storeGoesBack))
+	d := diceOf(w.plan.Seed, string(storeGoesBack))
 	for range pick(d, 1, 1, 2) {
 		if !sleep(ctx, d.between(time.Second, loadTime/5)) {
 			return
 		}
-		var promote func()
-		copied := h.during(func() { promote = w.store.Standby() })
-		sleep(w.ctx, d.between(0, pick(d, 100*time.Millisecond, 2*time.Second, 10*time.Second)))
-		h.count("fault: " + string(storeGoesBack))
-		_, stop := w.storeFaultOf(stopStore, w.balancers[0])
-		f, mend := h.begin(storeGoesBack, ""), stop()
-		promoted := h.during(promote)
-		h.locked(func() { h.setbacks = append(h.setbacks, span{copied.from, promoted.to}) })
-		sleep(w.ctx, pick(d, 0, time.Second, 6*time.Second))
-		mend()
-		h.heal(f)
+		w.loseWrites(d.between(0, pick(d, 100*time.Millisecond, 2*time.Second, 10*time.Second)), pick(d, 0, time.Second, 6*time.Second))
 	}
+}
+
+// loseWrites fails over to a standby that lacks the writes from now until the end of its lag.
+func (w *world) loseWrites(lag, downtime time.Duration) {
+	h := w.history
+	var promote func()
+	copied := h.during(func() { promote = w.store.Standby() })
+	sleep(w.ctx, lag)
+	h.count("fault: " + string(storeGoesBack))
+	_, stop := w.storeFaultOf(stopStore, w.balancers[0])
+	f, mend := h.begin(storeGoesBack, ""), stop()
+	promoted := h.during(promote)
+	h.locked(func() { h.setbacks = append(h.setbacks, span{copied.from, promoted.to}) })
+	sleep(w.ctx, downtime)
+	mend()
+	h.heal(f)
 }
 
 // beginReopening records that a balancer is down although its process goes on. The caller holds h.mu.

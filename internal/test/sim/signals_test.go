@@ -39,6 +39,8 @@ type signalling struct {
 	span
 	text string
 	err  error
+	// conflictAcked says that a later call with this ID and another value has succeeded too.
+	conflictAcked bool
 }
 
 func (c *signalling) acked() bool { return c.to != never && c.err == nil }
@@ -180,6 +182,8 @@ func (w *world) sendSignal(c *client.Client, s *story) {
 	})
 	if err == nil {
 		w.acknowledged(actionAcknowledged, s.id)
+		_, err = c.Send(ctx, s.id, client.Signal{Name: message, ID: call.text, Value: pad("another value")})
+		h.locked(func() { call.conflictAcked = err == nil })
 	}
 }
 

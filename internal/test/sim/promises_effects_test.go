@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+var (
+	cleanUpComesLast = newCheck(cleanUpsRun, "a clean-up waits for the handlers of its run")
+	cleanUpIsUnspent = newCheck(cleanUpsRun, "a run registers no clean-up that an earlier end has released")
+	savesHaveNoGap   = newCheck(savedOnce, "an attempt does not build on a save that the store has lost")
+)
+
+// cleanUpPatience is how long a clean-up waits for handlers, unless that is over half of its time to live.
+const cleanUpPatience = time.Minute
+
+// checkCleanUpComesLast: a clean-up does not begin beside a handler whose work it may have to undo.
+func (f *findings) checkCleanUpComesLast(s *story) {
+	if !s.cleanUp || len(s.attempts) == 0 {
+		return
+	}
+	began, patience := s.attempts[0].from, min(cleanUpPatience, cmp.Or(s.task.TTL, never)/2)
+	ended := f.history.stored[s.parent.id].endedSince(began)
+	for _, a := range s.parent.attemptsWithChildren() {
+		overlaps := a.from < began && began < a.to && began < ended+patience-time.Second-f.plan.tolerance()
+		excused := !f.once(s.parent) || !f.once(a.story) || f.mayBeGone(s.parent, began) || f.mayBeGone(a.story, began) ||
+			f.givenUp(a) <= began || !f.undisturbed(span{a.from, began}, (*fault).hitsStore)
+		if f.judges(cleanUpComesLast, overlaps && excused) && overlaps {
+			f.report(cleanUpsRun, []*story{s, a.story}, "the clean-up begins beside attempt %d of %s", a.number, a.story.id)
+		}
+	}
+}
+
+// attemptsWithChildren returns the attempts of a task, and of the descendants that end with it.
+func (s *story) attemptsWithChildren() []*attempt {
+	all := slices.Clone(s.attempts)
+	for _, children := range s.children {
+		for _, c := range children {
+			if end, seen := c.lastOutcome(); !c.detached && (!seen || reasonOf(end.Err) == string(reason.ParentFinished)) {
+				all = append(all, c.attemptsWithChildren()...)
+			}
+		}
+	}
+	return all
+}
+
+// checkCleanUpsUnspent: a clean-up still waits for its parent when that saves its name.
+func (f *findings) checkCleanUpsUnspent(s *story) {
+	for _, named := range f.history.versionsOf(s.id) {
+		for _, id := range named.cleanUps {
+			var latest *version
+			released := false
+			for _, v := range f.history.versionsOf(id) {
+				if v.sure && v.to < named.from {
+					latest, released = v, released || v.unfinished() && !v.awaitsDependencies
+				}
+			}
+			if named.state == task.Running && f.judges(cleanUpIsUnspent, false) && released && latest.state.Terminal() {
+				f.report(cleanUpsRun, []*story{s}, "the clean-up %s has ended before it is named at %v", id, named.span)
+			}
+		}
+	}
+}
+
+// checkNoGapInSaves: after the store has lost a name, its attempt saves no other, and does not fail for that.
+func (f *findings) checkNoGapInSaves(s *story) {
+	lost := map[string]uint64{} // the tokens of the attempts that have saved them
+	for _, v := range f.history.versionsOf(s.id) {
+		token := v.lastAttempt().Token
+		if failure := v.lastAttempt().Failure; failure != nil && failure.Reason == string(reason.InvalidStep) {
+			f.report(savedOnce, []*story{s}, "a correct handler fails: %s", failure.Message)
+		}
+		for _, name := range v.steps {
+			delete(lost, name)
+		}
+		if !v.sure || v.state != task.Running || len(v.steps) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(f.history.setbacks, v.overlaps) {
+			if slices.ContainsFunc(f.history.setbacks, func(o span) bool { return o.from+time.Millisecond < v.from && v.to < o.to }) {
+				lost[v.steps[0]] = token
+			}
+			continue
+		}
+		f.judges(savesHaveNoGap, false)
+		for name, by := range lost {
+			if by == token && s.sawSaved(name, v.lastAttempt().Number, v.from) {
+				f.report(savedOnce, []*story{s}, "the store has lost %s, and its attempt saves %v", name, v.steps)
+			}
+		}
+	}
+}
+
+// sawSaved reports whether a step, a receive or a clean-up had returned to an attempt by a moment.
+func (s *story) sawSaved(name string, attempt int, by moment) bool {
+	return slices.ContainsFunc(s.calls, func(c namedCall) bool {
+		saves := c.kind == step || c.kind == receive || c.kind == onAbort
+		return saves && c.name == name && c.attempt == attempt && c.err == nil && c.to < by
+	})
+}
+
+// unnamedCleanUp reports whether a task is a clean-up whose parent may never have saved its name.
+func (f *findings) unnamedCleanUp(s *story) bool {
+	names := func(v *version) bool { return v.sure && slices.Contains(v.cleanUps, s.id) }
+	return s.cleanUp && !slices.ContainsFunc(f.history.versionsOf(s.parent.id), names)
+}

@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/worker"
+)
+
+var (
+	waitEndsInTime = newCheck(waitsAreTrue, "a run goes on soon after its wait is over")
+	priorityStays  = newCheck(priorityCounts, "a task is stored with the priority that it was given")
+	priorityOrders = newCheck(priorityCounts, "no task of its key overtakes it with a lower priority")
+)
+
+// A handlerWait is a move of one attempt that may wait.
+type handlerWait struct {
+	span
+	move    move
+	attempt int
+	unwound bool // it has ended the handler
+}
+
+// noteWait makes a move, and records it if it may wait.
+func (r mover) noteWait(m move, makeMove func() error) (err error) {
+	during := r.h.during(func() { err = makeMove() })
+	if slices.Contains([]moveKind{nap, receive, timedCall, callChild, waitAll, waitAny}, m.Kind) {
+		w := handlerWait{during, m, r.attempt, errors.Is(err, worker.ErrSuspended)}
+		r.h.locked(func() { r.story.waits = append(r.story.waits, w) })
+	}
+	return err
+}
+
+// checkWaitsEnd: once a wait is over, its call returns or its task is queued. What the task waits for is taken from
+// its script, since the balancer's account of that may be the mistake.
+func (c *capacity) checkWaitsEnd(s *story) {
+	t := c.history.stored[s.id]
+	for _, w := range s.waits {
+		waiting, over := spans{w.span}, c.endOf(s, w.move)
+		for i, v := range t.versions {
+			last := v.lastAttempt()
+			if !w.unwound || !v.sure || v.state != task.Scheduled || last.Number != w.attempt || !last.Suspended() {
+				continue
+			}
+			waiting = append(waiting, spans{{v.to, t.lasts(i)}}.without(c.heldBack(t, v))...)
+			if w.move.Kind == receive && v.unreadSignals > 0 {
+				over = min(over, v.to)
+			}
+		}
+		if over >= c.length || !c.judges(waitEndsInTime, !c.once(s)) {
+			continue
+		}
+		waiting = waiting.within(spans{{over + c.plan.tolerance(), c.length}})
+		late := waiting.without(c.faults).without(c.history.shortagesOf(t.line.function)).longest()
+		if late.length() > startsWithin {
+			c.reportWait(waitsAreTrue, t, late, fmt.Sprintf("its wait %s is over since %s", w.move.Name, short(over)))
+		}
+	}
+}
+
+// endOf returns from when the store surely had what ends a wait, apart from a signal; or never.
+func (f *findings) endOf(s *story, m move) moment {
+	saved := func(name string) moment {
+		for _, v := range f.history.versionsOf(s.id) {
+			if v.sure && slices.Contains(v.steps, name) {
+				return v.to
+			}
+		}
+		return never
+	}
+	ended := func(name string) moment {
+		return max(saved(name), f.history.stored[s.children[name][0].id].endedSince(f.length))
+	}
+	switch m.Kind {
+	case nap:
+		return saved(m.Name) + m.Takes
+	case receive:
+		return saved(m.Name+"~timeout") + m.Takes
+	case timedCall:
+		return min(saved(m.Name+"~timeout")+m.Takes, ended(m.Name))
+	default:
+		var ends []moment
+		for i := range m.children {
+			ends = append(ends, ended(fmt.Sprintf("%s/%d", m.Name, i)))
+		}
+		if m.Kind == waitAny {
+			return slices.Min(ends)
+		}
+		return slices.Max(ends)
+	}
+}
+
+// priority returns the one that a task was given, or has inherited.
+func (s *story) priority() int {
+	if s.parent != nil {
+		return cmp.Or(s.task.Priority, s.parent.priority())
+	}
+	return cmp.Or(s.task.Priority, task.DefaultPriority)
+}
+
+func (s *story) root() *story {
+	if s.parent != nil {
+		return s.parent.root()
+	}
+	return s
+}
+
+// aging is the time of waiting that makes up for a step of priority.
+const aging = time.Minute
+
+// checkPriority: a task keeps its priority through all its waits, attempts and balancers.
+func (c *capacity) checkPriority(s *story) {
+	t := c.history.stored[s.id]
+	for i, v := range t.versions {
+		if v.unfinished() && c.judges(priorityStays, false) && v.priority != s.priority() {
+			c.report(priorityCounts, []*story{s}, "it is stored with the priority %d at %v", v.priority, v.span)
+		}
+		if v.sure && v.state == task.Queued && t.line.function == plain {
+			c.checkNotOvertaken(s, v, span{v.to, min(t.lasts(i), v.by.ended)})
+		}
+	}
+}
+
+func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
+	for _, t := range c.lines[s.line()] {
+		other := c.history.byID[t.id]
+		if other == nil || other.foreign || other.priority() <= s.priority() || other.sent.from > wait.to {
+			continue
+		}
+		lead := time.Duration(other.priority()-s.priority())*aging - c.plan.tolerance()
+		if other.root().sent.from+lead <= wait.from {
+			continue
+		}
+		excused := queued.maybeSuspect() || !c.undisturbed(wait, (*fault).hitsStore)
+		for _, a := range other.attempts {
+			v := c.history.assignmentOf(a)
+			if v != nil && v.by == queued.by && wait.from < v.from && c.judges(priorityOrders, excused) && v.from < wait.to {
+				c.reportWait(priorityCounts, c.history.stored[s.id], span{wait.from, v.from}, other.id+" overtakes it")
+			}
+		}
+	}
+}
+
+// maybeSuspect reports whether the task was lost so often that it may be kept apart from others of its kind.
+func (v *version) maybeSuspect() bool {
+	first := slices.IndexFunc(v.attempts, isLost)
+	return first >= 0 && slices.ContainsFunc(v.attempts[first+1:], isLost)
+}

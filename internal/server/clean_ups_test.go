@@ -30,6 +30,7 @@ func TestCleanUp_ParentEnds_RunsUnlessThatHasSucceeded(t *testing.T) {
 			if _, err := h.door.CancelTask(h.Context(), "t"); err != nil {
 				h.Fatal(err)
 			}
+			h.w.Finish(0, nil) // the clean-up waits for that
 		},
 		"EXPIRED": func(h *handler) {
 			h.suspend(forMessage)

@@ -190,9 +190,7 @@ func (ho *Handovers) Lose(now time.Time, ses *Session, l Loss) {
 	a.answeredByPeer()
 	ho.core.release(a)
 	if current {
-		if !e.suspect() {
-			p.company.doubtful = 2 // the peer does not say what else its worker has run
-		}
+		p.company = companyAtPeer(e, ses)
 		e.ranAt(l.WorkerID, l.Token)
 		ho.core.awaitWorker(now, e, p, false)
 	} else if e != nil {

@@ -8,8 +8,9 @@ import "time"
 
 // suspicion is what entry.lossesSinceFailure does not say about the time since the last loss that a task was blamed for.
 type suspicion struct {
-	progressed bool // it has saved something
-	cleared    bool // it has outlived a trial
+	progressed  bool // it has saved something
+	cleared     bool // it has outlived a trial
+	accompanied bool // its peer has lost another doubtful task meanwhile
 }
 
 // suspect reports whether e has probably caused the loss of its workers. That lasts until it saves something, a
@@ -29,6 +30,22 @@ func companyOf(held []*assignment) (c lostCompany) {
 	for _, a := range held {
 		c.onTrial += int32(btoi(a.onTrial()))
 		c.doubtful += int32(btoi(a.doubtful()))
+	}
+	return c
+}
+
+// companyAtPeer is companyOf for a task that a peer has lost, and that has left the session. A peer reports its losses
+// one by one, and any of its tasks may have shared a worker.
+func companyAtPeer(e *entry, peer *Session) lostCompany {
+	if e.lossesSinceFailure != 1 {
+		return lostCompany{}
+	}
+	c := lostCompany{doubtful: 1 + int32(btoi(e.history.accompanied))}
+	for _, a := range peer.assignments {
+		if a.doubtful() {
+			a.entry.history.accompanied = true
+			c.doubtful++
+		}
 	}
 	return c
 }

@@ -154,6 +154,7 @@ func (r *runs) withholdCleanUp(f *fetch) bool {
 type endedRun struct {
 	id           string
 	finished     time.Time
+	attempt      int
 	cleanUps     []string // sorted
 	openChildren []string
 }
@@ -170,7 +171,7 @@ func (c *endedRuns) read(ctx context.Context, from waits.NoteReader, r *task.Rec
 	recent := c.recent
 	c.mu.Unlock()
 	for _, run := range recent {
-		if run != nil && run.id == r.ID && run.finished.Equal(r.Finished) {
+		if run != nil && run.id == r.ID && run.finished.Equal(r.Finished) && run.attempt == r.LastAttempt().Number {
 			return run, nil
 		}
 	}
@@ -181,7 +182,7 @@ func (c *endedRuns) read(ctx context.Context, from waits.NoteReader, r *task.Rec
 	if len(saves.Steps) != r.Run().Names { // or the task was deleted meanwhile
 		return nil, task.ErrDamagedNotes
 	}
-	run := &endedRun{id: r.ID, finished: r.Finished, cleanUps: saves.CleanUpIDs()}
+	run := &endedRun{id: r.ID, finished: r.Finished, attempt: r.LastAttempt().Number, cleanUps: saves.CleanUpIDs()}
 	slices.Sort(run.cleanUps)
 	for i, step := range saves.Steps {
 		if _, ended := saves.Outcomes[i]; step.Kind == task.ChildStep && !ended {

@@ -1,6 +1,7 @@
 """The journal's records, its cost, and what happens when they are refused or don't fit the code."""
 
 import asyncio
+import contextlib
 import gc
 import sys
 from collections import Counter
@@ -258,3 +259,25 @@ async def test_step_waits_for_contact_and_keeps_its_attempt(balancer, client, pr
 
     async with worker:
         assert await client.run("main", returns=int) == 1 and began == [True]
+
+
+def test_timeout_stays_although_the_loop_that_it_has_left_behind_begins_again():
+    taken = []
+
+    async def main(ctx: Context) -> None:
+        async def slow() -> None:
+            if ctx.attempt == 1:
+                await asyncio.sleep(0.7)
+                down()
+
+        async def loop() -> None:
+            for _ in range(2):
+                with contextlib.suppress(Down):
+                    return await ctx.step("slow", slow)
+
+        done, _ = await asyncio.wait([asyncio.ensure_future(loop())], timeout=1)
+        taken.append("in time" if done else "late")
+        await ctx.step(taken[-1], slow)
+
+    Recorder().play(main)
+    assert taken == ["late", "late"]

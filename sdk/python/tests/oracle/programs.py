@@ -327,7 +327,14 @@ class Async(_Interpreter):
         return _joined(seen, results)
 
     async def nested(self, node, seen):
-        return await self.ctx.step(node.name, lambda: self.seq(node, seen))
+        async def function():
+            try:
+                return await self.seq(node, seen)
+            except Exception:
+                self.world.excuse_loops(each.name for each in node.walk())
+                raise
+
+        return await self.ctx.step(node.name, function)
 
     async def gather(self, node, seen):
         return _joined(seen, await asyncio.gather(*self._tasks(node, seen)))

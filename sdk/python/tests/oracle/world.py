@@ -126,11 +126,13 @@ class World:
                 self._end(ctx)
 
     def _excuse(self):
-        """After a failed attempt, a loop over one name may begin again unless it has succeeded."""
         self._failed_tries.clear()
-        for key in list(self._decided):
-            if key.endswith("/try") and key.removesuffix("/try") not in self.values:
-                del self._decided[key]
+        self.excuse_loops(list(self.tries))
+
+    def excuse_loops(self, names):
+        """Once the function around it has failed, a loop that has not succeeded may begin again."""
+        for name in names:
+            if name not in self.values and self._decided.pop(f"{name}/try", None):
                 self.excused += 1
 
     # The balancer.

@@ -6,7 +6,7 @@ import enum
 from typing import Mapping, Sequence
 
 from . import _keywords
-from ._time import Duration, seconds
+from ._time import Duration, seconds_left
 
 
 class Code(enum.IntEnum):
@@ -210,7 +210,7 @@ class Retry(Exception):
         self, message: str = "", *, after: Duration = 0, reason: str = "HANDLER_ERROR"
     ) -> None:
         super().__init__(message)
-        self.after = seconds("after", after)
+        self.after = seconds_left("after", after, passed=0.001)  # 0 selects the backoff
         self.reason = reason
 
 
@@ -222,7 +222,7 @@ class Snooze(Exception):
     """
 
     def __init__(self, after: Duration) -> None:
-        self.after = seconds("after", after)
+        self.after = seconds_left("after", after)
         super().__init__(self.after)
 
 

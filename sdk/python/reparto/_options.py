@@ -21,7 +21,7 @@ from ._function import AnyFunction, target_of
 from ._outgoing import ClientMiddleware
 from ._switches import is_on
 from ._text import quote
-from ._time import Duration, milliseconds, seconds
+from ._time import Duration, milliseconds, seconds, seconds_left
 from .v1 import task_pb2 as pb
 
 
@@ -184,7 +184,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
     _keywords.check(options, EnqueueOptions.__annotations__, ("payload",))
     task = pb.EnqueueTask(
         function=function,
-        delay=duration("delay", options.get("delay")),
+        delay=_delay(options.get("delay")),
         run_at=timestamp("run_at", options.get("run_at")),
         attempt_timeout=duration("attempt_timeout", options.get("attempt_timeout")),
         time_to_live=duration("time_to_live", options.get("time_to_live")),
@@ -262,10 +262,14 @@ def new_time(
     if (delay is None) == (run_at is None):
         raise ValueError("invalid new time: give either delay or run_at; delay=0 means now")
     return {
-        "delay": duration("delay", delay),
+        "delay": _delay(delay),
         "run_at": timestamp("run_at", run_at),
         "time_to_live": duration("time_to_live", time_to_live),
     }
+
+
+def _delay(value: Duration | None) -> duration_pb2.Duration | None:
+    return duration("delay", value and seconds_left("delay", value))
 
 
 def duration(name: str, value: Duration | None) -> duration_pb2.Duration | None:

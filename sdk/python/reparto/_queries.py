@@ -18,7 +18,7 @@ from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
 from ._switches import is_on
 from ._text import quote
-from ._time import Duration, seconds
+from ._time import Duration, seconds_left
 from ._transport import pages
 from .v1 import task_pb2 as pb
 
@@ -57,7 +57,7 @@ class _Queries(_Base):
         Raises:
             NoVerdict: With reason TASK_NOT_FOUND after `timeout`. The task may still arrive later.
         """
-        now, limit = asyncio.get_running_loop().time, seconds("timeout", timeout)
+        now, limit = asyncio.get_running_loop().time, seconds_left("timeout", timeout)
         began = now()
         while True:
             try:

@@ -11,7 +11,7 @@ from . import _keywords
 from ._base import _Base
 from ._function import DECLARED, AsyncHandler, Returns, TaskId, declared_by, result_type
 from ._text import quote, shorten
-from ._time import Duration, seconds
+from ._time import Duration, seconds_left
 
 R = TypeVar("R")
 
@@ -76,7 +76,7 @@ class _Results(_Base):
             NoVerdict: With reason TASK_CANCELLED, SUPERSEDED or TASK_NOT_FOUND, for example.
             TimeoutError: The timeout has passed. The task continues.
         """
-        limit = None if timeout is None else seconds("timeout", timeout)
+        limit = None if timeout is None else seconds_left("timeout", timeout)
         kind = result_type(returns, declared_by(id))
         try:
             return await asyncio.wait_for(self._transport().wait(id, kind), limit)
@@ -154,7 +154,7 @@ class _Results(_Base):
         Raises:
             TimeoutError: Some have no outcome after the timeout. They continue.
         """
-        limit = None if timeout is None else seconds("timeout", timeout)
+        limit = None if timeout is None else seconds_left("timeout", timeout)
         kinds = {id: result_type(returns, declared_by(id)) for id in listed(ids)}
         transport, loop = self._transport(), asyncio.get_running_loop()
         finished: asyncio.Queue[Outcome[Any] | None] = asyncio.Queue()

@@ -52,6 +52,12 @@ def seconds(name: str, value: Duration) -> float:
     )
 
 
+def seconds_left(name: str, value: Duration, passed: float = 0) -> float:
+    """Like `seconds`, for a wait or a delay. It returns `passed` for a time that has passed."""
+    number = value.total_seconds() if isinstance(value, timedelta) else value
+    return passed if isinstance(number, (int, float)) and number < 0 else seconds(name, value)
+
+
 def milliseconds(duration: float) -> int:
     """Convert seconds, rounding up: in the contract, 0 selects a default."""
     return math.ceil(round(duration * 1000, 6))

@@ -16,6 +16,11 @@ export function milliseconds(name: string, value: Duration | undefined): number 
   throw new RangeError(`invalid ${name} ${quote(value)}: pass milliseconds, or a time such as "25s" or "1h"`);
 }
 
+/** For a wait or a delay: returns `now` in place of a time that has passed. */
+export function unlessPassed<T extends Duration | undefined>(value: T, now = 0): T | number {
+  return typeof value === "number" && value < 0 ? now : value;
+}
+
 /** Returns NaN unless all of the text is numbers with units. */
 function parse(text: string): number {
   let ms = 0;

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 
 from .._errors import Fail
 from .._inputs import Input
-from .._time import Duration, milliseconds, seconds
+from .._time import Duration, milliseconds, seconds_left
 from ..v1 import worker_pb2 as pb
 from . import pages
 from .activity import Activity
@@ -25,7 +25,7 @@ _OVERTAKING_SECONDS = 1.0
 def timeout_ms(timeout: Duration | None) -> int | None:
     """Convert the timeout of a wait, or raise Fail."""
     try:
-        return None if timeout is None else milliseconds(seconds("timeout", timeout))
+        return None if timeout is None else milliseconds(seconds_left("timeout", timeout))
     except ValueError as error:
         raise Fail(str(error), reason="INVALID_STEP") from None
 

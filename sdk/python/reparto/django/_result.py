@@ -21,7 +21,7 @@ from .._errors import RepartoError
 from .._info import Attempt, State, TaskInfo
 from .._outbox import outbox_signal
 from .._output_items import OutputItem
-from .._time import Duration, seconds
+from .._time import Duration, seconds_left
 from ._call import Call
 
 #: An attempt that ends for one of these reasons has not failed.
@@ -59,7 +59,7 @@ class TaskResult(tasks.TaskResult):
         Raises:
             TaskFailed, NoVerdict, TimeoutError: As in `Client.wait`.
         """
-        end = None if timeout is None else time.monotonic() + seconds("timeout", timeout)
+        end = None if timeout is None else time.monotonic() + seconds_left("timeout", timeout)
         backend = self._arrived(end)
         backend._expect(self.id)
         left = None if end is None else max(end - time.monotonic(), 0.001)

@@ -13,7 +13,7 @@ import {
 } from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
 import { schemaOf } from "../schema.js";
-import { milliseconds } from "../time.js";
+import { milliseconds, unlessPassed } from "../time.js";
 import { answer, type AnswerOptions } from "./answer.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
 import type { Caller } from "./caller.js";
@@ -313,7 +313,7 @@ export class Client {
   async waitForArrival(id: string, options: ArrivalOptions = {}): Promise<TaskDetails> {
     checkNames.arrival(options);
     const { signal, timeout = "30s" } = options;
-    const limit = milliseconds("timeout", timeout);
+    const limit = milliseconds("timeout", unlessPassed(timeout));
     for (const began = performance.now(); ;) {
       try {
         return await this.get(id, { signal });

@@ -12,7 +12,7 @@ import {
   type SubmitRequest,
 } from "../gen/reparto/v1/task_pb.js";
 import { jsonOf } from "../json.js";
-import { milliseconds, type Duration } from "../time.js";
+import { milliseconds, unlessPassed, type Duration } from "../time.js";
 import { withDefaults } from "./defaults.js";
 import { checkNames } from "./names.js";
 import type { After, EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
@@ -78,7 +78,7 @@ export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask
     freshId: !options.id,
     manual: flag("manual", options.manual),
     runAt: timestamp("runAt", options.runAt),
-    delay: duration("delay", options.delay),
+    delay: duration("delay", unlessPassed(options.delay)),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
     expireTime: timestamp("expiresAt", options.expiresAt),
     timeToLive: duration("timeToLive", options.timeToLive),

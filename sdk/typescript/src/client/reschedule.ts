@@ -3,7 +3,7 @@
 import { string } from "../check.js";
 import { flag } from "../flag.js";
 import { onlyNames } from "../names.js";
-import type { Duration } from "../time.js";
+import { unlessPassed, type Duration } from "../time.js";
 import { filterToChange } from "./bulk.js";
 import type { Caller } from "./caller.js";
 import { duration, timestamp } from "./convert.js";
@@ -91,7 +91,7 @@ function newTimeOf({ delay, runAt, timeToLive }: RescheduleOptions = {}) {
   if ((delay === undefined) === (runAt === undefined))
     throw new TypeError("invalid new time: pass either delay or runAt; a delay of 0 means now");
   return {
-    delay: duration("delay", delay),
+    delay: duration("delay", unlessPassed(delay)),
     runAt: timestamp("runAt", runAt),
     timeToLive: duration("timeToLive", timeToLive),
   };

@@ -2,7 +2,7 @@
 
 import type { Reason } from "../errors.js";
 import { onlyNames } from "../names.js";
-import { milliseconds, type Duration } from "../time.js";
+import { milliseconds, unlessPassed, type Duration } from "../time.js";
 
 const checkFail = onlyNames<ErrorOptions>(
   "Fail",
@@ -50,7 +50,7 @@ export class Retry extends Fail {
     super(options.reason ?? "HANDLER_ERROR", message, options);
     // A subclass may pass on options of its own.
     if (new.target === Retry && !(options instanceof Error)) checkRetry(options);
-    this.after = milliseconds("after", options.after);
+    this.after = milliseconds("after", unlessPassed(options.after, 1)); // 0 selects the backoff
   }
 }
 
@@ -62,7 +62,7 @@ export class Snooze extends Retry {
   override name = "Snooze";
 
   constructor(duration: Duration) {
-    const after = Math.max(milliseconds("duration", duration), 1);
+    const after = Math.max(milliseconds("duration", unlessPassed(duration)), 1);
     super(`snoozed for ${typeof duration === "string" ? duration : `${after}ms`}`, {
       after,
       reason: "CANCELLED",

@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { onAbort, pause } from "../../abort.js";
 import { SuspendSchema, type Saved, type Suspend } from "../../gen/reparto/v1/worker_pb.js";
 import { onlyNames } from "../../names.js";
-import { milliseconds, type Duration } from "../../time.js";
+import { milliseconds, unlessPassed, type Duration } from "../../time.js";
 import { LINGER_MS, type Activity, type Wait } from "./activity.js";
 import type { TimeoutOptions } from "./api.js";
 import { isInBranch } from "./branches.js";
@@ -31,9 +31,9 @@ export interface WaitOptions {
   timer?: Suspend;
 }
 
-/** Returns the request for a sleep. The time until a date is negative once that has passed. */
+/** Returns the request for a sleep. */
 export function sleepOf(sleepName: string, option: string, duration: Duration): Suspend {
-  const ms = milliseconds(option, typeof duration === "number" ? Math.max(duration, 0) : duration);
+  const ms = milliseconds(option, unlessPassed(duration));
   return create(SuspendSchema, { sleepName, sleepMs: BigInt(ms) });
 }
 

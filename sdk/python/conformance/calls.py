@@ -60,6 +60,13 @@ class Calls:
                 await ctx.sleep_durably(name, call.get("after_ms", 0) / 1000)
             case "on_abort":
                 await ctx.on_abort(name, "exam.child", value)
+            case "begin_again":
+                await ctx.begin_again(value.encode())
+            case "race":
+                return await self._race(call["calls"])
+            case "receive" if "signals" in call:
+                signal = await ctx.receive(name, list(call["signals"]), timeout=timeout)
+                return f"{signal.name}={signal.value(int)}"
             case "receive":
                 return str(await ctx.receive(name, call["signal"], timeout=timeout, returns=int))
             case "close_inbox":
@@ -68,6 +75,14 @@ class Calls:
             case _:
                 return await self._with_children(call, timeout)
         return "-"
+
+    async def _race(self, calls: list[Call]) -> str:
+        names = {asyncio.ensure_future(self._swallowing(call)): call["name"] for call in calls}
+        done, losers = await asyncio.wait(names, return_when=asyncio.FIRST_COMPLETED)
+        for loser in losers:
+            loser.cancel()
+        winner = next(task for task in names if task in done)
+        return f"{names[winner]}:{winner.result()}"
 
     async def _with_children(self, call: Call, timeout: float | None) -> str:
         ctx, children = self._ctx, self._children

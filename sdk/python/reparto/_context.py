@@ -126,6 +126,7 @@ class Context(_Steps):
         "_standing",
         "_run",
         "_policy",
+        "_encode_payload",
         "_observer",
         "_uploaded",
         "_traceparent",
@@ -443,6 +444,12 @@ class Context(_Steps):
     def _suspension(self) -> list[pb.Suspend]:
         """Return what the task waits for, if its handler is suspended."""
         return self._run.activity.suspension if self._run and not self._reason else []
+
+    def _will_resume(self) -> bool:
+        """Report whether its handler is unwound to wait or to begin again, which is no failure."""
+        if not self._run or self._reason:
+            return False
+        return bool(self._run.activity.suspension or self._run.activity.next_life)
 
     def _raise_if_unwound(self, error: BaseException | None) -> None:
         """Raise what takes the place of the handler's result or error, such as `Suspended`."""

@@ -227,7 +227,7 @@ class Snooze(Exception):
 
 
 class Suspended(BaseException):
-    """Unwinds a handler that waits for children or sleeps. It runs again after the wait.
+    """Unwinds a handler that waits, or that begins again. It runs again after that.
 
     It is no error, and `except Exception` does not catch it. If a handler does catch it, the task
     is suspended all the same: further steps raise it again, and the result is void.

@@ -60,7 +60,7 @@ def _failure_of(
     if ctx._exit is not None:
         message, stack = describe(ctx._exit), stack_of(ctx._exit)
         return Failure(reason="PANIC", message=message, stack=stack, error_type=type_of(ctx._exit))
-    if ctx._suspension():
+    if ctx._will_resume():
         return Failure(reason="CANCELLED", retry=True, message="suspended")
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx._reason or (not ctx.time_remaining and ctx._timeout_reason()):

@@ -16,6 +16,7 @@ _OPTIONS = {
     "cluster-limits": "the limits scope, key_order and key_debounce",
     "debounce-max": "the limit key_debounce_max",
     "dependents": "the condition after, or the option include_dependents",
+    "drop-signal": "the option drop_signal",
     "error-types": "the condition error_type",
     "failed-retention": "the option failed_retention",
     "failed-steps": "the options repeat and repeat_failed",
@@ -59,6 +60,7 @@ def needed_by_request(request: object) -> tuple[str, ...]:
     used["signals"] = isinstance(request, pb.SendSignalRequest)
     if isinstance(request, pb.RetryTaskRequest):
         used["retry-from"] = request.from_name
+        used["drop-signal"] = request.drop_signal
         used["failed-steps"] = request.repeat_failed or request.repeat_steps
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}

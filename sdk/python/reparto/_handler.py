@@ -117,6 +117,15 @@ class Handler:
             message = f"invalid payload for {self.name}: {shorten(str(error))}"
             raise Fail(message, reason="INVALID_PAYLOAD") from None
 
+    def encode_payload(self, value: object) -> bytes:
+        """Return the payload with which the handler gets this value. Raise Fail if it would not."""
+        if self.payload_codec and value is not None:
+            value = self.payload_codec.dumps(value)
+        content = _codecs.encode(value)
+        payload = content if isinstance(content, bytes) else content.read()
+        self.decode(payload)
+        return payload
+
     async def call_plain(
         self,
         ctx: Context,

@@ -201,6 +201,10 @@ class TaskInfo:
         failed_step: The name of the step or other call whose error has failed it, if any.
         failed_steps: Those whose errors its handler has caught, oldest first. Only from
             `Client.get` with `steps=True`, and from `Client.retry`.
+        begun_again, begun_again_at: How often its handler has called `begin_again`, and when it
+            last did. `payload`, `steps` and `signals` are those since then.
+        maybe_undone: The steps and children that still count as done, although a clean-up may
+            have undone them. Only from `Client.retry`.
     """
 
     id: str
@@ -245,6 +249,9 @@ class TaskInfo:
     running_step: RunningStep | None = None
     failed_step: str = ""
     failed_steps: tuple[FailedStep, ...] = ()
+    begun_again: int = 0
+    begun_again_at: datetime | None = None
+    maybe_undone: tuple[str, ...] = ()
 
     @property
     def done(self) -> bool:
@@ -254,6 +261,7 @@ class TaskInfo:
 
 def retried_info_of(response: pb.RetryTaskResponse) -> TaskInfo:
     info, counts = info_of(response.task), response.dependents
+    info = replace(info, maybe_undone=tuple(response.maybe_undone))
     if not response.HasField("dependents"):
         return info
     ids = tuple(counts.continue_task_ids)
@@ -304,6 +312,8 @@ def info_of(task: pb.Task) -> TaskInfo:
         running_step=running_step_of(task.running_step),
         failed_step=task.failure.step,
         failed_steps=tuple(map(_failed_step, task.failed_steps)),
+        begun_again=task.begun_again,
+        begun_again_at=time_of(task.begin_again_time),
     )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from ._contact import Contact
 from ._context import Context
 from ._standing import Standing
-from ._steps.saves import TOO_OLD, Answer, Saves, answered
+from ._steps.saves import TOO_OLD, Answer, Saves, answered, missing_feature
 from ._stream import Alone
 from .v1 import worker_pb2 as pb
 from .v1.task_pb2 import OutputItem
@@ -69,6 +69,8 @@ class Outputs:
                 return answered(None)
             if not self.knows_saves:
                 return answered(pb.Saved(error=TOO_OLD))
+            if error := missing_feature(save, self.features):
+                return answered(pb.Saved(error=error))
             return out.saves.add(save, self._send, self._max_message)
 
     def contact(self, ctx: Context) -> Answer | None:
@@ -163,7 +165,7 @@ class Outputs:
                     send(frame)
                 if not ack.saves:
                     out.saves.answer_all(pb.Saved(error=TOO_OLD))
-                out.saves.repeat(send)
+                out.saves.repeat(send, self.features)
                 if out.running_step:
                     out.running_step = pb.RunningStep()  # unlike any report: the last may be lost
             self._contact.begin_session(self._running)

@@ -282,6 +282,7 @@ class Pool:
             handler = self.handlers.get(task.function)
             returned = unready = False
             if handler and task.takes_saves:
+                ctx._encode_payload = handler.encode_payload
                 ctx._policy, unready = handler.policy, bool(task.next_page) or needs_revision(task)
             if handler and not handler.is_async and not unready:
                 if handover.begin(handler, ctx):
@@ -342,7 +343,7 @@ class Pool:
                 break
 
     async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
-        ended = ctx._suspension() or self._loop.is_closed()
+        ended = ctx._will_resume() or self._loop.is_closed()
         if not ctx._reason and not ended:
             with contextlib.suppress(asyncio.CancelledError):  # the context has the reason
                 if await self._stopping.explains(error):

@@ -128,6 +128,7 @@ class _Queries(_Base):
         from_name: str | None = None,
         repeat: Iterable[str] = (),
         repeat_failed: bool = False,
+        drop_signal: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
 
@@ -141,6 +142,8 @@ class _Queries(_Base):
             repeat: The names of up to 100 failed steps that run again, although the handler has
                 dealt with their errors. `TaskInfo.failed_steps` has those that a retry keeps.
             repeat_failed: Like `repeat`, for all such steps.
+            drop_signal: Delete the signal that the receive `from_name` has taken, so that it
+                takes the next one.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
@@ -154,12 +157,15 @@ class _Queries(_Base):
         if isinstance(repeat, str) or not all(isinstance(name, str) and name for name in names):
             raise ValueError(f"invalid repeat {quote(repeat)}: give a list of the names of steps")
         call = self._transport().call
+        if drop_signal and not from_name:
+            raise ValueError("drop_signal needs from_name: give the name of the receive")
         request = pb.RetryTaskRequest(
             task_id=id,
             include_dependents=include_dependents,
             from_name=from_name or "",
             repeat_steps=names,
             repeat_failed=is_on("repeat_failed", repeat_failed),
+            drop_signal=is_on("drop_signal", drop_signal),
         )
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
 

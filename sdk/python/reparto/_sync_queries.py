@@ -66,6 +66,7 @@ class _SyncQueries:
         from_name: str | None = None,
         repeat: Iterable[str] = (),
         repeat_failed: bool = False,
+        drop_signal: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
         retry = self._client.retry
@@ -76,6 +77,7 @@ class _SyncQueries:
                 from_name=from_name,
                 repeat=repeat,
                 repeat_failed=repeat_failed,
+                drop_signal=drop_signal,
             )
         )
 

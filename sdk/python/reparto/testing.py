@@ -72,7 +72,8 @@ async def acall(
 
     Payload and result are encoded and decoded, so a value that can't travel fails here too. The
     handler's exceptions, `Fail` and `Retry` among them, are raised unchanged. Steps run, and
-    durable sleeps end at once. For children, clean-ups and signals, use `FakeClient`.
+    durable sleeps end at once. `begin_again` raises `Suspended`. For what follows that, and for
+    children, clean-ups and signals, use `FakeClient`.
 
     Args:
         handler: An `async def` or a plain `def`; it need not belong to a worker.
@@ -112,6 +113,7 @@ async def acall(
     fake = client._fake if client else _Base._stand_in
     clients = HandlerClients(address, {}) if address else LentClients(fake) if fake else None
     ctx = Context(task, time.monotonic(), report, clients, _Callbacks(on_emit, on_log))
+    ctx._encode_payload = target.encode_payload
     if cancelled:
         ctx._cancel("CANCELLED")
     content = known.encode(payload) if known else _codecs.encode(payload)

@@ -30,10 +30,19 @@ def judge(seed, kills, plain):
     if "REPARTO_TEST_SEEDS" in os.environ:
         world.pool_size = 2
 
-    async def handler(ctx: Context) -> None:
+    # Each fourth program first has a life that ends after one of its parts.
+    first_life = program.parts[-5] if seed % 4 == 0 else None
+
+    async def handler(ctx: Context, life: bytes) -> None:
+        if first_life and not life:
+            await programs.Async(ctx, world).run(first_life, {})
+            await ctx.begin_again(b"second")
         await programs.Async(ctx, world).run(program, {})
 
-    def plain_handler(ctx: Context) -> None:
+    def plain_handler(ctx: Context, life: bytes) -> None:
+        if first_life and not life:
+            programs.Plain(ctx, world).run(first_life, {})
+            ctx.begin_again(b"second")
         programs.Plain(ctx, world).run(program, {})
 
     loop = asyncio.new_event_loop() if plain else VirtualLoop()

@@ -88,12 +88,14 @@ class Attempt:
             if ctx._reason or self._record.ctx is not ctx:
                 return answered(None)
             saved = saves.apply(self._tasks, self._record, save)
-        if self._check:
+        if self._check and not (save.poll or save.HasField("begin_again")):
             self._check.add_point()
         return answered(saved)
 
     def emit(self, ctx: Context, item: pb.OutputItem) -> None:
-        self._append(data=item.data, step=item.step, begins=item.begins)
+        lives = self._record.task.begun_again
+        step = f"{item.step}~life/{lives + 1}" if item.step and lives else item.step
+        self._append(data=item.data, step=step, begins=item.begins)
 
     def log(self, ctx: Context, line: str) -> None:
         self._append(log=line)
@@ -124,7 +126,7 @@ class Attempt:
             outcome = await self._call_real()
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
-            if not (ctx._reason or is_snooze(outcome) or ctx._suspension()):
+            if not (ctx._reason or is_snooze(outcome) or ctx._will_resume()):
                 await self._settings.hooks.report(ctx, error)
             if from_signal(error) and isinstance(error, KeyboardInterrupt):
                 raise
@@ -194,6 +196,9 @@ class Attempt:
         elif waits := self._ctx._suspension():
             self._entry.failure.reason = "SUSPENDED"
             tasks.suspend(record, waits)
+        elif self._ctx._will_resume():  # it has begun again
+            self._entry.failure.reason = "SUSPENDED"
+            tasks.queue(record)
         elif self._ctx._reason in ("TASK_CANCELLED", "PARENT_FINISHED", "WORKER_STOPPING"):
             tasks.queue(record)  # it was retried meanwhile, or the fake is closed
         elif self._ctx._reason == "DEADLINE":
@@ -228,10 +233,11 @@ class Attempt:
 
 def _assignment(record: Record) -> worker_pb2.AssignTask:
     task, request = record.task, record.request
+    is_piped = request.after.pipe and not task.begun_again
     assignment = worker_pb2.AssignTask(
         task_id=task.task_id,
         function=task.function,
-        payload=record.dependencies[0].task.result if request.after.pipe else request.payload,
+        payload=record.dependencies[0].task.result if is_piped else record.payload,
         attempt=len(task.attempts),
         last_attempt=task.failed_attempts + 1 >= task.max_attempts,
         counted_attempt=task.failed_attempts + 1,

@@ -20,7 +20,7 @@ class TaskService:
 
     def GetTask(self, request: pb.GetTaskRequest) -> pb.GetTaskResponse:
         response = pb.GetTaskResponse(task=(record := self._tasks.find(request.task_id)).task)
-        response.task.payload = record.request.payload
+        response.task.payload = record.payload
         for state, count in Counter(each.task.state for each in record.children.values()).items():
             response.task.children.add(state=state, tasks=count)
         response.task.steps.extend(record.steps.values() if request.steps else ())
@@ -63,9 +63,10 @@ class TaskService:
         record = self._tasks.find(request.task_id)
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
+        maybe_undone = []
         if _is_retryable(record):
             check_repeat(record, request.repeat_steps, request.from_name)
-            rewind(record, request.from_name)
+            maybe_undone = rewind(record, request.from_name, drop_signal=request.drop_signal)
             repeat(record, request.repeat_failed, request.repeat_steps)
         retried = self._tasks.retry(record) if _is_retryable(record) else [record]
         cancelled = self._tasks.cancelled_by(retried)
@@ -79,6 +80,7 @@ class TaskService:
             retried=len(cancelled) - len(left), left=len(left), continue_task_ids=continue_ids
         )
         response = pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
+        response.maybe_undone.extend(maybe_undone)
         response.task.failed_steps.extend(record.failed_steps.values())
         return response
 
@@ -109,7 +111,7 @@ class TaskService:
             for name in "metadata", "attempts":
                 task.ClearField(name)
             if request.previews:
-                task.payload_preview = self._tasks.stored[task.task_id].request.payload[:128]
+                task.payload_preview = self._tasks.stored[task.task_id].payload[:128]
         return response
 
     def CancelTasks(self, request: pb.CancelTasksRequest) -> pb.CancelTasksResponse:

@@ -68,6 +68,10 @@ def moved_time_to_live(end: float) -> float:
     return min(end + _TIME_TO_LIVE, _MAX_TIME_TO_LIVE)
 
 
+def signal_bytes(signal: pb.TaskSignal | pb.SendSignalRequest) -> int:
+    return NOTE_OVERHEAD + len(signal.name + signal.signal_id) + len(signal.value)
+
+
 def backoff(task: pb.EnqueueTask, failed_attempts: int) -> float:
     """Return the seconds before the next attempt, without jitter."""
     initial = task.backoff.initial.ToMilliseconds() / 1000 or 0.1

@@ -4,6 +4,7 @@ import time
 
 from .._info import State
 from ..v1 import task_pb2 as pb
+from . import limits
 from .tasks import Record, Tasks
 
 _SECOND = 10**9  # nanoseconds
@@ -45,4 +46,7 @@ class NewTime:
     def _left(self, record: Record) -> float:
         """Return the seconds from the new time to the task's deadline."""
         moved = (self._at - record.task.run_at.ToNanoseconds()) / _SECOND
-        return float(self._time_to_live or record.time_to_live - moved)
+        left = float(self._time_to_live or record.time_to_live - moved)
+        if left <= 0 and not limits.has_own_limit(record.request):
+            return limits.time_to_live(record.request)
+        return left

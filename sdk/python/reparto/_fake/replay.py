@@ -148,7 +148,7 @@ class Rehearsal(Trace):
         return self._block()
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
-        only_notes = save.journal or save.steps and save.steps[0].replace
+        only_notes = save.journal or save.poll or save.steps and save.steps[0].replace
         return answered(pb.Saved()) if only_notes else self._block()
 
     def emit(self, ctx: Context, item: OutputItem) -> None:

@@ -7,23 +7,31 @@ from collections.abc import Collection, Iterable
 
 from .._steps.names import derived
 from .._text import quote
+from ..v1 import task_pb2 as pb
+from . import limits
 from .tasks import Record, invalid, refusal
 
 _MOST_REPEATS = 100
 _TIMEOUT = re.compile(r"~timeout(/[0-9]+)?$")
 
 
-def rewind(record: Record, from_name: str) -> None:
-    """Remove a name, all later ones and the clean-ups; or raise why the task can't be retried."""
+def rewind(record: Record, from_name: str, *, drop_signal: bool) -> list[str]:
+    """Remove a name, all later ones and the clean-ups; or raise why the task can't be retried.
+
+    It returns the steps and children that stay, although a clean-up may have undone them.
+    """
     clean_ups = record.clean_ups
     if clean_ups and not (from_name and all(each.done for each in clean_ups)):
         advice = "once they have ended, retry it with from_name"
         raise refusal(record, "CLEAN_UP_BEGUN", f"has clean-ups: {advice}")
     if not from_name:
-        return
+        return []
     names = list(record.sizes)
     if from_name not in names and from_name != record.task.failure.step:
         raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(from_name)}")
+    if drop_signal:
+        _drop_signal(record, from_name)
+    first = names.index(clean_ups[0].task.child_name) if clean_ups else len(names)
     removed = set(names[names.index(from_name) :] if from_name in names else ())
     removed.update(_timeouts_of({from_name, *removed}, record.sleeps))
     removed.update(each.task.child_name for each in clean_ups)
@@ -37,6 +45,16 @@ def rewind(record: Record, from_name: str) -> None:
     record.revision.journal_outdated = bool(record.journal)
     record.key_seed = os.urandom(16)
     record.begun = []
+    steps = {name for name, step in record.steps.items() if step.kind == pb.STEP_KIND_STEP}
+    return [name for name in names[first:] if name in steps or name in record.children]
+
+
+def _drop_signal(record: Record, name: str) -> None:
+    taken = [signal for signal in record.inbox.signals.values() if signal.taken_by == name]
+    if not taken or record.steps[name].kind != pb.STEP_KIND_RECEIVE:
+        raise refusal(record, "STEP_NOT_FOUND", f"has taken no signal as {quote(name)}")
+    record.saved_bytes -= limits.signal_bytes(taken[0])
+    record.inbox.delete_taken({name})
 
 
 def check_repeat(record: Record, names: Collection[str], from_name: str) -> None:

@@ -9,7 +9,7 @@ from .._steps import records
 from .._steps.contents import digest_of
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
-from . import limits
+from . import limits, lives
 from .tasks import Record, Tasks
 
 _MAX_LEVELS = 16
@@ -18,7 +18,9 @@ _RECEIVES = pb.STEP_KIND_RECEIVE, pb.STEP_KIND_CLOSE_INBOX
 
 def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Saved:
     """Never delay an answer: a handler that runs again shows its mistakes."""
-    saved = worker_pb2.Saved()
+    if save.HasField("begin_again"):
+        return lives.begin_again(tasks, record, save.begin_again)
+    saved = worker_pb2.Saved(end_us=[tasks.end_of(record, wait) for wait in save.poll])
     if not _append_to_journal(record, save.journal):
         message = f"the task's journal would exceed its {records.MAX_BYTES} bytes"
         return worker_pb2.Saved(error=pb.Error(reason="JOURNAL_FULL", message=message))
@@ -37,7 +39,7 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
         if failed := record.failed_steps.get(step.name):
             failed.kept = False
     if save.HasField("receive"):
-        _receive(record, save.receive, saved)
+        _receive(tasks, record, save.receive, saved)
     for child in save.children:
         try:
             started = record.children.get(child.name) or _start(tasks, record, child)
@@ -51,10 +53,12 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
             if refused := _grow(tasks, record, name, _size(name)):
                 return worker_pb2.Saved(error=refused)
             record.sleeps[name] = tasks.clock + save.wait.sleep_ms
+            record.ends[name] = tasks.moment(save.wait.sleep_ms)
             _add_step(record, name, pb.STEP_KIND_SLEEP, ends=save.wait.sleep_ms)
         saved.ready = tasks.is_over(record, save.wait)
-        for name in save.wait.children if saved.ready else ():
-            saved.inputs.append(_input(record.children[name]))
+        if saved.ready:
+            saved.end_us.append(tasks.end_of(record, save.wait))
+            saved.inputs.extend(_input(record.children[name]) for name in save.wait.children)
     if len(record.sizes) > names and "traceparent" not in record.task.metadata:
         record.traceparent = record.traceparent or save.traceparent
     return saved
@@ -74,7 +78,7 @@ def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> N
         if record.sleeps.get(name, 0) <= tasks.clock:
             replace, slept = step.kind == pb.STEP_KIND_CHECKPOINT, name in record.sleeps
             added = assignment.steps.add(name=name, value=step.value, replace=replace, slept=slept)
-            added.received = step.kind in _RECEIVES
+            added.received, added.end_us = step.kind in _RECEIVES, record.ends.get(name, 0)
 
 
 def end_journal(record: Record, last: worker_pb2.TaskResult) -> None:
@@ -97,16 +101,21 @@ def _note_failures(record: Record, reports: Iterable[worker_pb2.StepFailure]) ->
         record.failed_steps[report.name] = failed
 
 
-def _receive(record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved) -> None:
+def _receive(tasks: Tasks, record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved) -> None:
     name = receive.name
     if name not in record.steps:
-        if not (receive.or_none or receive.close_inbox or record.inbox.has_unread(receive.signal)):
+        arrival, _ = record.inbox.oldest(receive)
+        timeout = worker_pb2.Suspend(sleep_name=receive.timeout)
+        limit = tasks.end_of(record, timeout) if receive.timeout else 0
+        if not (arrival or limit or receive.or_none or receive.close_inbox):
             return
-        record.inbox.take(receive)
+        if not 0 < limit < arrival:
+            record.inbox.take(receive)
+        record.ends[name] = min(filter(None, [arrival, limit, tasks.moment()]))
         record.grow(name, _size(name))
         kind = pb.STEP_KIND_CLOSE_INBOX if receive.close_inbox else pb.STEP_KIND_RECEIVE
         _add_step(record, name, kind)
-    saved.steps.add(name=name, received=True)
+    saved.steps.add(name=name, received=True, end_us=record.ends[name])
     saved.signals.extend(record.inbox.taken(name))
 
 
@@ -197,4 +206,6 @@ def _input(child: Record) -> pb.Input:
         result=b"" if child.omits_result or child.result_too_large else task.result,
         failure=failure,
         digest=child.digest,
+        end_us=child.ended if child.done else 0,
+        unseen=not child.retried,
     )

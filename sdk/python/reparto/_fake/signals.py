@@ -17,12 +17,12 @@ def send(tasks: Tasks, request: pb.SendSignalRequest) -> pb.SendSignalResponse:
     _check(request)
     record = tasks.find(request.task_id)
     inbox = record.inbox
-    if earlier := inbox.signals.get((request.name, request.signal_id)):
+    if earlier := inbox.find(request.name, request.signal_id):
         if earlier.value != request.value:
             message = f"the signal {quote(request.signal_id)} exists with another value"
             raise NoVerdict(Code.ALREADY_EXISTS, "SIGNAL_ID_CONFLICT", message)
         return pb.SendSignalResponse(signal_id=request.signal_id, existed=True)
-    size = limits.NOTE_OVERHEAD + len(request.name + request.signal_id) + len(request.value)
+    size = limits.signal_bytes(request)
     if record.task.manual:
         raise refusal(record, "TASK_TAKES_NO_SIGNALS", "is manual: answer it instead")
     if record.done:
@@ -31,7 +31,7 @@ def send(tasks: Tasks, request: pb.SendSignalRequest) -> pb.SendSignalResponse:
         raise refusal(record, "INBOX_CLOSED", "has closed its inbox")
     if len(inbox.signals) == _MOST_SIGNALS or record.saved_bytes + size > tasks.max_saved // 2:
         raise refusal(record, "INBOX_FULL", "has no room for another signal")
-    inbox.add(request)
+    inbox.add(request, tasks.moment())
     record.saved_bytes += size
     if record.waits:
         tasks.resume_if_over(record)

@@ -24,6 +24,7 @@ from .replay import Made
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
 
 _FUNCTION = r"(?!_)[A-Za-z0-9._/-]{1,128}"
+_MOMENTS = 10**6  # in a millisecond of the clock
 
 
 @dataclass(eq=False)
@@ -63,6 +64,14 @@ class Record:
     waits: list[Suspend] = field(default_factory=list)  # while it is suspended
     awaited: set[str] = field(default_factory=set)  # their children without an outcome
     continued: set[int] = field(default_factory=set)  # the attempts that began with saves
+    ends: dict[str, int] = field(default_factory=dict)  # of its sleeps and receives, as moments
+    ended: int = 0  # the moment of its outcome
+    retried: bool = False  # its parent may have acted on an earlier outcome
+    later_payload: bytes | None = None  # once it has begun again
+
+    @property
+    def payload(self) -> bytes:
+        return self.request.payload if self.later_payload is None else self.later_payload
 
     @property
     def done(self) -> bool:
@@ -140,6 +149,12 @@ class Tasks:
         self.unanswered: dict[Record, int] = {}  # manual tasks, with their deadlines by `clock`
         self.checks_replay = False
         self.mismatch = ""  # what that check has found, until it is raised
+        self._moment = 0
+
+    def moment(self, after_ms: int = 0) -> int:
+        """Return an `end_us` for now or later. Events get rising ones while the clock stands."""
+        self._moment = max(self._moment, self.clock * _MOMENTS) + 1
+        return max(self._moment, (self.clock + after_ms) * _MOMENTS)
 
     def find(self, id: str) -> Record:
         if not (record := self.stored.get(id)):
@@ -187,10 +202,22 @@ class Tasks:
     def is_over(self, record: Record, wait: Suspend) -> bool:
         if wait.sleep_name:
             return record.sleeps[wait.sleep_name] <= self.clock
-        if wait.signal:
-            return record.inbox.has_unread(wait.signal)
+        if wait.signal or wait.signals:
+            return bool(record.inbox.oldest(wait)[0])
         ended = (record.children[name].done for name in reversed(wait.children))
         return any(ended) if wait.any else all(ended)
+
+    def end_of(self, record: Record, wait: Suspend) -> int:
+        """Return the moment at which a wait has ended; 0 if it is not over, or has not begun."""
+        if wait.signal or wait.signals:
+            return record.inbox.oldest(wait)[0]
+        if name := wait.sleep_name:
+            return record.ends[name] if name in record.sleeps and self.is_over(record, wait) else 0
+        children = map(record.children.get, wait.children)
+        ends = [child.ended for child in children if child and child.done]
+        if wait.any:
+            return min(ends, default=0)
+        return max(ends) if len(ends) == len(wait.children) else 0
 
     def suspend(self, record: Record, waits: list[Suspend]) -> None:
         record.waits = waits
@@ -286,7 +313,7 @@ class Tasks:
             reopened += (each for each in recent if each.can_continue)
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
-            record.task.callback_task_id = ""
+            record.task.callback_task_id, record.retried = "", True
             record.task.state, record.delayed, record.skipped = pb.TASK_STATE_QUEUED, False, 0
         for record in reopened:
             self._enter(record)
@@ -317,12 +344,13 @@ class Tasks:
         self.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
 
     def _move_deadline(self, record: Record) -> None:
-        """Let a default time to live outlast the waits of a task."""
+        """Renew a default time to live, and let it outlast the waits of a task."""
         if limits.has_own_limit(record.request):
             return
         ends = [record.sleeps[wait.sleep_name] for wait in record.waits if wait.sleep_name]
         ends += (self.unanswered.get(record.children[name], 0) for name in record.awaited)
         end = record.skipped + (max(ends, default=0) - self.clock) / 1000
+        record.time_to_live = max(record.time_to_live, limits.moved_time_to_live(record.skipped))
         if end >= record.time_to_live:
             record.time_to_live = limits.moved_time_to_live(end)
 
@@ -345,7 +373,8 @@ class Tasks:
         task.finish_time.GetCurrentTime()
         task.ClearField("waiting")
         self._end_waits(record)
-        self.unanswered.pop(record, None)
+        deadline = self.unanswered.pop(record, None)  # the clock may have skipped past it
+        record.ended = min(self.moment(), deadline * _MOMENTS) if deadline else self.moment()
         if (parent := record.parent) and task.result and not record.omits_result:
             record.result_too_large = parent.saved_bytes + len(task.result) > self.max_saved
             if not record.result_too_large:

@@ -3,12 +3,18 @@
 import asyncio
 import contextvars
 import gc
+import math
 import threading
+import time
+import weakref
 from collections.abc import Callable, Collection
 from typing import Any, TypeAlias
 
 #: What makes a call.
 Branch: TypeAlias = asyncio.Task[Any] | threading.Thread
+
+# When each thread of the application was first noticed, by time.monotonic.
+_noticed: weakref.WeakKeyDictionary[threading.Thread, float] = weakref.WeakKeyDictionary()
 
 
 def current() -> Branch:
@@ -30,8 +36,7 @@ def is_borrowed(branch: Branch) -> bool:
     """Report whether it is a thread of the application, such as one of a pool."""
     if not isinstance(branch, threading.Thread) or branch is threading.main_thread():
         return False
-    module = str(getattr(getattr(branch, "_target", None), "__module__", ""))
-    return not (branch.name.startswith("reparto") or module.startswith("grpc"))
+    return not (branch.name.startswith("reparto") or _module_of(branch).startswith("grpc"))
 
 
 class Branches:
@@ -44,13 +49,26 @@ class Branches:
         others = (task for task in asyncio.all_tasks(loop) if task not in known)
         return any(self._owns(variables) for task in others for variables in _variables(task))
 
-    def has_other(self, known: Collection[Branch]) -> bool:
-        """Report whether a branch besides these may exist. Any thread may be the handler's."""
+    def has_other(self, known: Collection[Branch], since: float = -math.inf) -> bool:
+        """Report whether a branch besides these may exist.
+
+        Any thread may be the handler's, unless it is older than `since` and belongs to no pool.
+        """
         loops = {each.get_loop() for each in known if not isinstance(each, threading.Thread)}
         if loops:
             return any(self.has_other_task(loop, known) for loop in loops)
-        others = (thread for thread in threading.enumerate() if thread not in known)
-        return all(map(is_borrowed, known)) or any(map(is_borrowed, others))
+        others = [each for each in threading.enumerate() if each not in known and is_borrowed(each)]
+        recent = [each for each in others if _noticed.setdefault(each, time.monotonic()) >= since]
+        return all(map(is_borrowed, known)) or bool(recent) or any(map(_takes_jobs, others))
+
+
+def _module_of(thread: threading.Thread) -> str:
+    return str(getattr(getattr(thread, "_target", None), "__module__", ""))
+
+
+def _takes_jobs(thread: threading.Thread) -> bool:
+    is_pooled = _module_of(thread) in ("concurrent.futures.thread", "multiprocessing.pool")
+    return is_pooled and not thread.name.startswith("asyncio_")
 
 
 def _variables(task: asyncio.Task[Any]) -> list[contextvars.Context]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 
 from ..v1 import worker_pb2 as pb
@@ -33,6 +34,8 @@ class Call:
     outer: Sequence[Call] = ()
     #: The sleep that is the timeout of its wait.
     limit: pb.Suspend | None = None
+    #: Ends its present pause in that wait.
+    woken: Future[None] | None = None
     #: As in `Entry`. The call then raises WaitTimeout.
     timeout: str = ""
     #: It has a saved outcome, so it keeps its names although it raises an error.

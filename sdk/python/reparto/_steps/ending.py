@@ -9,10 +9,12 @@ from .._raised import attribute, chain_of, is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
 from . import revision
+from .blocking import result_of
 from .call import Call
 from .checkpoints import Checkpoints
 from .forgetting import Ruling
 from .records import Event, Kind
+from .saves import refusal
 from .scope import Pass, Scope
 
 log = logging.getLogger("reparto")
@@ -79,6 +81,8 @@ class Ending:
         if cancelled():
             return self._checkpoints.close()
         try:
+            if next_life := self._activity.next_life:
+                await self._begin_again(next_life)
             self.settle(error)
             await self._checkpoints.end_replay()
             self.raise_if_unwound(error)
@@ -90,7 +94,9 @@ class Ending:
             self._checkpoints.close()
             if suspended := bool(self._activity.suspension):
                 self._top.tidy()
-            if error is not None or suspended or self._activity.verdict:
+            if self._activity.next_life:
+                self.last_record = None
+            elif error is not None or suspended or self._activity.verdict:
                 self.last_record = self._journal.last_record(self._saved, suspended)
             else:
                 self.last_record = self._journal.last_reports()
@@ -146,6 +152,13 @@ class Ending:
             self._run_again()
         elif failure.copy and failure.copy.class_is_loaded and not failure.copy.has_class:
             self._need_original(failure)
+
+    async def _begin_again(self, save: pb.Save) -> None:
+        await self._checkpoints.end_replay()  # progress outlasts the names
+        saved = await result_of(self._host.send(save))
+        if saved is not None and saved.HasField("error"):
+            self._activity.next_life = None
+            self._activity.verdict = refusal("can't begin again", saved.error)
 
     def _check_end(self, scope: Scope, error: BaseException | None, step: Call | None) -> None:
         """Check the result or error of the handler, or of the function of `step`."""

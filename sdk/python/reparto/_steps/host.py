@@ -5,18 +5,19 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol
 
-from .._errors import Fail
 from .._retry_policy import RetryPolicy
 from .._text import quote
 from .._tracing import Tracing
 from ..v1 import worker_pb2 as pb
 from .branches import Branches
-from .saves import Answer
+from .saves import Answer, refusal, too_old_for
 
 log = logging.getLogger("reparto")
 
 #: All that `Ack.features` may have for this SDK.
-FEATURES = frozenset({"signals", "clean-up", "omit-result"})
+FEATURES = frozenset(
+    {"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again"}
+)
 
 _warned: set[tuple[str, str]] = set()  # functions, with the kinds of their flaws
 
@@ -67,8 +68,7 @@ class Host:
     def require(self, name: str, feature: str, what: str) -> None:
         """Raise Fail unless the balancer has a feature that the call with this name needs."""
         if feature not in self.features:
-            why = f'the balancer is too old for {what} (feature "{feature}"): update it'
-            raise Fail(f"can't save {quote(name)}: {why}", reason="FEATURE_MISSING")
+            raise refusal(f"can't save {quote(name)}", too_old_for(what, feature))
 
     def note_flaw(self, kind: str, message: str) -> None:
         """Report a mistake in the handler: it fails a fake's check, and is a warning elsewhere."""

@@ -51,7 +51,7 @@ class Names:
             if len(names) > room and sum(name not in self._kinds for name in names) > room:
                 raise Fail(
                     f"with {quote(names[-1])}, the task would have more than {MAX_NAMES} names: "
-                    "start a detached child to continue",
+                    "call begin_again, or start a detached child to continue",
                     reason="TOO_MANY_STEPS",
                 )
             self._used.update(names)

@@ -1,7 +1,7 @@
 """Keeps the saves of one assignment until the balancer has answered them."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import TypeAlias
 
@@ -46,6 +46,24 @@ def refusal(what: str, error: Error) -> Fail | Retry:
     return Fail(message, reason=error.reason)
 
 
+def too_old_for(what: str, feature: str) -> Error:
+    message = f'the balancer is too old for {what} (feature "{feature}"): update it'
+    return Error(reason="FEATURE_MISSING", message=message)
+
+
+def missing_feature(save: pb.Save, features: Collection[str]) -> Error | None:
+    """Return the error for a save that a balancer with these features would misread."""
+    if "begin-again" not in features and save.HasField("begin_again"):
+        return too_old_for("begin_again", "begin-again")
+    if "receive-any" not in features and (save.receive.signals or save.wait.signals):
+        return too_old_for("a receive with several signals", "receive-any")
+    return None
+
+
+def count_names(wait: pb.Suspend) -> int:
+    return len(wait.children) + len(wait.signals) + bool(wait.sleep_name or wait.signal)
+
+
 class Saves:
     """Its owner serializes the calls."""
 
@@ -60,14 +78,18 @@ class Saves:
         save.token, save.number = self._token, self._last + 1
         frame = pb.WorkRequest(saves=[save]).SerializeToString()
         if len(frame) > most:
-            reason = "PAYLOAD_TOO_LARGE" if save.children else "NOTES_TOO_LARGE"
+            has_payload = save.children or save.HasField("begin_again")
+            reason = "PAYLOAD_TOO_LARGE" if has_payload else "NOTES_TOO_LARGE"
             message = f"{len(frame)} bytes are too many: store the data, and pass on its key"
             return answered(pb.Saved(error=Error(reason=reason, message=message)))
-        entries = max(len(save.children), len(save.wait.children), len(save.failed_steps))
+        awaited = count_names(save.wait)
+        names = awaited + sum(map(count_names, save.poll)) + len(save.receive.signals)
+        names += len(save.begin_again.undelivered)
+        entries = max(len(save.children), names, len(save.failed_steps))
         if entries > _FEW or entries and _has_dependencies(save):
             frame = Alone(frame)
         self._last += 1
-        self._awaited += len(save.wait.children) + bool(save.wait.sleep_name or save.wait.signal)
+        self._awaited += awaited
         self._open[save.number] = frame, (answer := promise())
         if send:
             send(frame)
@@ -81,9 +103,13 @@ class Saves:
         while self._open:
             self._open.popitem()[1][1].set_result(saved)
 
-    def repeat(self, send: Callable[[bytes], None]) -> None:
-        for frame, _ in self._open.values():
-            send(frame)
+    def repeat(self, send: Callable[[bytes], None], features: Collection[str]) -> None:
+        """Send the open saves again, to a balancer that may be another one."""
+        for number, (frame, _) in list(self._open.items()):
+            if error := missing_feature(pb.WorkRequest.FromString(frame).saves[0], features):
+                self.answer(pb.Saved(number=number, error=error))
+            else:
+                send(frame)
 
     def finish(self, result: bytes) -> bytes:
         """Return the frame to send for the assignment's result, which may repeat its waits."""

@@ -17,12 +17,14 @@ from .activity import Activity
 from .blocking import done_within, now
 from .branches import Branch
 from .call import NEW, Call
+from .contest import Contest
 from .copies import Copy
 from .descriptions import describe
 from .failures import Failures
 from .host import Host
 from .journal import Journal
 from .order import HOLD_SECONDS, Order
+from .polls import Race
 from .records import Entry, Event, Kind, key_of
 
 T = TypeVar("T")
@@ -53,6 +55,7 @@ class Scope:
         self.key = key
         self.failures = Failures(shared.journal)
         self.order = Order(shared.journal.entries(key), self._limit)
+        self._contest: Contest | None = None  # from its first wait on
         self._passed: list[Entry] = []  # the entries of this pass, in its order
         self._shared, self._journal, self._owner = shared, shared.journal, owner
         # The positions of forgotten failures that nothing has passed.
@@ -129,6 +132,29 @@ class Scope:
         if is_new and call.ordered and self.order.is_replaying():
             await self.order.turn(NEW)
 
+    def compete(self, call: Call, race: Race, *, end: int = 0, is_new: bool = False) -> None:
+        """Call it when a wait is made; see `Contest.join`."""
+        if call.ordered and not call.past:
+            shared = self._shared
+            self._contest = self._contest or Contest(shared.host, self.order, shared.activity.over)
+            self._contest.join(call, race, end=end, is_new=is_new)
+
+    async def turn(self, call: Call) -> bool:
+        """Call it before a wait returns or takes a signal; see `Contest.turn`."""
+        # `renew` has looked for the other branches of a fresh call.
+        alone = not self._raced and (call.fresh or call.branch is self._owner)
+        return not self._contest or await self._contest.turn(call, alone=alone)
+
+    def give_back(self, call: Call) -> None:
+        """Call it if a receive has found no signal in its turn."""
+        if self._contest and call.ordered:
+            self._contest.give_back(call)
+
+    def withdraw(self, call: Call) -> None:
+        """Let other waits pass a call."""
+        if self._contest:
+            self._contest.leave(call)
+
     async def settle(self) -> None:
         """Let the calls that the handler has just cancelled record that."""
         if self._open > 1 and self.order.loop is asyncio._get_running_loop():
@@ -204,6 +230,7 @@ class Scope:
             self._open -= 1
         if asyncio._get_running_loop():  # the garbage collector may have closed the call
             self._received_at[call.branch] = now()
+            self.withdraw(call)
             if self._open:
                 self.order.stir()
 
@@ -226,6 +253,8 @@ class Scope:
         if call.ordered and not (alone and self.order.is_next(position)):
             if not call.past:
                 await self.order.turn(position)
+                if position == NEW and self._contest and await self._contest.follow_receive(call):
+                    await self.order.turn(NEW)
             elif await self._await_turn(call):
                 self._cancelled_early.add(call.branch)
         if not self.key and self._shared.activity.over.done():

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeVar, overload
 
 from .._function import Async, Function, Plain, Returns
 from .._graphs import Step
 from .._options import EnqueueOptions
 from .._time import Duration
 from .children import ChildOptions
-from .inbox import Signal
+from .inbox import Signal, SignalNames
 from .retries import StepOptions
 
 if TYPE_CHECKING:
@@ -225,6 +225,13 @@ class SyncSteps(Protocol):
     def receive(
         self, name: str, signal: str, *, timeout: Duration | None = None, returns: Returns[R]
     ) -> R:
+        ...
+
+    @overload
+    def receive(self, name: str, signal: SignalNames, *, timeout: Duration | None = None) -> Signal:
+        ...
+
+    def begin_again(self, payload: object = None) -> NoReturn:
         ...
 
     def close_inbox(self, name: str) -> list[Signal]:

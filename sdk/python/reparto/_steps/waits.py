@@ -8,15 +8,17 @@ from .._inputs import Input
 from .._time import Duration, milliseconds, seconds_left
 from ..v1 import worker_pb2 as pb
 from . import pages
-from .activity import Activity
-from .blocking import done_within, either, result_of
+from .blocking import done_within, either, promise, result_of
 from .call import Call
+from .course import Course
 from .host import Host
+from .polls import Poll, Poller
 from .saves import Answer
 
 log = logging.getLogger("reparto")
 
-_FIRST_PAUSE, _LONGEST_PAUSE = 1.0, 30.0  # seconds
+# Seconds between the questions of one wait, which matter if the balancer knows no polls.
+_FIRST_PAUSE, _LONGEST_PAUSE = 1.0, 30.0
 _LONG_SLEEP_MS = 60_000
 # How long the answer to a wait may follow that to its timeout: the balancer reads outcomes first.
 _OVERTAKING_SECONDS = 1.0
@@ -40,15 +42,16 @@ class Waits:
         self,
         task: pb.AssignTask,
         host: Host,
-        activity: Activity,
+        course: Course,
         outcomes: dict[str, Input],
         accept: Callable[[str, pb.Save, pb.Saved | None], pb.Saved],
     ) -> None:
         #: The names of the children that only an answer ends.
         self.manual: set[str] = set()
-        #: The names of the sleeps that are known to be over.
-        self.slept = {step.name for step in task.steps if step.slept}
-        self._host, self._activity = host, activity
+        #: The ends of the sleeps that are known to be over, by name; 0 if unknown.
+        self.slept = {step.name: step.end_us for step in task.steps if step.slept}
+        self._host, self._course, self._activity = host, course, course.activity
+        self._poller = Poller(host)
         self._outcomes, self._accept = outcomes, accept
         self._warned: set[str] = set()  # the names of waits
 
@@ -57,25 +60,39 @@ class Waits:
 
         It starts `children` in its first save, unless that limit is over already.
         """
-        limit = call.limit
-        if limit and limit.sleep_name in self.slept:
-            return False
-        race = [wait, limit] if limit else [wait]
-        if winner := await self._ask(race, children):
+        race = race_of(call, wait)
+        if call.limit and call.limit.sleep_name in self.slept:
+            # An assignment lacks the failure of a child until a wait has returned it.
+            if not (wait.children and await self.end_of(wait)):
+                return False
+            race = [wait]
+        if winner := await self._ask(call, race, children):
             return winner is wait
         activity, pause = self._activity, _FIRST_PAUSE
         with activity.waiting(call, race, self._is_open_ended(wait)):
             # While other steps keep the handler here, ask again: they may depend on this wait.
-            while not winner and not await done_within(activity.over, pause):
-                winner = await self._ask(race)
+            while not winner and await self._pause(call, race, pause):
+                winner = await self._ask(call, race)
                 pause = min(2 * pause, _LONGEST_PAUSE)
         activity.raise_if_suspended()
         if not winner:
             activity.raise_if_over()
         return winner is wait
 
+    async def end_of(self, wait: pb.Suspend) -> int:
+        """Return when a wait has ended; 0 if it has not, or if the balancer can't tell."""
+        ends = await result_of(Poll(self._host, [[wait]]).ends)
+        return ends[0] if ends else 0
+
+    async def _pause(self, call: Call, race: list[pb.Suspend], seconds: float) -> bool:
+        """Return when the race may be over, and report whether the attempt still lasts."""
+        call.woken = promise()
+        with self._poller.watching(call, race):
+            await done_within(either(call.woken, self._activity.over), seconds)
+        return not self._activity.over.done()
+
     def _is_open_ended(self, wait: pb.Suspend) -> bool:
-        if wait.signal:
+        if wait.signal or wait.signals:
             return True
         if wait.sleep_name:
             return bool(wait.sleep_ms > _LONG_SLEEP_MS)
@@ -83,14 +100,14 @@ class Waits:
         return all(manual) if wait.any else any(manual)
 
     async def _ask(
-        self, race: list[pb.Suspend], children: Sequence[pb.Child] = ()
+        self, call: Call, race: list[pb.Suspend], children: Sequence[pb.Child] = ()
     ) -> pb.Suspend | None:
         """Return the first of a wait and its limit that is over. It may remove the limit."""
         wait = race[0]
         save = pb.Save(children=children, wait=wait)
         answer = self._host.send(save)
         if len(race) == 1:
-            return wait if await self._is_ready(save, answer) and self._is_known(wait) else None
+            return self._won(call, race) if await self._is_ready(save, answer) else None
         limit = pb.Save(wait=race[1])
         limit_answer = self._host.send(limit)  # at once, since the balancer may hold either answer
         await result_of(either(either(answer, limit_answer), self._activity.over))
@@ -99,9 +116,14 @@ class Waits:
                 return race[1]
         if not await self._is_ready(save, answer):
             return race[1] if await self._is_ready(limit, limit_answer) else None
-        if self._is_known(wait):
-            return wait
-        del race[1]  # the wait has won, and the next attempt fetches its result
+        return self._won(call, race)
+
+    def _won(self, call: Call, race: list[pb.Suspend]) -> pb.Suspend | None:
+        """Return a wait that is over, unless only the next attempt can fetch its result."""
+        if self.is_known(race[0]):
+            return race[0]
+        del race[1:]
+        self._course.scope_of(call).withdraw(call)
         return None
 
     async def _is_ready(self, save: pb.Save, answer: Answer) -> bool:
@@ -118,13 +140,20 @@ class Waits:
             if each.state and not each.HasField("result_download"):  # the next attempt fetches it
                 self._outcomes[each.name] = Input(each)
         if saved.ready and save.wait.sleep_name:
-            self.slept.add(name)
+            self.slept[name] = max(saved.end_us, default=0)
+        if save.wait.signal or save.wait.signals:
+            self._activity.slot_needed = saved.slot_needed
         return bool(saved.ready)
 
-    def _is_known(self, wait: pb.Suspend) -> bool:
+    def is_known(self, wait: pb.Suspend) -> bool:
+        """Report whether the outcomes that end a wait are here."""
         known = (child in self._outcomes for child in wait.children)
         return any(known) if wait.any else all(known)
 
 
+def race_of(call: Call, wait: pb.Suspend) -> list[pb.Suspend]:
+    return [wait, call.limit] if call.limit else [wait]
+
+
 def name_of(wait: pb.Suspend) -> str:
-    return str(wait.sleep_name or wait.signal or wait.children[0])
+    return str(wait.sleep_name or wait.signal or (wait.signals or wait.children)[0])

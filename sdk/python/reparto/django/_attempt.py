@@ -84,6 +84,7 @@ class Attempts:
 
     def run(self, ctx: Context, payload: bytes) -> bytes:
         result = self._begin(ctx, payload)
+        ctx._encode_payload = functools.partial(_next_payload, result.task)
         if ctx._observer and ctx._observer.is_rehearsal:
             _call(ctx, result)
             return b""
@@ -195,6 +196,14 @@ class Attempts:
         # An older balancer does not say where a handler is stuck.
         if any(each.task_id == ctx.task_id and each._reason for each in self._started.copy()):
             raise Snooze("5s")
+
+
+def _next_payload(task: Task, arguments: object) -> bytes:
+    """Encode what `begin_again` has got, unless the task could not be called with it."""
+    given = Call.loads(b"" if arguments is None else json.dumps(arguments).encode())
+    context = [None] if task.takes_context else []
+    inspect.signature(task.func, follow_wrapped=False).bind(*context, *given.args, **given.kwargs)
+    return Call.of(task, given.args, given.kwargs).dumps()
 
 
 def _settled_call(ctx: Context, result: TaskResult) -> Any:

@@ -13,10 +13,11 @@ from dataclasses import dataclass, field
 
 from reparto import ChildFailed, StepTimeout, WaitTimeout
 
+from .signals import NAMES
 from .world import TRIES, Down, Outage
 
-_PLAIN_WAITS = "call sleep fan_out tries patient listen undo fallbacks batch".split()
-_WAITS = [*_PLAIN_WAITS, "approval", "limited_step"]
+_PLAIN_WAITS = "call sleep fan_out tries patient listen either undo fallbacks batch".split()
+_WAITS = [*_PLAIN_WAITS, "approval", "limited_step", "first_wait", "first_signal"]
 _PLAIN = "seq seq catch catch flag cleanup collect nested pool".split()
 _ASYNC = "seq catch catch flag cleanup collect nested gather settle race race limited".split()
 _TIMED = ["wait_for"]
@@ -101,6 +102,17 @@ def _joined(seen, results):
     if errors:
         raise errors[0]
     return {name: choice for each in [seen, *results] for name, choice in each.items()}
+
+
+async def _first_of(calls):
+    """Return the name and the value of the call that wins, and cancel the others."""
+    names = {asyncio.ensure_future(call): name for name, call in calls.items()}
+    try:
+        done, _ = await asyncio.wait(names, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in names:
+            task.cancel()
+    return next((name, task.result()) for task, name in names.items() if task in done)
 
 
 class _Interpreter:
@@ -231,6 +243,8 @@ class Async(_Interpreter):
         for turn in range(2):
             try:
                 await child.result(timeout=0.2)
+                if not turn:
+                    self.world.came_first(node.name, [node.name, f"{node.name}~timeout"])
                 return seen | {f"{node.name}/{turn}": "in time"}
             except WaitTimeout:
                 seen = seen | {f"{node.name}/{turn}": "late"}
@@ -245,6 +259,30 @@ class Async(_Interpreter):
         except WaitTimeout:
             values = []
         return seen | {node.name: self.world.received(node.name, values)}
+
+    async def either(self, node, seen):
+        self.world.reasons[node.name] = seen
+        signal = await self.ctx.receive(node.name, NAMES)
+        return seen | {node.name: self.world.received(node.name, [signal.value(int)])}
+
+    async def first_signal(self, node, seen):
+        names = {f"{node.name}/{signal}": signal for signal in NAMES}
+        calls = {name: self.ctx.receive(name, each, returns=int) for name, each in names.items()}
+        winner, value = await _first_of(calls)
+        if len(names.keys() & self.world.signals.taken) > 1:
+            self.world.faults.append(f"the loser of {node.name} has taken a signal")
+        return seen | {node.name: self.world.received(winner, [value])}
+
+    async def first_wait(self, node, seen):
+        child, long, short = (f"{node.name}/{each}" for each in ("child", "long", "short"))
+        calls = {
+            long: self.ctx.sleep_durably(long, 0.6),
+            child: self.ctx.call(child, "child"),
+            short: self.ctx.sleep_durably(short, 0.2),
+        }
+        winner, _ = await _first_of(calls)
+        self.world.came_first(winner, list(calls))
+        return seen | {node.name: winner}
 
     async def close(self, node, seen):
         values = [each.value(int) for each in await self.ctx.close_inbox(node.name)]
@@ -277,6 +315,7 @@ class Async(_Interpreter):
         self._prepare(f"{node.name}/1", node, seen)
         children = await self.ctx.start_all(node.name, "child", range(3))
         winner = await self.ctx.wait_any(f"{node.name}/any", children)
+        self.world.came_first(winner.name, [child.name for child in children])
         await self.ctx.wait_all(children)
         return seen | {node.name: winner.name}
 
@@ -461,6 +500,11 @@ class Plain(_Interpreter):
         except WaitTimeout:
             values = []
         return seen | {node.name: self.world.received(node.name, values)}
+
+    def either(self, node, seen):
+        self.world.reasons[node.name] = seen
+        signal = self.ctx.receive(node.name, NAMES)
+        return seen | {node.name: self.world.received(node.name, [signal.value(int)])}
 
     def close(self, node, seen):
         values = [each.value(int) for each in self.ctx.close_inbox(node.name)]

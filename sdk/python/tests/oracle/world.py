@@ -17,7 +17,7 @@ from reparto._steps.host import FEATURES
 from reparto.v1 import task_pb2
 from reparto.v1 import worker_pb2 as pb
 
-from .signals import Signals
+from .signals import Signals, microseconds
 
 MOST_PASSES, MAX_ATTEMPTS = 2000, 6
 TRIES = 2  # of a step with attempts
@@ -68,6 +68,8 @@ class World:
         self._failures = self._skipped = 0
         self._open = []  # the answers that are on their way
         self._ctx = None
+        self._payload = b""
+        self._heard = set()  # the values of the signals that the handler has got
         self._lock = threading.RLock()
 
     # The judge.
@@ -108,7 +110,14 @@ class World:
         self.judged += 1
         if values != self.signals.taken.get(name):
             self.faults.append(f"{name} has got {values}, not {self.signals.taken.get(name)}")
+        self._heard.update(values)
         return values
+
+    def came_first(self, winner, names):
+        """Check the winner among sleeps and children that all began before it ended."""
+        self.judged += 1
+        if self._time_of(winner) > min(map(self._time_of, names)) + 1e-6:
+            self.faults.append(f"{winner} has won, but has not ended first of {names}")
 
     def query(self):
         """Stand for a service that the handler uses outside its steps."""
@@ -145,6 +154,7 @@ class World:
             answer = promise()
             names = [each.name for each in [*save.steps, *save.children]]
             names += [save.wait.sleep_name, save.receive.name]
+            names += [save.begin_again.payload, self._payload, bool(save.poll)]
             place = tuple(names), bool(save.journal) and len(self.journal)
             self.point(ctx, "unsaved", place)
             saved = None if ctx.cancelled else self._apply(save)
@@ -161,7 +171,20 @@ class World:
         if not answer.done():
             answer.set_result(saved)
 
+    def _begin_again(self, request):
+        self.signals.begin_again(request.undelivered)
+        if lost := self.signals.deleted - self._heard:
+            self.faults.append(f"the signals {lost} are lost")
+        if unsaved := self._finished - self.values.keys():
+            self.faults.append(f"it begins again before {unsaved} are saved")
+        self._payload, self._failures = request.payload, 0
+        stored = self.values, self.journal, self._ends, self._sleeps, self.answered, self.reasons
+        for each in *stored, self.tries, self._failed_tries, self._decided, self._finished:
+            each.clear()
+
     def _apply(self, save):
+        if save.HasField("begin_again"):
+            self._begin_again(save.begin_again)
         if save.journal:
             self.journal.append(save.journal)
             if self._kills and self.random.random() < 0.02:
@@ -170,7 +193,7 @@ class World:
             self._note_progress(step.name)
             self.values[step.name] = step.value
             self._checkpoints.update([step.name] * step.replace)
-        saved = pb.Saved()
+        saved = pb.Saved(end_us=map(self._end_us, save.poll))
         for child in save.children:
             if self._note_progress(child.name):
                 self.rely(self.reasons.get(child.name, {}))
@@ -181,12 +204,14 @@ class World:
             saved.children.add(task_id=child.name)
         if name := save.receive.name:
             self.rely(self.reasons.get(name, {}))
-            self.signals.receive(save.receive, self._now(), saved)
+            limit = self._time_of(save.receive.timeout)
+            self.signals.receive(save.receive, self._now(), limit, saved)
         if save.HasField("wait"):
             if (name := save.wait.sleep_name) and self._note_progress(name):
                 self._sleeps.add(name)
                 self._ends[name] = self._now() + save.wait.sleep_ms / 1000
             saved.ready = self._end_of(save.wait) <= self._now()
+            saved.end_us.extend([self._end_us(save.wait)] * saved.ready)
             saved.inputs.extend(map(self._input, save.wait.children if saved.ready else ()))
         return saved
 
@@ -199,13 +224,16 @@ class World:
         return self._skipped if self._threads else asyncio.get_running_loop().time()
 
     def _time_of(self, name):
-        if self._ends[name] is None:
+        if self._ends.get(name) is None:
             return 0 if name in self.answered else float("inf")
         return self._ends[name]
 
+    def _end_us(self, wait):
+        return microseconds(end) if (end := self._end_of(wait)) <= self._now() else 0
+
     def _end_of(self, wait):
-        if wait.signal:
-            return self.signals.next_arrival()
+        if wait.signal or wait.signals:
+            return self.signals.next_arrival(wait.signals or [wait.signal])
         times = map(self._time_of, wait.children or [wait.sleep_name])
         return min(times) if wait.any else max(times)
 
@@ -214,13 +242,14 @@ class World:
         if self._time_of(name) <= self._now():
             failed = name in self.failing_children
             made.state = task_pb2.TASK_STATE_FAILED if failed else task_pb2.TASK_STATE_SUCCEEDED
+            made.end_us, made.unseen = microseconds(self._time_of(name)), True
         return made
 
     def _assignment(self, attempt):
         task = pb.AssignTask(
             task_id="t", function="f", attempt=attempt, time_remaining_ms=10**9, takes_saves=True
         )
-        task.key_seed = b"seed"
+        task.payload, task.key_seed = self._payload, b"seed" + self._payload
         task.journal.extend(self.journal)
         self.signals.add_to(task, self.signals.taken)
         for name, value in self.values.items():
@@ -229,7 +258,7 @@ class World:
             if name not in self._sleeps:
                 task.inputs.append(self._input(name))
             elif self._ends[name] <= self._now():
-                task.steps.add(name=name, slept=True)
+                task.steps.add(name=name, slept=True, end_us=microseconds(self._ends[name]))
         return task
 
     # The worker.
@@ -258,7 +287,7 @@ class World:
             try:
                 return _answers.frame_for(ctx, await executor.run(handler, ctx))
             except BaseException as error:
-                if not ctx.cancelled and not ctx._suspension():
+                if not ctx.cancelled and not ctx._will_resume():
                     self._excuse()
                 return _answers.frame_for(ctx, failure_of(error, ctx, handler, quiet=True))
 

@@ -424,7 +424,9 @@ class Context(_Steps):
         )
 
     def _save(self, sink: Sink, save: pb.Save) -> Answer:
-        if self._traceparent and not (save.page or save.journal):
+        if self._traceparent and not (
+            save.page or save.journal or save.poll or save.HasField("begin_again")
+        ):
             save.traceparent = self._traceparent
         return sink.save(self, save)
 

@@ -74,10 +74,10 @@ const durableCalls = {
     children[name] = await context.start(name, json ? numbered : "exam.child", value, { omitResult, manual });
     return children[name].id;
   },
-  result: async ({ name, timeout_ms: timeout }, { children }) =>
-    (await children[name].result({ timeout })).text(),
-  call: async ({ name, value, timeout_ms: timeout }, { context }) =>
-    (await context.call(name, "exam.child", value, { timeout })).text(),
+  result: ({ name, timeout_ms: timeout }, { children }) =>
+    children[name].result({ timeout }).then((result) => result.text()),
+  call: ({ name, value = "", timeout_ms: timeout }, { context }) =>
+    context.call(name, "exam.child", value, { timeout }).then((result) => result.text()),
   wait_any: async ({ name, timeout_ms: timeout }, { context, children }) =>
     (await context.waitAny(name, Object.values(children), { timeout })).id,
   async wait_all({ timeout_ms: timeout }, { context, children }) {
@@ -87,11 +87,30 @@ const durableCalls = {
     return (await context.waitAll(sorted, { timeout })).map((result) => result.text()).join("+");
   },
   on_abort: ({ name, value }, { context }) => context.onAbort(name, "exam.child", value),
-  receive: async ({ name, signal, timeout_ms: timeout }, { context }) =>
-    (await context.receive(name, signal, { timeout, schema: integer })).json(),
+  receive: ({ name, signal, signals, timeout_ms: timeout }, { context }) =>
+    context
+      .receive(name, signals ?? signal, { timeout, schema: integer })
+      .then((taken) => (signals ? `${taken.name}=${taken.json()}` : taken.json())),
+  begin_again: ({ value = "" }, { context }) => context.beginAgain(value),
+  // Chains of `then`, since the SDK does not see a race between async functions.
+  race: ({ calls }, pass) =>
+    Promise.race(
+      calls.map((each) =>
+        durableCalls[each.do](each, pass)
+          .catch((error) => yieldOfError(each, error))
+          .then((value) => `${each.name}:${value ?? "-"}`),
+      ),
+    ),
   close_inbox: async ({ name }, { context }) =>
     (await context.closeInbox(name)).map((each) => `${each.name}/${each.id}=${each.json()}`).join("+"),
 };
+
+function yieldOfError(order, error) {
+  if (order.swallow) return "swallowed";
+  if (order.catch && error instanceof WaitTimeout) return "timeout";
+  if (order.catch && error.reason === "STEP_VALUE_INVALID") return "invalid";
+  throw error;
+}
 
 async function makeCalls(calls, pass) {
   const yielded = [];
@@ -99,10 +118,7 @@ async function makeCalls(calls, pass) {
     try {
       yielded.push((await durableCalls[each.do](each, pass)) ?? "-");
     } catch (error) {
-      if (each.swallow) yielded.push("swallowed");
-      else if (each.catch && error instanceof WaitTimeout) yielded.push("timeout");
-      else if (each.catch && error.reason === "STEP_VALUE_INVALID") yielded.push("invalid");
-      else throw error;
+      yielded.push(yieldOfError(each, error));
     }
   }
   return yielded.join();
@@ -241,6 +257,7 @@ const operations = {
       async ({ signal }) =>
         void (await client.retry(op.id, {
           fromName: op.from,
+          dropSignal: op.drop_signal,
           repeat: op.repeat,
           repeatFailed: op.repeat_failed,
           signal,

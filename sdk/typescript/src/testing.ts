@@ -66,7 +66,8 @@ const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true,
 /**
  * Calls a handler without a balancer, and returns or throws what the handler does. For the handler
  * of a typed function, pass `json(value)`. `overrides` sets properties of the task and its context.
- * All steps run, and sleeps and the timeouts of waits end at once. To test a handler that runs again, use `FakeClient`.
+ * All steps run, and sleeps and the timeouts of waits end at once. `beginAgain` rejects with `Suspended`.
+ * To test a handler that runs again, use `FakeClient`.
  */
 export async function call<In, Out>(
   handler: TaskHandler<In, Out>,

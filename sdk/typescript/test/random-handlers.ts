@@ -2,6 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { Retry } from "../src/worker/fail.js";
+import type { Task } from "../src/worker/handler.js";
 import type { TaskContext, TryOptions } from "../src/worker/steps/api.js";
 import { ChildFailed, Suspended, WaitTimeout } from "../src/worker/steps/errors.js";
 import { SimulatedRun, type Point } from "./simulated-run.js";
@@ -16,6 +17,7 @@ const TIMED_LEAVES = [
   "receive",
   "receive",
   "either signal",
+  "first wait",
   "clean-up",
 ];
 const BRANCHES = ["try", "try", "try", "finally", "rethrow", "nest", "sequence", "for await", "all", "race"];
@@ -130,9 +132,14 @@ class Trial {
   ) {
     const program = generate(seed);
     this.#random = randomOf(~seed);
-    const handler = (_: unknown, context: TaskContext) => {
+    const handler = (task: Task, context: TaskContext) => {
       this.#caught = [];
-      return this.#perform(program, {}, context).then(JSON.stringify, (error: unknown) => {
+      // Each fourth program first has a life that ends after one of its parts.
+      const life =
+        seed % 4 === 0 && task.size === 0
+          ? this.#perform(program.parts[2]!, {}, context).then(() => context.beginAgain("second"))
+          : this.#perform(program, {}, context);
+      return life.then(JSON.stringify, (error: unknown) => {
         if (!context.signal.aborted) this.#thrown = error;
         throw error;
       });
@@ -143,6 +150,8 @@ class Trial {
       maxAttempts: 4,
       signalMs: [10, 400, 3000][seed % 3],
       latency: () => this.#random(3),
+      outage: () => 500 * this.#random(2),
+      onBeginAgain: ({ undelivered }) => this.#endLife(undelivered),
       kills: (point, what) => this.#kills(point, what),
       onFailure: () => this.#excuse(),
       onChild: (name, payload) => {
@@ -173,6 +182,22 @@ class Trial {
       this.#received.set(number, id);
     }
     return { [id]: `signals ${numbers}` };
+  }
+
+  #endLife(undelivered: string[]): void {
+    const { takenBy, steps } = this.#simulation;
+    for (const [number, name] of takenBy.entries())
+      if (!this.#received.has(number) && !undelivered.includes(name))
+        this.#verdict.fault ??= `signal ${number} is lost`;
+    for (const id of this.#finished) if (!steps.has(id)) this.#verdict.fault ??= `unsaved: ${id}`;
+    for (const each of [this.#acted, this.#finished, this.#received, this.#killed]) each.clear();
+  }
+
+  /** Checks the winner among sleeps and children, and returns it. */
+  #first(winner: string, names: string[]): string {
+    const endOf = (name: string) => this.#simulation.endOfName(name);
+    if (names.some((name) => endOf(name) < endOf(winner))) this.#verdict.fault ??= `${winner} was not first`;
+    return winner;
   }
 
   /** Kills the attempt once at each point of the mode. */
@@ -249,7 +274,17 @@ class Trial {
         return void (await context.waitAll(await context.startAll(id, "child", [payload, payload])));
       case "any child": {
         const children = await context.startAll(id, "child", [payload, payload]);
-        return { [id]: (await context.waitAny(id, children)).name };
+        return { [id]: this.#first((await context.waitAny(id, children)).name, [`${id}/0`, `${id}/1`]) };
+      }
+      case "first wait": {
+        const [long, child, short] = [`${id} long`, `${id} child`, `${id} short`];
+        const winner = await Promise.race([
+          context.sleep(long, 50).then(() => long),
+          context.call(child, "child", payload).then(() => child),
+          context.sleep(short, 30).then(() => short),
+        ]);
+        await this.#step({ ...node, failures: 0 }, { ...seen, [id]: winner }, context);
+        return { [id]: this.#first(winner, [long, child, short]) };
       }
       case "tries":
         return this.#step(node, seen, context, 40, { attempts: 3, backoff: node.error % 2 ? 10 : 1500 });
@@ -272,7 +307,7 @@ class Trial {
       }
       case "receive": {
         const signal = await context
-          .receive(id, "m", { timeout: node.error % 2 ? 30 : "1h" })
+          .receive(id, node.error < 3 ? "m" : ["other", "m"], { timeout: node.error % 2 ? 30 : "1h" })
           .catch(unlessTimeout);
         return this.#got(id, signal ? [Number(signal.text())] : [], seen);
       }

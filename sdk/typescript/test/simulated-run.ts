@@ -1,11 +1,13 @@
 // One enqueued task on the real executor, with a small balancer that can interrupt it at each point.
 
 import { create } from "@bufbuild/protobuf";
+import { FEATURES } from "../src/fake/handlers.js";
 import { TaskState } from "../src/gen/reparto/v1/task_pb.js";
 import {
   AssignTaskSchema,
   SavedSchema,
   StepSchema,
+  type BeginAgain,
   type Child,
   type Receive,
   type Saved,
@@ -36,6 +38,14 @@ export interface Scenario extends HandlerOptions, Pick<WorkerOptions, "errors"> 
   onFailure?(outcome: Outcome): void;
   /** Signal N, from 0, has the name "m", and arrives after N times so many milliseconds. Default: none does. */
   signalMs?: number;
+  /** For how long no worker looks after a wait has ended. Default: 0. */
+  outage?(): number;
+  /** Other tasks wait for the slot. */
+  slotNeeded?: boolean;
+  /** Default: all. */
+  features?: string[];
+  /** Is called before the task forgets its names. */
+  onBeginAgain?(request: BeginAgain): void;
   latency?(): number;
   /** Each attempt reaches a worker that has just started. Default: true. */
   restarts?: boolean;
@@ -90,6 +100,7 @@ export class SimulatedRun {
   readonly #sleeps = new Map<string, number>();
   #failures = 0;
   #closed = false;
+  #payload?: Uint8Array;
   #worker?: Worker;
 
   constructor(
@@ -117,15 +128,23 @@ export class SimulatedRun {
     });
   }
 
+  /** Returns when a sleep or a child ends, if it has begun. */
+  endOfName(name: string): number {
+    return this.#sleeps.get(name) ?? this.children.get(name)?.endsAt ?? Infinity;
+  }
+
   async #after(outcome: Outcome): Promise<string | undefined> {
     const { result, failure, suspend, journal, replacesJournal } = outcome;
     this.outcomes.push(outcome);
     if (!failure) return Buffer.from(result!).toString();
     if (replacesJournal) [this.journal, this.repeat] = [[], undefined];
     this.#append(journal);
+    if (suspend?.length === 0) return undefined;
     if (suspend) {
       const ms = Math.min(...suspend.map((wait) => this.#endOf(wait))) - performance.now();
-      return ms === Infinity ? "stuck" : void (await pause(Math.max(ms, 0)));
+      return ms === Infinity
+        ? "stuck"
+        : void (await pause(Math.max(ms, 0) + (this.scenario.outage?.() ?? 0)));
     }
     this.scenario.onFailure?.(outcome);
     if (failure.reason !== "CANCELLED") this.#failures++;
@@ -137,7 +156,7 @@ export class SimulatedRun {
 
   /** Resolves with nothing if the attempt was killed. */
   #attempt(): Promise<Outcome | undefined> {
-    const { kills, latency = () => 1, journals = true } = this.scenario;
+    const { kills, latency = () => 1, journals = true, features = FEATURES } = this.scenario;
     const worker = (this.#worker = (this.scenario.restarts === false && this.#worker) || this.#newWorker());
     const job = new Job(this.#assignment(), performance.now(), new Stragglers(worker.settings));
     return new Promise((resolve) => {
@@ -150,7 +169,7 @@ export class SimulatedRun {
       };
       let applied: Promise<unknown> = Promise.resolve();
       const host: Host = {
-        limits: { payload: 1 << 20, minBlob: Infinity, saves: true, journals },
+        limits: { payload: 1 << 20, minBlob: Infinity, saves: true, journals, features },
         sinkOf: () => ({
           emit: async () => {},
           log() {},
@@ -193,10 +212,14 @@ export class SimulatedRun {
       taskId: "t",
       function: "main",
       attempt: ++this.passes,
+      payload: this.#payload,
       takesSaves: true,
       timeRemainingMs: 86_400_000n,
       attemptRemainingMs: BigInt(this.scenario.attemptTimeout ?? 0),
-      steps: [...this.steps.values(), ...slept.map(([name]) => ({ name, slept: true }))],
+      steps: [
+        ...this.steps.values(),
+        ...slept.map(([name, end]) => ({ name, slept: true, endUs: momentOf(end) })),
+      ],
       inputs: [...this.children.keys()].map((name) => this.#inputOf(name)),
       signals: this.#signals(),
       journal: [...this.journal],
@@ -206,10 +229,14 @@ export class SimulatedRun {
   }
 
   #save(request: SaveRequest): Saved {
-    const { steps = [], children = [], wait, journal, receive } = request;
+    const { steps = [], children = [], wait, journal, receive, poll, beginAgain } = request;
     this.saves.push(request);
     const reason = this.#append(journal) ? this.scenario.refuses?.(request) : "JOURNAL_FULL";
     if (reason) return create(SavedSchema, { error: { reason, retryAfterMs: 1n } });
+    const { slotNeeded } = this.scenario;
+    if (poll)
+      return create(SavedSchema, { endUs: poll.map((each) => momentOf(this.#endOf(each))), slotNeeded });
+    if (beginAgain) this.#beginAgain(beginAgain);
     if (receive) return this.#receive(receive);
     for (const step of steps) {
       if (!this.steps.has(step.name)) this.#failures = 0;
@@ -222,16 +249,28 @@ export class SimulatedRun {
     return create(SavedSchema, {
       children: children.map(({ name }) => ({ taskId: name })),
       ready,
+      slotNeeded,
       inputs: ready ? wait.children.map((name) => this.#inputOf(name)) : [],
     });
   }
 
-  #receive({ name, orNone, closeInbox }: Receive): Saved {
+  /** The next life gets the same signals. */
+  #beginAgain(request: BeginAgain): void {
+    this.scenario.onBeginAgain?.(request);
+    for (const names of [this.steps, this.children, this.#sleeps]) names.clear();
+    this.takenBy.length = this.#failures = 0;
+    this.journal = [];
+    this.#payload = request.payload;
+  }
+
+  #receive({ name, orNone, closeInbox, timeout }: Receive): Saved {
     if (!this.steps.has(name)) {
-      const has = () => this.#nextSignalAt() <= performance.now();
-      if (!has() && !orNone && !closeInbox) return create(SavedSchema);
+      const limit = this.endOfName(timeout);
+      const has = () => this.#nextSignalAt() <= Math.min(performance.now(), limit);
+      const endUs = momentOf(Math.min(this.#nextSignalAt(), limit));
+      if (!endUs && !orNone && !closeInbox) return create(SavedSchema);
       for (let more = true; more && has(); more = closeInbox) this.takenBy.push(name);
-      this.steps.set(name, create(StepSchema, { name, received: true }));
+      this.steps.set(name, create(StepSchema, { name, received: true, endUs }));
       this.#closed ||= closeInbox;
       this.#failures = 0;
     }
@@ -267,17 +306,28 @@ export class SimulatedRun {
     this.#failures = 0;
   }
 
-  #endOf({ sleepName, children, any, signal }: Suspend): number {
-    if (signal) return this.#nextSignalAt();
-    if (sleepName) return this.#sleeps.get(sleepName)!;
-    return (any ? Math.min : Math.max)(...children.map((name) => this.children.get(name)!.endsAt));
+  #endOf({ sleepName, children, any, signal, signals }: Suspend): number {
+    if (signal || signals.length > 0) return this.#nextSignalAt();
+    if (sleepName) return this.endOfName(sleepName);
+    return (any ? Math.min : Math.max)(...children.map((name) => this.endOfName(name)));
   }
 
   #inputOf(name: string) {
     const { endsAt, fails } = this.children.get(name)!;
     const outcome = fails ? TaskState.FAILED : TaskState.SUCCEEDED;
-    return { name, taskId: name, state: endsAt <= performance.now() ? outcome : TaskState.UNSPECIFIED };
+    return {
+      name,
+      taskId: name,
+      state: endsAt <= performance.now() ? outcome : TaskState.UNSPECIFIED,
+      endUs: momentOf(endsAt),
+      unseen: true,
+    };
   }
+}
+
+/** Returns 0 for a time that has not come. One of an earlier `run` is negative. */
+function momentOf(ms: number): bigint {
+  return ms <= performance.now() ? BigInt(Math.round(1e15 + 1000 * ms)) : 0n;
 }
 
 function describe({
@@ -287,7 +337,10 @@ function describe({
   suspend,
   journal,
   receive,
+  poll,
+  beginAgain,
 }: SaveRequest & Outcome): string {
+  if (poll || beginAgain) return poll ? "poll" : "begin again";
   const waits = (wait ? [wait] : (suspend ?? [])).map(
     ({ sleepName, children, signal }) => `wait ${sleepName}${children}${signal}`,
   );

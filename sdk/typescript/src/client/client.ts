@@ -374,13 +374,22 @@ export class Client {
 
   /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
   async retry(id: string, options: RetryTaskOptions & RetryFromOptions = {}): Promise<TaskInfo> {
-    const own = [options?.includeDependents, options?.fromName, options?.repeatFailed, options?.repeat];
+    const own = [
+      options?.includeDependents,
+      options?.fromName,
+      options?.repeatFailed,
+      options?.repeat,
+      options?.dropSignal,
+    ];
     if (own.every((option) => option === undefined)) return this.#change("retryTask", id, options);
-    const { includeDependents, fromName, repeatFailed, repeat = [], ...rest } = options;
+    const { includeDependents, fromName, repeatFailed, repeat = [], dropSignal, ...rest } = options;
     if (!Array.isArray(repeat) || repeat.length > 100 || repeat.includes(""))
       throw new TypeError("invalid repeat: pass an array with the names of at most 100 steps");
     if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
+    if (dropSignal && !fromName)
+      throw new TypeError("dropSignal needs fromName: pass the name of the receive");
     return this.#change("retryTask", id, rest, {
+      dropSignal: flag("dropSignal", dropSignal),
       includeDependents: flag("includeDependents", includeDependents),
       fromName: string("fromName", fromName ?? ""),
       repeatFailed: flag("repeatFailed", repeatFailed),
@@ -500,27 +509,49 @@ export class Client {
     method: "cancelTask" | "retryTask",
     id: string,
     options: CallOptions,
-    { includeDependents = false, fromName = "", repeatFailed = false, repeatSteps = [] as string[] } = {},
+    {
+      includeDependents = false,
+      fromName = "",
+      repeatFailed = false,
+      repeatSteps = [] as string[],
+      dropSignal = false,
+    } = {},
   ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
-    const request = { taskId: string("id", id), includeDependents, fromName, repeatFailed, repeatSteps };
-    const { task, dependents } = await this.#caller.call<{ task?: Task; dependents?: RetriedDependents }>(
+    const request = {
+      taskId: string("id", id),
+      includeDependents,
+      fromName,
+      repeatFailed,
+      repeatSteps,
+      dropSignal,
+    };
+    const { task, dependents, maybeUndone } = await this.#caller.call<Changed>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
         if (fromName) await this.#caller.require("retry-from", "the option fromName");
+        if (dropSignal) await this.#caller.require("drop-signal", "the option dropSignal");
         if (repeatFailed || repeatSteps.length > 0)
           await this.#caller.require("failed-steps", "the options repeatFailed and repeat");
         return this.#caller.tasks[method](request, call);
       },
     );
-    if (!dependents) return infoOf(task!);
+    const info = { ...infoOf(task!), ...(maybeUndone?.length && { maybeUndone }) };
+    if (!dependents) return info;
     const { retried, left, incomplete, continueTaskIds: continueIds } = dependents;
     return {
-      ...infoOf(task!),
+      ...info,
       dependents: { retried: Number(retried), left: Number(left), incomplete, continueIds },
     };
   }
+}
+
+/** The answer to a cancellation or a retry. */
+interface Changed {
+  task?: Task;
+  dependents?: RetriedDependents;
+  maybeUndone?: string[];
 }
 
 function idsOf(ids: readonly string[]): string[] {

@@ -95,6 +95,12 @@ export interface TaskInfo {
   cleanUp?: boolean;
   /** How many signals its handler has not taken, if there are any. */
   unreadSignals?: number;
+  /** How often its handler has called `beginAgain`, if it has. Its payload, steps and signals are those since then. */
+  begunAgain?: number;
+  /** When it last did. */
+  begunAgainAt?: Date;
+  /** The steps and children that still count as done, although a clean-up may have undone them. Only from `retry`. */
+  maybeUndone?: string[];
   /** Its handler has saved a step, slept or started a child. */
   hasSaves?: boolean;
   /** Oldest first, if it has any. Only from `retry`, and from `get` with the option `steps`. */
@@ -230,6 +236,8 @@ export function infoOf(task: Task): TaskInfo {
     parent: parentId ? { id: parentId, childName, detached } : undefined,
     cleanUp: task.cleanUp || undefined,
     unreadSignals: task.unreadSignals || undefined,
+    begunAgain: Number(task.begunAgain) || undefined,
+    begunAgainAt: task.beginAgainTime && timestampDate(task.beginAgainTime),
     hasSaves: task.hasSaves || undefined,
     failedSteps: task.failedSteps.length > 0 ? task.failedSteps.map(failedStepOf) : undefined,
     progress: progress && { percent: progress.percent, message: progress.message },

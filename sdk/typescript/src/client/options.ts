@@ -210,6 +210,8 @@ export interface RetryFromOptions {
    * that again. A task whose clean-ups have run needs it. Default: the task continues where it has ended.
    */
   fromName?: string;
+  /** Deletes the signal that the receive `fromName` has taken, so that it takes the next one. Default: false. */
+  dropSignal?: boolean;
   /** Calls all failed steps again, also those after which the handler has gone on. Saved steps stay. Default: false. */
   repeatFailed?: boolean;
   /** Like `repeatFailed`, for at most 100 steps with these names. Default: none. */

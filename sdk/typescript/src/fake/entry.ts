@@ -34,7 +34,17 @@ export class Entry {
   /** The names of both in the order in which they were saved, each with the bytes that a balancer counts for it. */
   readonly names = new Map<string, number>();
   /** Oldest first. */
-  readonly signals: TaskSignal[] = [];
+  signals: TaskSignal[] = [];
+  /** The latest of those that were deleted, whose IDs still count. */
+  deletedSignals: TaskSignal[] = [];
+  /** When its signals have come, and when its sleeps and receives end, by `Ledger.moment`. */
+  readonly moments = new WeakMap<TaskSignal | TaskStep, bigint>();
+  /** The moment of its outcome. */
+  endUs = 0n;
+  /** Its parent may have acted on an earlier outcome. */
+  retried = false;
+  /** Replaces that of `spec` once it has begun again. */
+  laterPayload?: Uint8Array;
   /** The sum of `names`, and the bytes of its signals. */
   savedBytes = 0;
   parent?: Entry;
@@ -86,6 +96,14 @@ export class Entry {
             (msOf(spec.timeToLive) || defaultLimit(DEFAULT_LIFE_MS, spec.attemptTimeout)),
         ),
     });
+  }
+
+  get payload(): Uint8Array {
+    return this.laterPayload ?? this.spec.payload;
+  }
+
+  get hasDefaultLife(): boolean {
+    return !this.spec.expireTime && !this.spec.timeToLive;
   }
 
   get finished(): boolean {

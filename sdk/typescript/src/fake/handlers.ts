@@ -24,6 +24,8 @@ import { Runs, type SavedPart } from "./runs.js";
 
 /** A test should not pay a second for each wait for an answer. */
 export const LINGER_ALONE_MS = 50;
+/** Those of `Ack.features` that a run asks for. */
+export const FEATURES = ["wait-order", "begin-again"];
 
 export class Handlers implements Host {
   readonly limits: Host["limits"];
@@ -45,7 +47,7 @@ export class Handlers implements Host {
     { maxPayload, checkReplay }: { maxPayload: number; checkReplay: boolean },
   ) {
     if (checkReplay) this.#checks = new WeakMap();
-    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true, journals: true };
+    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true, journals: true, features: FEATURES };
     this.runs = new Runs(ledger, maxPayload);
     ledger.listeners.add((entry) => this.#consider(entry));
   }
@@ -86,7 +88,7 @@ export class Handlers implements Host {
     const entry = this.#running.get(job);
     if (!entry) return;
     const check = job.run && !job.cancelled && this.#checks?.get(entry);
-    if (!outcome.suspend) this.#checks?.delete(entry);
+    if (!outcome.suspend?.length) this.#checks?.delete(entry);
     if (!check) return this.#end(job, entry, outcome);
     void check.judge(outcome).then((problem) => {
       if (!this.#running.has(job)) return;
@@ -106,8 +108,10 @@ export class Handlers implements Host {
 
   save(job: Job, request: SaveRequest): Promise<Saved> {
     const entry = this.#running.get(job)!;
+    const check = this.#checks?.get(entry);
+    if (request.beginAgain) check?.noteEnd();
     const saved = this.runs.save(entry, request);
-    this.#checks?.get(entry)?.notePoint();
+    if (!request.poll && !request.beginAgain) check?.notePoint();
     return Promise.resolve(saved);
   }
 
@@ -123,7 +127,9 @@ export class Handlers implements Host {
       const { attempt } = job.assigned;
       const last = entry.items.at(-1);
       const number = last?.attempt === attempt ? last.number + 1n : 1n;
-      entry.items.push({ $typeName: "reparto.v1.OutputItem", attempt, number, content, ...origin });
+      const { begunAgain } = entry.task;
+      const step = origin.step && begunAgain ? `${origin.step}~life/${begunAgain + 1n}` : origin.step;
+      entry.items.push({ $typeName: "reparto.v1.OutputItem", attempt, number, content, ...origin, step });
       if (content.case === "progress") entry.task.progress = content.value;
       for (const listener of entry.listeners) listener();
     };
@@ -202,7 +208,11 @@ export class Handlers implements Host {
   }
 }
 
-function assignmentOf({ task, spec, dependencies, live }: Entry, saved: SavedPart, now: number): AssignTask {
+function assignmentOf(
+  { task, spec, dependencies, live, laterPayload }: Entry,
+  saved: SavedPart,
+  now: number,
+): AssignTask {
   const { taskId, key, priority } = task;
   const piped = spec.after?.pipe ? dependencies[0] : undefined;
   // Copies, as from a network: a handler may change them.
@@ -215,7 +225,7 @@ function assignmentOf({ task, spec, dependencies, live }: Entry, saved: SavedPar
     attempt: task.attempts.length,
     countedAttempt: task.failedAttempts + 1,
     lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
-    payload: Uint8Array.from(piped?.task.result ?? spec.payload),
+    payload: Uint8Array.from(laterPayload ?? piped?.task.result ?? spec.payload),
     ...saved,
     inputs: [...(piped ? [] : inputs), ...saved.inputs],
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),

@@ -12,6 +12,7 @@ import {
   type TaskSignal,
 } from "../gen/reparto/v1/task_pb.js";
 import { SignalSchema, type Receive, type Signal } from "../gen/reparto/v1/worker_pb.js";
+import { earlierOf } from "../worker/steps/polls.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { bytesOf, type Notes } from "./notes.js";
@@ -34,7 +35,8 @@ export class Inboxes {
     if (!isName(signalId)) throw invalid("SIGNAL_ID", `invalid id ${quote(signalId)}: ${NAME_RULE}`);
     if (value.length > this.notes.maxPayload)
       throw invalid("SIGNAL_VALUE", `the value of ${value.length} bytes exceeds maxPayload`);
-    const earlier = entry.signals.find((each) => each.name === name && each.signalId === signalId);
+    const isSame = (each: TaskSignal) => each.name === name && each.signalId === signalId;
+    const earlier = entry.signals.find(isSame) ?? entry.deletedSignals.find(isSame);
     if (earlier && Buffer.compare(earlier.value, value) === 0) return { signalId, existed: true };
     if (earlier)
       throw refusal(
@@ -48,17 +50,24 @@ export class Inboxes {
     entry.signals.push(
       create(TaskSignalSchema, { name, signalId, value, sendTime, valueBytes: BigInt(value.length) }),
     );
+    entry.moments.set(entry.signals.at(-1)!, this.ledger.moment());
     entry.savedBytes += bytes;
     return { signalId, existed: false };
   }
 
-  /** Applies a receive, and reports whether its name is saved. */
-  take(entry: Entry, { name, signal, orNone, closeInbox }: Receive): boolean {
+  /** Applies a receive, and reports whether its name is saved. `limit` is the end of its timeout, or 0 before that. */
+  take(entry: Entry, receive: Receive, limit: bigint): boolean {
+    const { name, orNone, closeInbox } = receive;
     if (entry.steps.has(name)) return true;
-    const chosen = closeInbox ? unread(entry) : unread(entry, signal).slice(0, 1);
-    if (chosen.length === 0 && !orNone && !closeInbox) return false;
+    const arrival = firstArrival(entry, receive);
+    const end = earlierOf(arrival, limit);
+    const chosen = unread(entry).filter(
+      (each) => closeInbox || (end === arrival && entry.moments.get(each) === end),
+    );
+    if (!end && !orNone && !closeInbox) return false;
     const { now } = this.ledger;
     this.notes.store(entry, { name, kind: closeInbox ? StepKind.CLOSE_INBOX : StepKind.RECEIVE }, [now, now]);
+    if (end) entry.moments.set(entry.steps.get(name)!, end);
     for (const each of chosen) each.takenBy = name;
     return true;
   }
@@ -79,9 +88,15 @@ export class Inboxes {
   }
 }
 
-/** Returns the signals that the handler has not taken: all, or those of one name. */
-export function unread({ signals }: Entry, name?: string): TaskSignal[] {
-  return signals.filter((signal) => !signal.takenBy && (name === undefined || signal.name === name));
+/** Returns the signals that the handler has not taken. */
+export function unread({ signals }: Entry): TaskSignal[] {
+  return signals.filter(({ takenBy }) => !takenBy);
+}
+
+/** Returns when the oldest unread signal with one of these names has come, or 0 if there is none. */
+export function firstArrival(entry: Entry, { signal, signals }: Pick<Receive, "signal" | "signals">): bigint {
+  const first = unread(entry).find(({ name }) => name === signal || signals.includes(name));
+  return first ? entry.moments.get(first)! : 0n;
 }
 
 /** Returns the signals that the handler has taken, as a worker gets them: all, or those of one receive. */

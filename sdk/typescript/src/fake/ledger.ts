@@ -32,6 +32,7 @@ export class Ledger {
   seq = 1n;
   /** How far the fake's clock is ahead of the real one. */
   ahead = 0;
+  #moment = 0;
 
   /** `onAdded` gets each new task before it can run. */
   constructor(
@@ -41,6 +42,12 @@ export class Ledger {
 
   get now(): number {
     return Date.now() + this.ahead;
+  }
+
+  /** Returns an `endUs` for now, or for a later time. Events get rising ones also within a millisecond. */
+  moment(atMs = 0): bigint {
+    this.#moment = Math.max(this.#moment, 1000 * this.now) + 1;
+    return BigInt(Math.max(this.#moment, 1000 * atMs));
   }
 
   get(id: string): Entry {
@@ -177,6 +184,7 @@ export class Ledger {
       });
       task.runAt = task.failure = task.cause = task.finishTime = task.forgetTime = undefined;
     }
+    for (const each of again) each.retried = true;
     for (const each of again) this.#admit(each);
   }
 
@@ -184,6 +192,8 @@ export class Ledger {
   reschedule(entry: Entry, runAt: number, timeToLive: number): void {
     entry.task.runAt = timestampFromMs(runAt);
     if (timeToLive) entry.task.expireTime = timestampFromMs(runAt + timeToLive);
+    else if (runAt >= timestampMs(entry.task.expireTime!))
+      entry.task.expireTime = timestampFromMs(runAt + DEFAULT_LIFE_MS);
     this.#place(entry);
   }
 
@@ -257,6 +267,7 @@ export class Ledger {
     const finishTime = timestampFromMs(this.now);
     if (attempt && !attempt.endTime) Object.assign(attempt, { endTime: finishTime, failure });
     Object.assign(task, { state, failure, finishTime });
+    entry.endUs = this.moment();
     task.forgetTime = timestampFromMs(this.now + entry.retentionMs);
     entry.open.clear();
     if (task.onFinish) task.callbackTaskId = this.enqueue(entry.callback()).task.taskId;

@@ -5,7 +5,13 @@ import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
-import { StepKind, TaskStepSchema, type RetryTaskRequest, type TaskStep } from "../gen/reparto/v1/task_pb.js";
+import {
+  StepKind,
+  TaskStepSchema,
+  type RetryTaskRequest,
+  type TaskSignal,
+  type TaskStep,
+} from "../gen/reparto/v1/task_pb.js";
 import { hashOfName, MAX_NAMES } from "../worker/steps/names.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
@@ -14,6 +20,7 @@ import { refusal } from "./refusals.js";
 /** What a balancer counts for each name, beside its own bytes. */
 const NAME_OVERHEAD = 24;
 const RUN_BYTES = 64 << 20;
+const RECENT_SIGNALS = 1000;
 
 export function bytesOf(name: string): number {
   return NAME_OVERHEAD + Buffer.byteLength(name);
@@ -40,10 +47,9 @@ export class Notes {
     this.count(entry, step.name, bytesOf(step.name) + size);
     const [startTime, endTime] = span.map(timestampFromMs);
     const attempt = entry.task.attempts.length;
-    entry.steps.set(
-      step.name,
-      create(TaskStepSchema, { ...step, attempt, startTime, endTime, valueBytes: BigInt(size) }),
-    );
+    const stored = create(TaskStepSchema, { ...step, attempt, startTime, endTime, valueBytes: BigInt(size) });
+    entry.steps.set(step.name, stored);
+    entry.moments.set(stored, this.ledger.moment(span[1]));
     entry.savedAt = this.ledger.seq;
   }
 
@@ -67,8 +73,32 @@ export class Notes {
   }
 }
 
-/** Prepares the retry of a task: forgets the name, all later ones and the clean-ups. Throws if it may not be retried. */
-export function forgetFrom(entry: Entry, { fromName, repeatSteps }: RetryTaskRequest): void {
+/** Deletes signals of a task, and keeps their IDs. */
+export function deleteSignals(entry: Entry, isMeant: (signal: TaskSignal) => boolean): void {
+  const deleted = entry.signals.filter(isMeant);
+  for (const { name, signalId, value } of deleted)
+    entry.savedBytes -= bytesOf(name + signalId) + value.length;
+  entry.deletedSignals = [...entry.deletedSignals, ...deleted].slice(-RECENT_SIGNALS);
+  entry.signals = entry.signals.filter((signal) => !isMeant(signal));
+}
+
+/** Removes names of a task. The signals that these have taken are unread again. */
+export function forget(entry: Entry, removed: ReadonlySet<string>): void {
+  for (const name of removed) {
+    entry.savedBytes -= entry.names.get(name)!;
+    entry.names.delete(name);
+    entry.steps.delete(name);
+    entry.children.delete(name);
+  }
+  for (const signal of entry.signals) if (removed.has(signal.takenBy)) signal.takenBy = "";
+  entry.keySeed = randomBytes(16);
+}
+
+/**
+ * Prepares the retry of a task: forgets the name, all later ones and the clean-ups. Returns the steps and children
+ * that stay although a clean-up may have undone them. Throws if it may not be retried.
+ */
+export function forgetFrom(entry: Entry, { fromName, repeatSteps, dropSignal }: RetryTaskRequest): string[] {
   const { task, names, cleanUps } = entry;
   const refuse = (reason: string, why: string) =>
     refusal(Code.FailedPrecondition, reason, `can't retry the task ${quote(task.taskId)}: ${why}`);
@@ -84,20 +114,21 @@ export function forgetFrom(entry: Entry, { fromName, repeatSteps }: RetryTaskReq
     if (!hasFailed || (names.has(name) && !later.includes(name)))
       throw refuse("STEP_NOT_FOUND", `it has no failed step ${quote(name)}`);
   }
-  if (!fromName) return;
+  if (!fromName) return [];
   if (!names.has(fromName) && fromName !== task.failure?.step)
     throw refuse("STEP_NOT_FOUND", `it has saved nothing under ${quote(fromName)}`);
-  const removed = new Set([...later, ...cleanUps.map((cleanUp) => cleanUp.task.childName)]);
-  for (const name of removed) {
-    entry.savedBytes -= names.get(name)!;
-    names.delete(name);
-    entry.steps.delete(name);
-    entry.children.delete(name);
+  if (dropSignal) {
+    const isTaken = ({ takenBy }: TaskSignal) => takenBy === fromName;
+    if (entry.steps.get(fromName)?.kind !== StepKind.RECEIVE || !entry.signals.some(isTaken))
+      throw refuse("STEP_NOT_FOUND", `it has taken no signal as ${quote(fromName)}`);
+    deleteSignals(entry, isTaken);
   }
+  const undoing = cleanUps.map((cleanUp) => cleanUp.task.childName);
+  forget(entry, new Set([...later, ...undoing]));
   restartTimeouts(entry, [fromName, ...later]);
-  for (const signal of entry.signals) if (removed.has(signal.takenBy)) signal.takenBy = "";
   entry.journalOutdated = entry.journal.length > 0;
-  entry.keySeed = randomBytes(16);
+  const covered = undoing[0] ? all.slice(all.indexOf(undoing[0])) : [];
+  return covered.filter((name) => entry.children.has(name) || entry.steps.get(name)?.kind === StepKind.STEP);
 }
 
 /** Makes the next attempt call these failed steps again. */
@@ -124,7 +155,7 @@ function admitName(entry: Entry): void {
     throw refusal(
       Code.FailedPrecondition,
       "TOO_MANY_STEPS",
-      `the task has ${MAX_NAMES} names: continue in a detached child`,
+      `the task has ${MAX_NAMES} names: call beginAgain, or continue in a detached child`,
     );
   if (!task.hasSaves) entry.firstSavedIn = task.attempt;
   Object.assign(task, { hasSaves: true, failedAttempts: 0 });

@@ -26,7 +26,7 @@ export function requested(entry: Entry, { view, steps }: GetTaskRequest): Task {
   for (const { task } of entry.children.values()) counts.set(task.state, (counts.get(task.state) ?? 0) + 1);
   return {
     ...detailed(entry),
-    payload: full ? entry.spec.payload : EMPTY,
+    payload: full ? entry.payload : EMPTY,
     children: Array.from(counts, ([state, tasks]) => create(StateCountSchema, { state, tasks })),
     steps: steps ? Array.from(entry.steps.values(), (step) => (full ? step : { ...step, value: EMPTY })) : [],
     failedSteps: steps ? [...entry.failedSteps.values()] : [],
@@ -61,7 +61,7 @@ export function listed(entry: Entry, preview: boolean): Task {
     ...watched(entry),
     attempts: [],
     result: EMPTY,
-    payloadPreview: entry.spec.payload.subarray(0, preview ? 128 : 0),
+    payloadPreview: entry.payload.subarray(0, preview ? 128 : 0),
   };
 }
 

@@ -39,9 +39,15 @@ export class ReplayCheck {
     this.#addPoint();
   }
 
+  /** Call it before the task forgets what it has saved. */
+  noteEnd(): void {
+    if (this.#nextPoint > 0 && this.#saves > 0) this.#addPoint();
+    this.#nextPoint = 0;
+  }
+
   /** Call it when the handler has ended. Resolves with the first problem, if there is one. */
   async judge({ suspend, failure }: Outcome): Promise<string | undefined> {
-    if (this.#nextPoint > 0 && this.#saves > 0) this.#addPoint();
+    this.noteEnd();
     const { earlier, trace } = this;
     const points = this.#points.splice(0, Infinity, ...this.#points.slice(-1));
     this.earlier = undefined;

@@ -65,7 +65,7 @@ function newTimeOf(request: RescheduleTaskRequest | RescheduleTasksRequest, now:
   return { now, at: Math.max(at, now), timeToLive: msOf(request.timeToLive) };
 }
 
-function obstacleOf({ task, open, waits }: Entry, to: NewTime): ConnectError | undefined {
+function obstacleOf({ task, open, waits, hasDefaultLife }: Entry, to: NewTime): ConnectError | undefined {
   const refuse = (reason: Reason, why: string) =>
     refusal(Code.FailedPrecondition, reason, `can't move the task ${quote(task.taskId)}: ${why}`);
   if (task.state !== TaskState.SCHEDULED)
@@ -73,7 +73,7 @@ function obstacleOf({ task, open, waits }: Entry, to: NewTime): ConnectError | u
   const awaitsAnswer = task.manual && (!task.runAt || timestampMs(task.runAt) <= to.now);
   if (open.size > 0 || waits.length > 0 || awaitsAnswer)
     return refuse("TASK_WAITING", "it waits for more than its time");
-  if (!to.timeToLive && to.at >= timestampMs(task.expireTime!))
+  if (!to.timeToLive && !hasDefaultLife && to.at >= timestampMs(task.expireTime!))
     return refuse("TASK_EXPIRES_FIRST", "it would expire first: pass a new timeToLive too");
   return undefined;
 }

@@ -19,20 +19,22 @@ import {
   SavedSchema,
   StepSchema,
   type AssignTask,
+  type BeginAgain,
   type Child,
   type Saved,
   type Suspend,
 } from "../gen/reparto/v1/worker_pb.js";
 import type { LastRecord } from "../worker/steps/journal.js";
 import { digestOf } from "../worker/steps/matching.js";
+import { earlierOf } from "../worker/steps/polls.js";
 import { JOURNAL_BYTES, RECORD_OVERHEAD } from "../worker/steps/records.js";
 import type { SaveRequest } from "../worker/steps/host.js";
 import { DEFAULT_LIFE_MS, msOf, type Entry } from "./entry.js";
-import { Inboxes, taken, unread } from "./inboxes.js";
+import { firstArrival, Inboxes, taken } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
-import { bytesOf, Notes } from "./notes.js";
+import { bytesOf, deleteSignals, forget, Notes } from "./notes.js";
 import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
-import { extendLife, hasDefaultLife } from "./time-to-live.js";
+import { extendLife } from "./time-to-live.js";
 
 const MAX_LEVELS = 16;
 /** The time to live of a clean-up while its parent runs. */
@@ -66,10 +68,22 @@ export class Runs {
 
   save(
     entry: Entry,
-    { steps = [], children = [], wait, journal, receive, traceparent, failedSteps }: SaveRequest,
+    {
+      steps = [],
+      children = [],
+      wait,
+      journal,
+      receive,
+      traceparent,
+      failedSteps,
+      poll,
+      beginAgain,
+    }: SaveRequest,
   ): Saved {
     const { now } = this.ledger;
+    if (poll) return create(SavedSchema, { endUs: poll.map((each) => this.#momentOf(entry, each)) });
     try {
+      if (beginAgain) return this.#beginAgain(entry, beginAgain);
       if (!append(entry, journal))
         throw refusal(
           Code.FailedPrecondition,
@@ -79,7 +93,7 @@ export class Runs {
       this.report(entry, { failedSteps });
       if (traceparent && !entry.task.metadata.traceparent)
         entry.task.metadata = { ...entry.task.metadata, traceparent };
-      if (receive && this.#inboxes.take(entry, receive))
+      if (receive && this.#inboxes.take(entry, receive, this.#sleptAt(entry, receive.timeout)))
         return create(SavedSchema, {
           steps: [{ name: receive.name, received: true }],
           signals: taken(entry, receive.name),
@@ -140,9 +154,13 @@ export class Runs {
 
   suspend(entry: Entry, waits: Suspend[]): void {
     const ends = waits.map((wait) => (wait.sleepName ? endOf(entry.steps.get(wait.sleepName)!) : Infinity));
-    for (const wait of waits) extendLife(entry, latestEndOf(entry, wait));
+    extendLife(entry, this.ledger.now);
+    for (const end of waits.map((wait) => latestEndOf(entry, wait)))
+      if (end >= timestampMs(entry.task.expireTime!)) extendLife(entry, end);
     this.ledger.suspend(entry, waits, Math.min(...ends));
-    this.#wake(entry);
+    if (waits.length === 0)
+      this.ledger.resume(entry); // it has begun again
+    else this.#wake(entry);
   }
 
   /** Returns what the next assignment gets. */
@@ -159,6 +177,7 @@ export class Runs {
           replace: kind === StepKind.CHECKPOINT,
           slept: kind === StepKind.SLEEP,
           received: kind === StepKind.RECEIVE || kind === StepKind.CLOSE_INBOX,
+          endUs: entry.moments.get(steps.get(name)!),
         }),
       ),
       inputs: Array.from(children.values(), (child) => ({ ...inputOf(child), digest: digestOfChild(child) })),
@@ -169,6 +188,35 @@ export class Runs {
       repeatSteps,
       keySeed,
     };
+  }
+
+  #beginAgain(entry: Entry, { payload, undelivered }: BeginAgain): Saved {
+    if (payload.length > this.maxPayload)
+      throw refusal(
+        Code.InvalidArgument,
+        "PAYLOAD_TOO_LARGE",
+        `its ${payload.length} bytes exceed maxPayload`,
+      );
+    for (const child of entry.children.values()) {
+      child.parent = undefined;
+      if (child.task.cleanUp) this.ledger.cancel(child, "PARENT_SUCCEEDED");
+      else if (!child.task.detached) this.ledger.cancel(child, "PARENT_FINISHED");
+    }
+    deleteSignals(entry, ({ takenBy }) => !!takenBy && !undelivered.includes(takenBy));
+    forget(entry, new Set(entry.names.keys()));
+    this.record(entry, { replacesJournal: true });
+    entry.failedSteps.clear();
+    entry.laterPayload = Uint8Array.from(payload);
+    const { task } = entry;
+    entry.firstSavedIn = Math.min(entry.firstSavedIn, task.attempt);
+    task.begunAgain++;
+    Object.assign(task, {
+      hasSaves: true,
+      failedAttempts: 0,
+      beginAgainTime: timestampFromMs(this.ledger.now),
+    });
+    if (entry.hasDefaultLife) task.expireTime = timestampFromMs(this.ledger.now + DEFAULT_LIFE_MS);
+    return create(SavedSchema);
   }
 
   #start(parent: Entry, { name, task, omitResult, onAbort, ...flags }: Child) {
@@ -212,11 +260,27 @@ export class Runs {
 
   #isOver(entry: Entry, wait: Suspend): boolean {
     const { steps, children } = entry;
-    if (wait.signal) return unread(entry, wait.signal).length > 0;
+    if (wait.signal || wait.signals.length > 0) return firstArrival(entry, wait) > 0n;
     if (wait.sleepName) return endOf(steps.get(wait.sleepName)!) <= this.ledger.now;
     const ended = (name: string) => children.get(name)!.finished;
     // Children mostly end in their order, so the last one decides soonest.
     return wait.any ? wait.children.some(ended) : !wait.children.findLast((name) => !ended(name));
+  }
+
+  /** Returns when a wait has ended; 0 if it is not over, or has not begun. */
+  #momentOf(entry: Entry, wait: Suspend): bigint {
+    if (wait.sleepName) return this.#sleptAt(entry, wait.sleepName);
+    if (wait.children.length === 0) return firstArrival(entry, wait);
+    const ends = wait.children
+      .map((name) => entry.children.get(name))
+      .map((child) => (child?.finished ? child.endUs : 0n));
+    if (wait.any) return ends.reduce(earlierOf);
+    return ends.includes(0n) ? 0n : ends.reduce((a, b) => (a > b ? a : b));
+  }
+
+  #sleptAt({ steps, moments }: Entry, name: string): bigint {
+    const sleep = steps.get(name);
+    return sleep && endOf(sleep) <= this.ledger.now ? moments.get(sleep)! : 0n;
   }
 
   #wake(entry: Entry): void {
@@ -248,7 +312,7 @@ function latestEndOf({ steps, children }: Entry, wait: Suspend): number {
 function warningOf(entry: Entry, wait: Suspend): string {
   if (
     !wait.sleepName ||
-    hasDefaultLife(entry) ||
+    entry.hasDefaultLife ||
     latestEndOf(entry, wait) < timestampMs(entry.task.expireTime!)
   )
     return "";
@@ -277,15 +341,16 @@ function endOf({ endTime }: TaskStep): number {
   return timestampMs(endTime!);
 }
 
-function inputOf({ task: { taskId, childName, state, failure, result }, finished, delivery }: Entry): Input {
+function inputOf({ task, finished, delivery, endUs, retried }: Entry): Input {
+  const { taskId, childName, state, failure, result } = task;
+  const child = { taskId, name: childName, endUs: finished ? endUs : 0n, unseen: !retried };
   if (delivery === "too large") {
     const message = `its result of ${result.length} bytes does not fit beside what its parent has saved: pass omitResult`;
     const excess = { reason: "RESULT_TOO_LARGE", message };
-    return create(InputSchema, { taskId, name: childName, state: TaskState.FAILED, failure: excess });
+    return create(InputSchema, { ...child, state: TaskState.FAILED, failure: excess });
   }
   return create(InputSchema, {
-    taskId,
-    name: childName,
+    ...child,
     state: finished ? state : TaskState.UNSPECIFIED,
     failure,
     result: delivery === "whole" ? Uint8Array.from(result) : undefined,

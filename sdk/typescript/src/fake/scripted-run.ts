@@ -7,7 +7,7 @@ import { Fail } from "../worker/fail.js";
 import type { SaveRequest } from "../worker/steps/host.js";
 import { Run } from "../worker/steps/run.js";
 import { ErrorClasses } from "../worker/steps/saved-error.js";
-import { LINGER_ALONE_MS } from "./handlers.js";
+import { FEATURES, LINGER_ALONE_MS } from "./handlers.js";
 
 /**
  * Returns a run without a balancer. Its sleeps and timeouts end at once, only the children in `outcomes` ever end, and
@@ -51,6 +51,7 @@ export function scriptedRun(
     assigned,
     signal,
     journals: true,
+    features: FEATURES,
     save,
     errors,
     logger: defaultLogger,
@@ -58,9 +59,11 @@ export function scriptedRun(
   });
 }
 
-function take(inbox: readonly Signal[], { name, signal, orNone, closeInbox }: Receive): Saved {
+function take(inbox: readonly Signal[], receive: Receive): Saved {
+  const { name, orNone, closeInbox } = receive;
+  const wanted = [receive.signal, ...receive.signals];
   const unread = inbox.filter(({ takenBy }) => !takenBy);
-  const signals = closeInbox ? unread : unread.filter((each) => each.name === signal).slice(0, 1);
+  const signals = closeInbox ? unread : unread.filter((each) => wanted.includes(each.name)).slice(0, 1);
   for (const each of signals) each.takenBy = name;
   const isSaved = signals.length > 0 || orNone || closeInbox;
   return create(SavedSchema, { signals, steps: isSaved ? [{ name, received: true }] : [] });

@@ -176,13 +176,11 @@ export class TaskCalls {
 
   #retry(request: RetryTaskRequest) {
     const entry = this.ledger.get(request.taskId);
-    if (entry.retryable) {
-      forgetFrom(entry, request);
-      repeat(entry, request);
-    }
+    const maybeUndone = entry.retryable ? forgetFrom(entry, request) : [];
+    if (entry.retryable) repeat(entry, request);
     const dependents = dependentsLeft(withDependencies([entry]));
     const { task } = this.#change(request.taskId, "retry", ({ retryable }) => retryable);
-    return { task: { ...task, failedSteps: [...entry.failedSteps.values()] }, dependents };
+    return { task: { ...task, failedSteps: [...entry.failedSteps.values()] }, dependents, maybeUndone };
   }
 
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {

@@ -110,7 +110,7 @@ export class Job {
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
     this.output?.end();
-    this.span?.end({ reason: isSnooze(failure) || suspend.length > 0 ? undefined : failure?.reason });
+    this.span?.end({ reason: isSnooze(failure) || outcome.suspend ? undefined : failure?.reason });
   }
 }
 
@@ -118,7 +118,13 @@ export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {
-  readonly limits: { payload: number; minBlob: number; saves: boolean; journals: boolean };
+  readonly limits: {
+    payload: number;
+    minBlob: number;
+    saves: boolean;
+    journals: boolean;
+    features?: readonly string[];
+  };
   /** Only the first outcome of a job counts. */
   finish(job: Job, outcome: Outcome): void;
   sinkOf(job: Job): Sink;
@@ -255,12 +261,16 @@ export class JobContext implements TaskContext {
     return this.#steps.onAbort;
   }
 
-  get receive(): RunSteps["receive"] {
+  get receive(): Calls["receive"] {
     return this.#steps.receive;
   }
 
   get closeInbox(): RunSteps["closeInbox"] {
     return this.#steps.closeInbox;
+  }
+
+  get beginAgain(): Calls["beginAgain"] {
+    return this.#steps.beginAgain;
   }
 
   get #steps(): Calls {

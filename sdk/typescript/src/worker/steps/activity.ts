@@ -6,6 +6,8 @@ import type { Order } from "./order.js";
 
 /** How long a branch may take from one call to its next, beside waits that nothing ends soon. */
 export const LINGER_MS = 1000;
+/** The same for a lone wait whose slot another task needs. */
+const HURRIED_LINGER_MS = 50;
 
 export interface Wait {
   call: Call;
@@ -16,6 +18,8 @@ export interface Wait {
   openEnded: boolean;
   /** How long the handler is kept for the sake of other branches, if no other wait has less. */
   lingerMs: number;
+  /** It is for a signal, and there is no sign of another branch. */
+  lone?: boolean;
 }
 
 /**
@@ -83,6 +87,13 @@ export class Activity {
     if (step.waits > 0) this.#count(1);
   }
 
+  /** Call it when the balancer says that another task needs the slot. */
+  hurry(): void {
+    const slow = [...this.waits].filter(({ lone, lingerMs }) => lone && lingerMs > HURRIED_LINGER_MS);
+    for (const wait of slow) wait.lingerMs = HURRIED_LINGER_MS;
+    if (slow.length > 0) this.#count(0);
+  }
+
   /** Ends all lingering. */
   close(): void {
     this.#closed = true;
@@ -96,7 +107,9 @@ export class Activity {
 
   /** Returns what the task waits for. Waits that one child ends are joined: it continues after the first anyway. */
   requests(): Suspend[] {
-    const waits = this.#waking().flatMap(({ request, timer }) => (timer ? [request, timer] : request));
+    const waits = this.#waking()
+      .flatMap(({ request, timer }) => (timer ? [request, timer] : request))
+      .flatMap(bySignal);
     const needsOne = ({ any, children }: Suspend) => any || children.length === 1;
     const short = waits.filter(needsOne);
     if (short.length < 2) return waits;
@@ -106,7 +119,7 @@ export class Activity {
 
   /** Leaves out the receives that have lost a race: they take no signal, so one would wake the task for ever. */
   #waking(): Wait[] {
-    return [...this.waits].filter(({ call, request }) => !(request.signal && call.lost));
+    return [...this.waits].filter(({ call }) => !(call.kind === "receive" && call.lost));
   }
 
   #count(change: number): void {
@@ -141,4 +154,9 @@ export class Activity {
     this.#cancelLinger?.();
     this.#cancelLinger = undefined;
   }
+}
+
+/** A result has one wait for each signal. */
+function bySignal(wait: Suspend): Suspend | Suspend[] {
+  return wait.signals.length > 0 ? wait.signals.map((signal) => create(SuspendSchema, { signal })) : wait;
 }

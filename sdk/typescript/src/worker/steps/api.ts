@@ -47,7 +47,7 @@ export type CleanUpOptions = Omit<ChildOptions, "detach" | "omitResult" | "after
 export interface TimeoutOptions {
   /**
    * Rejects the wait with `WaitTimeout` after this time, which counts from when the handler first had to wait.
-   * Children continue. If the result is there when the handler looks, it wins. Default: none.
+   * Children continue. What has ended first wins, however late the handler looks. Default: none.
    */
   timeout?: Duration;
 }
@@ -172,7 +172,7 @@ export interface Steps {
     children: Children,
     options?: TimeoutOptions,
   ) => Promise<{ -readonly [I in keyof Children]: Awaited<ReturnType<Children[I]["result"]>> }>;
-  /** Returns a child that has ended in any way, and saves that choice as a step. The others continue. */
+  /** Returns the child that has ended first, in any way, and saves that choice as a step. The others continue. */
   readonly waitAny: <Children extends readonly Child[]>(
     name: string,
     children: Children,
@@ -223,9 +223,24 @@ export interface RunSteps extends Steps {
 export interface TaskContext extends RunContext, StepKeys {
   /** As in {@link RunSteps}. With options, the action also gets `stepKey`. */
   readonly step: StepWithOptions<Try & StepKeys>;
+  /** As in {@link RunSteps}. With up to 100 names, it takes the oldest signal that has one of them; see its `name`. */
+  readonly receive: <T = unknown, Valid extends T = T>(
+    name: string,
+    signal: string | readonly string[],
+    options?: TimeoutOptions & { schema?: Check<T, Valid> },
+  ) => Promise<Signal<Valid>>;
+  /**
+   * Ends this pass, and starts the handler afresh under the same ID, with an input as for `enqueue`. The task forgets
+   * its steps, checkpoints and other names, so pass on all that it needs. Its unread signals, its output and its
+   * waiters stay. Its children and clean-ups end as after a success. Steps that still run finish first.
+   *
+   * It rejects with `Suspended`, or inside a step with INVALID_STEP. If the function's schema or the balancer refuses
+   * the input, the attempt fails, and the task has forgotten nothing.
+   */
+  readonly beginAgain: (input?: unknown) => Promise<never>;
 }
 
-/** The part of a {@link TaskContext} without keys. */
+/** The part of a {@link TaskContext} without keys, lists of signals and `beginAgain`. */
 export interface RunContext extends WorkerContext, RunSteps {}
 
 /** The part of a {@link RunContext} without tries, clean-ups and signals. */

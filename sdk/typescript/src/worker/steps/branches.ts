@@ -28,11 +28,24 @@ function then(this: Watched, ...[onValue, onError]: Parameters<Watched["then"]>)
   const derived = Promise.prototype.then.call(this, onValue, onError);
   call.combined ||= !!onValue;
   if (isResolver(onValue)) {
-    call.race = races.get(onValue) ?? { decided: false };
+    const known = races.get(onValue);
+    if (known) known.endsWithError = known.onError === onError;
+    call.race = known ?? { decided: false, onError };
+    call.member = this;
     races.set(onValue, call.race);
   }
   watchCombining(call, derived);
   return derived;
+}
+
+/** Call it when a call rejects, as with its timeout. That decides its race, unless this waits for a value. */
+export function noteRejection({ race, member }: Call): void {
+  if (race?.endsWithError === undefined || race.decided) return;
+  void Promise.prototype.then.call(
+    member,
+    () => (race.decided = true),
+    () => (race.decided ||= !!race.endsWithError),
+  );
 }
 
 /** `await` calls this. A step that awaits the loser of its race must be able to unwind, and a receive to go on. */

@@ -13,6 +13,10 @@ export type CallKind = Journaled | "checkpoint" | "saved";
 /** What the members of one `Promise.race` or `Promise.any` share. */
 export interface Race {
   decided: boolean;
+  /** What takes the error of its first member. */
+  onError?: unknown;
+  /** Another member has the same, so it is a `Promise.race`, which an error decides too. */
+  endsWithError?: boolean;
 }
 
 /** One call of a handler, from when it is made until the handler has its outcome. */
@@ -34,8 +38,9 @@ export class Call {
   unwound = false;
   /** The handler has passed its promise to `Promise.race` or the like. */
   combined = false;
-  /** The latest race that it may be part of. */
+  /** The latest race that it may be part of, and the promise that stands for it there. */
   race?: Race;
+  member?: Promise<unknown>;
   /** Of a step: its function has received an outcome since its last call, and so may be working. */
   resumed = false;
   /** Of a step: its function has sent an item of data. */
@@ -49,6 +54,10 @@ export class Call {
   innerDeadline?: Deadline;
   /** Is called when the handler awaits it after it has lost a race. */
   onRevival?: () => void;
+  /** Ends its present pause in a wait. */
+  wake?: () => void;
+  /** Set once its promise has its outcome, with the race that it had lost by then. */
+  released?: { lost?: Race };
   #stem?: string;
 
   /**
@@ -101,6 +110,11 @@ export class Call {
   /** Another call has won a race against it. */
   get lost(): boolean {
     return !!this.race?.decided;
+  }
+
+  /** Its outcome has reached the handler: not only a race that was decided without it. */
+  get delivered(): boolean {
+    return !!this.released && !(this.race && this.race === this.released.lost);
   }
 
   /** Returns the steps around it that have not ended, the nearest first. */

@@ -13,7 +13,7 @@ import { checkTimeout, timerOf } from "./waits.js";
 /** The third argument of `step`. */
 type StepExtra<T> = ValueSchema<T> | (TryOptions & { schema?: ValueSchema<T> });
 
-export type Calls = Pick<TaskContext, keyof RunSteps | "stepKey">;
+export type Calls = Pick<TaskContext, keyof RunSteps | "stepKey" | "beginAgain">;
 
 /** Returns the calls of a run, for its handler's context. */
 export function callsOf(run: Run): Calls {
@@ -68,7 +68,7 @@ export function callsOf(run: Run): Calls {
     onAbort: (name, ...args) => run.enter("onAbort", name, (call) => children().onAbort(call, ...args)),
     receive: <T, Valid extends T>(
       name: string,
-      signal: string,
+      signal: string | readonly string[],
       options?: TimeoutOptions & { schema?: Check<T, Valid> },
     ) =>
       run.enter(
@@ -77,6 +77,7 @@ export function callsOf(run: Run): Calls {
         (call) => inbox().receive(call, signal, options as ReceiveOptions<Valid>),
         options,
       ),
+    beginAgain: (input) => run.beginAgain(input, made.inbox?.undelivered() ?? []),
     closeInbox: (name) => run.enter("closeInbox", name, (call) => inbox().close(call)),
   };
 }

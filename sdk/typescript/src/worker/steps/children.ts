@@ -35,6 +35,8 @@ const checkCleanUp = onlyNames<object>("a clean-up", without("id", "after", "man
   detach: "it always outlives its parent",
 });
 
+type ChildWaitOptions = WaitOptions & { any?: boolean };
+
 /** The children of a run. */
 export class Children {
   readonly #starts: Starts;
@@ -94,6 +96,7 @@ export class Children {
     checkCall(options);
     const timer = timerOf(call, options);
     const wait = create(SuspendSchema, { children: [name] });
+    this.run.waits.contest.join(call, { request: wait, timer }, !this.run.names.stored.has(name));
     const answer = await this.#starts.one({ call, fn, options }, input, wait);
     if (flag("manual", options.manual)) this.#manual.add(name);
     try {
@@ -113,12 +116,11 @@ export class Children {
     return results;
   }
 
-  /** Returns the name of one that has ended. */
+  /** Returns the name of the one that has ended first. */
   async first(call: Call, names: string[], timer?: Suspend): Promise<string> {
     if (names.length === 0) throw new Fail("INVALID_STEP", "waitAny has no children: pass at least one");
-    const ended = (name: string) => this.#outcomes.has(name);
-    if (!names.some(ended)) await this.#wait(call, names, { any: true, timer });
-    return names.find(ended)!;
+    await this.#wait(call, names, { any: true, timer });
+    return this.#deciding(names, true)!.name;
   }
 
   namesOf(children: readonly Child[]): string[] {
@@ -142,19 +144,46 @@ export class Children {
     return child;
   }
 
-  async #wait(
-    call: Call,
-    names: string[],
-    { any, ...options }: WaitOptions & { any?: boolean },
-  ): Promise<void> {
-    const children = [...new Set(names)].filter((name) => !this.#outcomes.has(name));
-    if (children.length === 0) return;
-    const isManual = (name: string) => this.#manual.has(name);
-    const manual = any ? children.every(isManual) : children.some(isManual);
+  /** Resolves in the turn of a wait, or rejects in that of its timeout. */
+  async #wait(call: Call, names: string[], options: ChildWaitOptions): Promise<void> {
+    if (names.length === 0) return;
+    const { contest } = this.run.waits;
+    const { any, timer } = options;
+    const children = [...new Set(names)];
+    contest.join(call, { request: create(SuspendSchema, { children, any }), timer });
+    const late = await this.#lateChild(call, children, options);
+    await contest.turn(call);
+    if (late) throw new WaitTimeout(any ? call.name : late);
+  }
+
+  /** Gets the outcomes that end a wait. If its timeout has come first, it returns a child that was too late. */
+  async #lateChild(call: Call, names: string[], options: ChildWaitOptions): Promise<string | undefined> {
+    const { waits } = this.run;
+    const { any, timer } = options;
+    const children = names.filter((name) => !this.#outcomes.has(name));
     const request = create(SuspendSchema, { children, any });
-    const { ready, inputs } = await this.run.waits.wait(call, request, { ...options, manual });
-    if (!ready) throw new WaitTimeout(any ? call.name : children[0]!);
-    this.#learn(inputs);
+    const known = any && this.#deciding(names, any);
+    // An assignment lacks the failure of a child until a wait has returned it.
+    const asks = children.length > 0 && (!known || isBefore(await waits.polls.endOf(request), known));
+    if (asks) {
+      const isManual = (name: string) => this.#manual.has(name);
+      const manual = any ? children.every(isManual) : children.some(isManual);
+      const { ready, inputs } = await waits.wait(call, request, { ...options, manual });
+      if (!ready) return children[0];
+      this.#learn(inputs);
+    }
+    const child = this.#deciding(names, any)!;
+    if (!timer || !child.unseen) return undefined;
+    const limit = this.run.names.ends.get(timer.sleepName) ?? (asks ? await waits.polls.endOf(timer) : 0n);
+    return isBefore(limit, child) ? child.name : undefined;
+  }
+
+  /** Returns the known outcome that has come last, or with `any` first. */
+  #deciding(names: string[], any = false): Input | undefined {
+    let found: Input | undefined;
+    for (const child of names.flatMap((name) => this.#outcomes.get(name) ?? []))
+      if (!found || (any ? child.endUs < found.endUs : child.endUs > found.endUs)) found = child;
+    return found;
   }
 
   async #result<Out>(call: Call, fn: Fn<Out>, options?: TimeoutOptions): Promise<Content<Out>> {
@@ -175,6 +204,11 @@ export class Children {
   #learn(inputs: readonly Input[]): void {
     for (const input of inputs) if (input.name && input.state) this.#outcomes.set(input.name, input);
   }
+}
+
+/** An `end` of 0 has not come. */
+function isBefore(end: bigint, child: Input): boolean {
+  return end > 0n && end < child.endUs;
 }
 
 class ChildResult<T> extends Content<T> {

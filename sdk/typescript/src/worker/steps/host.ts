@@ -1,7 +1,7 @@
 // What a run needs of the worker around it.
 
 import type { BeforeSend } from "../../client/before-send.js";
-import type { Source } from "../../content.js";
+import type { Source, TypedFunction } from "../../content.js";
 import type { Download } from "../../gen/reparto/v1/payload_pb.js";
 import type { AssignTask, Save, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Logger } from "../../log.js";
@@ -11,7 +11,19 @@ import type { Call } from "./call.js";
 import type { ErrorClasses } from "./saved-error.js";
 
 export type SaveRequest = Partial<
-  Pick<Save, "steps" | "children" | "wait" | "journal" | "receive" | "page" | "traceparent" | "failedSteps">
+  Pick<
+    Save,
+    | "steps"
+    | "children"
+    | "wait"
+    | "journal"
+    | "receive"
+    | "page"
+    | "traceparent"
+    | "failedSteps"
+    | "poll"
+    | "beginAgain"
+  >
 >;
 
 /** The step that has run for the longest of those that have not ended. */
@@ -35,6 +47,10 @@ export interface RunHost {
   unable?: Error;
   /** The balancer stores a journal. */
   journals?: boolean;
+  /** As `Ack.features`. */
+  features?: readonly string[];
+  /** The definition of the handler's function, if it has one. */
+  typed?: TypedFunction<unknown, unknown>;
   /** It need not settle once the signal has aborted. */
   save(request: SaveRequest): Promise<Saved>;
   /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */

@@ -7,6 +7,7 @@ import {
   SuspendSchema,
   type Receive,
   type Signal as Taken,
+  type Suspend,
 } from "../../gen/reparto/v1/worker_pb.js";
 import { onlyNames } from "../../names.js";
 import { parserFor } from "../../schema.js";
@@ -23,12 +24,17 @@ export interface ReceiveOptions<T> extends TimeoutOptions {
   schema?: ValueSchema<T>;
 }
 
+/** The most names in one receive. */
+const MAX_SIGNALS = 100;
+
 const checkOptions = onlyNames<ReceiveOptions<unknown>>("receive", { timeout: true, schema: true });
 
 /** The signals of a run; see SIGNALS in worker.proto. */
 export class Inbox {
   /** What each saved receive has taken, by its name. */
   readonly #taken = new Map<string, Taken[]>();
+  /** The calls of this pass, by name. */
+  readonly #made = new Map<string, Call>();
   /** Resolves after the latest try. Tries take turns, so that only the winner of a race takes a signal. */
   #lastTry: Promise<unknown> = Promise.resolve();
 
@@ -38,20 +44,27 @@ export class Inbox {
     for (const signal of signals) this.#taken.get(signal.takenBy)?.push(signal);
   }
 
-  async receive<T>(call: Call, signal: string, options: ReceiveOptions<T> = {}): Promise<Signal<T>> {
+  /** Returns the names of the receives of this pass whose outcomes have not reached the handler. */
+  undelivered(): string[] {
+    return [...this.#made.values()].filter(({ delivered }) => !delivered).map(({ name }) => name);
+  }
+
+  async receive<T>(
+    call: Call,
+    signals: string | readonly string[],
+    options: ReceiveOptions<T> = {},
+  ): Promise<Signal<T>> {
     const { name } = call;
-    const { waits } = this.run;
+    const { names, waits } = this.run;
     checkOptions(options);
     checkSchema(name, options.schema);
-    const request = create(SuspendSchema, { signal: checkName(signal) });
+    const request = waitFor(name, signals);
     const timer = timerOf(call, options);
-    await this.run.names.use(call, "receive", [name], async () => {
-      for (let orNone = false; !this.#taken.has(name);) {
-        await this.#try(call, create(ReceiveSchema, { name, signal, orNone }));
-        if (this.#taken.has(name)) return;
-        if (call.lost) await waits.whileLost(call, request);
-        else orNone = !(await waits.wait(call, request, { manual: true, timer })).ready;
-      }
+    await names.use(call, "receive", [name], async () => {
+      this.#made.set(name, call);
+      if (!this.#taken.has(name)) return await this.#takeNext(call, request, timer);
+      waits.contest.joinSaved(call, names.ends.get(name) ?? 0n);
+      await waits.contest.turn(call);
     });
     call.settled = true;
     const [taken] = this.#taken.get(name)!;
@@ -64,9 +77,33 @@ export class Inbox {
   close(call: Call): Promise<Signal[]> {
     const { name } = call;
     return this.run.names.use(call, "receive", [name], async () => {
+      this.#made.set(name, call);
       if (!this.#taken.has(name)) await this.#try(call, create(ReceiveSchema, { name, closeInbox: true }));
       return this.#taken.get(name)!.map((taken) => new Received(taken));
     });
+  }
+
+  /** Resolves once the receive is saved, with a signal or with its timeout. */
+  async #takeNext(call: Call, request: Suspend, timer: Suspend | undefined): Promise<void> {
+    const { waits } = this.run;
+    const { contest } = waits;
+    const { signal, signals } = request;
+    const wanted = { name: call.name, signal, signals, timeout: timer?.sleepName };
+    waits.leaveOrder(call);
+    for (let orNone = false; ;) {
+      contest.join(call, { request, timer });
+      if ((await contest.turn(call)) || orNone)
+        await this.#try(call, create(ReceiveSchema, { ...wanted, orNone }));
+      else if (!call.lost) await this.run.prepare(call, call.name);
+      if (this.#taken.has(call.name)) return;
+      if (call.lost) {
+        contest.leave(call);
+        await waits.whileLost(call, request);
+      } else {
+        contest.giveBack(call);
+        orNone = !(await waits.wait(call, request, { manual: true, timer })).ready;
+      }
+    }
   }
 
   /** Sends nothing for a receive that has lost its race. */
@@ -96,6 +133,14 @@ export class Inbox {
           "limit a receive with its option timeout",
       );
   }
+}
+
+function waitFor(name: string, given: string | readonly string[]): Suspend {
+  const all = [given].flat().map(checkName);
+  if (all.length === 0 || all.length > MAX_SIGNALS)
+    throw new Fail("INVALID_STEP", `${quote(name)} has ${all.length} signals: pass 1 to ${MAX_SIGNALS}`);
+  const signals = [...new Set(all)];
+  return create(SuspendSchema, signals.length > 1 ? { signals } : { signal: signals[0] });
 }
 
 class Received<T> extends Content<T> implements Signal<T> {

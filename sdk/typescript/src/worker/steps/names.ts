@@ -18,10 +18,13 @@ export class Names {
   readonly #inside = new WeakMap<Call, string[]>();
   /** Those that the balancer surely has. A sleep is among them only if it was over before this attempt. */
   readonly stored: Set<string>;
+  /** When the sleeps and receives of earlier attempts have ended, if the balancer says that. */
+  readonly ends = new Map<string, bigint>();
 
   constructor({ steps, inputs }: Pick<AssignTask, "steps" | "inputs">) {
     for (const { name, replace, slept, received } of steps)
       this.#saved.set(name, slept ? "sleep" : received ? "receive" : replace ? "checkpoint" : "step");
+    for (const { name, endUs } of steps) if (endUs) this.ends.set(name, endUs);
     for (const { name } of inputs) if (name) this.#saved.set(name, "child");
     this.stored = new Set(this.#saved.keys());
   }

@@ -83,6 +83,11 @@ export class Order {
     return this.#past.length > 0 && this.#past.hasInside(step.id);
   }
 
+  /** Reports whether the outcome of an open call has a place from an earlier pass. */
+  hasPlace(call: Call): boolean {
+    return this.#places.has(call);
+  }
+
   /** Call it when an ordered call is made. */
   enter(call: Call): void {
     const beside = this.#open.size > call.around().length;

@@ -18,6 +18,7 @@ import type { Job } from "../job.js";
 import { lacks, tooOld } from "./errors.js";
 import { sizeOfReports } from "./failed-steps.js";
 import { MAX_NAMES } from "./names.js";
+import { countNames } from "./polls.js";
 import type { SaveRequest } from "./host.js";
 
 const FRAME_SAVES = 256;
@@ -51,6 +52,8 @@ export class Saves {
       page = EMPTY,
       traceparent = "",
       failedSteps = [],
+      poll = [],
+      beginAgain,
     } = request;
     const { token } = job.assigned;
     const own = this.#jobs.get(token) ?? { last: 0, open: new Map<number, Open>() };
@@ -68,6 +71,8 @@ export class Saves {
         page,
         traceparent,
         failedSteps,
+        poll,
+        beginAgain,
       };
       const open = { job, save, resolve };
       own.open.set(save.number, open);
@@ -117,7 +122,7 @@ export class Saves {
       }
       if (job.output?.due) break; // a saved step never sends its output again
       children += save.children.length;
-      names += save.wait?.children.length ?? 0;
+      names += namesIn(save);
       const full = frame.saves.length === FRAME_SAVES || children > FRAME_CHILDREN || names > MAX_NAMES;
       if ((full || size > room) && hasContent(frame)) break;
       room -= size;
@@ -132,29 +137,45 @@ export function hasContent({ taskResults, output, progress, saves, runningSteps 
 }
 
 /** Returns an upper bound of a wait's bytes in a frame. */
-export function sizeOfWait({ children, sleepName, signal }: Suspend): number {
-  return children.reduce(
-    (sum, name) => sum + 3 + Buffer.byteLength(name),
-    OVERHEAD + 3 * (sleepName.length + signal.length),
-  );
+export function sizeOfWait({ children, sleepName, signal, signals }: Suspend): number {
+  return OVERHEAD + 3 * (sleepName.length + signal.length) + sizeOfNames(children) + sizeOfNames(signals);
 }
 
-function sizeOf({ steps, children, wait, journal, receive, page, traceparent, failedSteps }: Save): number {
+function sizeOfNames(names: readonly string[]): number {
+  return names.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), 0);
+}
+
+/** Returns how many names of a save count towards the limit of a frame. */
+function namesIn({ wait, poll, receive, beginAgain }: Save): number {
+  const listed = (receive?.signals.length ?? 0) + (beginAgain?.undelivered.length ?? 0);
+  return poll.reduce((sum, each) => sum + countNames(each), listed + (wait ? countNames(wait) : 0));
+}
+
+function sizeOf(save: Save): number {
+  const { steps, children, wait, journal, receive, page, traceparent, failedSteps, poll, beginAgain } = save;
   let size = OVERHEAD + journal.length + page.length + traceparent.length + (wait ? sizeOfWait(wait) : 0);
   size += sizeOfReports(failedSteps);
-  if (receive) size += OVERHEAD + 3 * (receive.name.length + receive.signal.length);
+  if (receive)
+    size += OVERHEAD + sizeOfNames([receive.name, receive.signal, receive.timeout, ...receive.signals]);
+  if (beginAgain) size += OVERHEAD + beginAgain.payload.length + sizeOfNames(beginAgain.undelivered);
+  for (const each of poll) size += sizeOfWait(each);
   for (const { name, value } of steps) size += OVERHEAD + 3 * name.length + value.length;
   for (const { name, task } of children) size += OVERHEAD + 3 * name.length + roomFor(task!);
   return size;
 }
 
 /** Returns the error for a save of which the balancer would ignore a part. */
-function missingFeature({ children, wait, receive }: Save, features: readonly string[]): Fail | undefined {
+function missingFeature(
+  { children, wait, receive, beginAgain }: Save,
+  features: readonly string[],
+): Fail | undefined {
   const need = (isUsed: boolean, feature: string, what: string) =>
     isUsed && !features.includes(feature) ? lacks(feature, what) : undefined;
   const [child] = children; // all are of one call
   return (
     need(!!receive || !!wait?.signal, "signals", "signals") ??
+    need(!!(receive ?? wait)?.signals.length, "receive-any", "a receive with several signals") ??
+    need(!!beginAgain, "begin-again", "beginAgain") ??
     need(!!child?.onAbort, "clean-up", "onAbort") ??
     need(!!child?.omitResult, "omit-result", "the option omitResult")
   );
@@ -165,7 +186,7 @@ function excess(save: Save, bound: number, limit: number): Fail | undefined {
   if (bound <= limit) return undefined;
   const size = OVERHEAD + toBinary(SaveSchema, save).length;
   if (size <= limit) return undefined;
-  const reason = save.children.length > 0 ? "PAYLOAD_TOO_LARGE" : "NOTES_TOO_LARGE";
+  const reason = save.children.length > 0 || save.beginAgain ? "PAYLOAD_TOO_LARGE" : "NOTES_TOO_LARGE";
   return new Fail(
     reason,
     `its ${size} bytes exceed the balancer's --max-payload: store the data elsewhere, and pass its key`,

@@ -44,6 +44,7 @@ export class Values {
         replace: false,
         slept: false,
         received: false,
+        endUs: 0n,
       };
       await this.run.save(name, { steps: [step] });
       this.#values.set(name, value);
@@ -76,13 +77,19 @@ export class Values {
   sleep(call: Call, duration: Duration): Promise<void> {
     const { name } = call;
     return this.run.names.use(call, "sleep", [name], async () => {
-      if (this.#values.has(name)) return;
-      if (duration === undefined)
-        throw new TypeError(`the sleep ${quote(name)} has no duration: call sleep(name, duration)`);
-      const request = sleepOf(name, "duration", duration);
-      await this.run.prepare(call, name);
-      await this.run.waits.wait(call, request);
-      this.#values.set(name, EMPTY);
+      const { waits } = this.run;
+      const end = this.run.names.ends.get(name);
+      if (this.#values.has(name)) waits.contest.joinSaved(call, end ?? 0n);
+      else {
+        if (duration === undefined)
+          throw new TypeError(`the sleep ${quote(name)} has no duration: call sleep(name, duration)`);
+        const request = sleepOf(name, "duration", duration);
+        waits.contest.join(call, { request });
+        await this.run.prepare(call, name);
+        await waits.wait(call, request);
+        this.#values.set(name, EMPTY);
+      }
+      await waits.contest.turn(call);
     });
   }
 

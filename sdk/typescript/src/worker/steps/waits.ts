@@ -7,12 +7,14 @@ import { LINGER_MS, type Activity, type Wait } from "./activity.js";
 import type { TimeoutOptions } from "./api.js";
 import { isInBranch } from "./branches.js";
 import type { Call } from "./call.js";
+import { Contest } from "./contest.js";
 import type { RunHost, SaveRequest } from "./host.js";
 import { derivedName } from "./names.js";
 import type { Order } from "./order.js";
+import { Polls } from "./polls.js";
 import { afterTurn } from "./turns.js";
 
-/** While steps keep a handler from unwinding, its waits ask again at intervals between these. */
+/** For a balancer that knows no polls, a wait beside steps also asks again at intervals between these. */
 const FIRST_ASK_MS = 1000;
 const LONGEST_ASK_MS = 60_000;
 /** The shortest interval, for a timeout that is about to pass. */
@@ -53,6 +55,9 @@ interface WaitingRun {
 
 /** The waits of a run: for children, times and signals. */
 export class Waits {
+  /** Absent until the first wait. */
+  contested?: Contest;
+  #polls?: Polls;
   /** The number of waits with a timeout so far, by the name from which their sleeps derive. */
   readonly #timed = new Map<string, number>();
   /** The names of the waits whose warnings were logged. */
@@ -63,6 +68,14 @@ export class Waits {
     private readonly activity: Activity,
     private readonly order: Order,
   ) {}
+
+  get polls(): Polls {
+    return (this.#polls ??= new Polls(this.run, () => this.activity.hurry()));
+  }
+
+  get contest(): Contest {
+    return (this.contested ??= new Contest(this.order, this.polls));
+  }
 
   /** Returns the name of the sleep for a call with a timeout. Call it once for each, also in a replay. */
   nameTimer({ kind, name, outer }: Call): string {
@@ -85,7 +98,11 @@ export class Waits {
       if ((await this.#ask(timer)).ready) return answer;
     }
     const wait = { ...this.#waitOf(call, request, !!manual), timer };
-    return await this.#open(wait, () => this.#poll(wait));
+    const { slotNeeded } = answer;
+    return await this.#open(wait, () => {
+      if (slotNeeded) this.activity.hurry();
+      return this.#askAgain(wait);
+    });
   }
 
   /** Call it when a call has to work or wait, before anything that waits for the outcomes of earlier passes. */
@@ -126,20 +143,31 @@ export class Waits {
     }
   }
 
-  async #poll({ call, request, timer }: Wait): Promise<Saved> {
+  async #askAgain(wait: Wait): Promise<Saved> {
+    const { call, request, timer } = wait;
     const overAt = timer ? performance.now() + Number(timer.sleepMs) : Infinity;
-    if (request.signal) call.onRevival = () => this.activity.work(0);
+    if (call.kind === "receive") call.onRevival = () => this.activity.work(0);
     for (let ms = FIRST_ASK_MS; ; ms = Math.min(2 * ms, LONGEST_ASK_MS)) {
       const left = overAt - performance.now();
       const interval = left < -FIRST_ASK_MS ? ms : Math.min(ms, Math.max(left, SOONEST_ASK_MS));
-      this.activity.rest(call, 1);
-      do await pause(interval, this.run.closed, call.deadline?.signal);
-      while (this.activity.lingers && !call.expired);
-      this.activity.rest(call, -1);
+      await this.#rest(wait, interval);
       this.#throwIfEnded(call);
       const answer = await this.#ask(request);
       if (answer.ready || (timer && (await this.#ask(timer)).ready)) return answer;
     }
+  }
+
+  /** Resolves after that time, or when the wait is known to be over. */
+  async #rest(wait: Wait, ms: number): Promise<void> {
+    const { call } = wait;
+    const woken = new AbortController();
+    call.wake = () => woken.abort(null);
+    this.activity.rest(call, 1);
+    this.polls.watch(wait);
+    do await pause(ms, this.run.closed, call.deadline?.signal, woken.signal);
+    while (this.activity.lingers && !call.expired && !woken.signal.aborted);
+    this.polls.unwatch(wait);
+    this.activity.rest(call, -1);
   }
 
   async #ask(wait: Suspend): Promise<Saved> {
@@ -166,11 +194,12 @@ export class Waits {
     const openEnded = manual || request.sleepMs > SHORT_SLEEP_MS;
     if (!openEnded) return { call, request, openEnded, lingerMs: 0 };
     const alone = manual ? (this.run.host.lingerAloneMs ?? LINGER_MS) : 0;
-    const parallel = alone === LINGER_MS || call.combined || this.order.overlapped || isInBranch();
-    return { call, request, openEnded, lingerMs: parallel ? LINGER_MS : alone };
+    const parallel = call.combined || this.order.overlapped || isInBranch();
+    const lone = call.kind === "receive" && !parallel;
+    return { call, request, openEnded, lone, lingerMs: parallel ? LINGER_MS : alone };
   }
 }
 
-function nameOf({ sleepName, signal, children }: Suspend): string {
-  return sleepName || signal || children[0]!;
+function nameOf({ sleepName, signal, signals, children }: Suspend): string {
+  return sleepName || signal || signals[0] || children[0]!;
 }

@@ -281,3 +281,22 @@ def test_timeout_stays_although_the_loop_that_it_has_left_behind_begins_again():
 
     Recorder().play(main)
     assert taken == ["late", "late"]
+
+
+def test_timeout_stays_within_a_step_that_outlasts_its_handler():
+    taken = []
+
+    async def main(ctx: Context) -> None:
+        async def outer() -> None:
+            try:
+                await asyncio.wait_for(ctx.step("slow", lambda: asyncio.sleep(3 / ctx.attempt)), 2)
+                taken.append("in time")
+            except asyncio.TimeoutError:
+                taken.append("late")
+            await ctx.step(taken[-1], down if ctx.attempt == 1 else int)
+
+        failing = ctx.step("first", down if ctx.attempt == 1 else int)
+        await asyncio.gather(ctx.step("outer", outer), failing)
+
+    Recorder().play(main)
+    assert taken == ["late", "late"]

@@ -120,6 +120,8 @@ class Trial {
   readonly #killed = new Set<string>();
   /** The steps whose functions have returned in an attempt that was not killed afterwards. */
   readonly #finished = new Set<string>();
+  /** The steps whose functions run, with the signals of their attempts. */
+  readonly #running = new Map<string, AbortSignal>();
   /** The receive that has got each signal, by its number. */
   readonly #received = new Map<number, string>();
   /** The decisions of this attempt that rest on an error. */
@@ -185,11 +187,11 @@ class Trial {
   }
 
   #endLife(undelivered: string[]): void {
-    const { takenBy, steps } = this.#simulation;
+    const { takenBy } = this.#simulation;
     for (const [number, name] of takenBy.entries())
       if (!this.#received.has(number) && !undelivered.includes(name))
         this.#verdict.fault ??= `signal ${number} is lost`;
-    for (const id of this.#finished) if (!steps.has(id)) this.#verdict.fault ??= `unsaved: ${id}`;
+    for (const [id, signal] of this.#running) if (!signal.aborted) this.#verdict.fault ??= `running: ${id}`;
     for (const each of [this.#acted, this.#finished, this.#received, this.#killed]) each.clear();
   }
 
@@ -242,7 +244,9 @@ class Trial {
       if (this.#simulation.steps.has(id) || this.#finished.has(id)) this.#verdict.fault ??= `repeat: ${id}`;
       const run = (this.#runs.get(id) ?? 0) + 1;
       this.#runs.set(id, run);
+      this.#running.set(id, signal);
       await pause(this.#random(ms));
+      this.#running.delete(id);
       if (stepKey() !== createHash("sha256").update(`seed${id}`).digest("hex").slice(0, 32))
         this.#verdict.fault ??= `key: ${id}`;
       if (run <= failures) throw ERRORS[error]!();

@@ -100,6 +100,7 @@ export class SimulatedRun {
   readonly #sleeps = new Map<string, number>();
   #failures = 0;
   #closed = false;
+  #retried = false;
   #payload?: Uint8Array;
   #worker?: Worker;
 
@@ -113,6 +114,7 @@ export class SimulatedRun {
   /** Returns the result, "failed: REASON", or "stuck". Another call is like a retry by hand. */
   run(): Promise<string> {
     this.#failures = 0;
+    this.#retried = this.passes > 0;
     return inVirtualTime(async () => {
       while (this.passes < MAX_PASSES) {
         const began = performance.now();
@@ -320,7 +322,7 @@ export class SimulatedRun {
       taskId: name,
       state: endsAt <= performance.now() ? outcome : TaskState.UNSPECIFIED,
       endUs: momentOf(endsAt),
-      unseen: true,
+      unseen: !this.#retried,
     };
   }
 }

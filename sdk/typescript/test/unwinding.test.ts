@@ -49,10 +49,10 @@ test("a sequential handler sends no journal, one save for each call, and does no
   expect(run.slotMs).toBeLessThan(100);
 });
 
-test("a wait for an approval sends one save", async () => {
+test("a wait for an approval sends one save, and then only polls", async () => {
   const run = simulate(waits[0]![1], unanswered);
   await run.run();
-  expect(run.saves).toHaveLength(1);
+  expect(run.saves.filter(({ poll }) => !poll)).toHaveLength(1);
 });
 
 test("a failure that escapes beats a sibling's suspension", async () => {

@@ -66,7 +66,7 @@ class Record:
     continued: set[int] = field(default_factory=set)  # the attempts that began with saves
     ends: dict[str, int] = field(default_factory=dict)  # of its sleeps and receives, as moments
     ended: int = 0  # the moment of its outcome
-    retried: bool = False  # its parent may have acted on an earlier outcome
+    retried: bool = False  # with its parent, so its outcome beats a timeout that has passed
     later_payload: bytes | None = None  # once it has begun again
 
     @property
@@ -313,7 +313,9 @@ class Tasks:
             reopened += (each for each in recent if each.can_continue)
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
-            record.task.callback_task_id, record.retried = "", True
+            record.task.callback_task_id = ""
+            for child in record.children.values():
+                child.retried = True
             record.task.state, record.delayed, record.skipped = pb.TASK_STATE_QUEUED, False, 0
         for record in reopened:
             self._enter(record)

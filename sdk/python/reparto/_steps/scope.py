@@ -309,7 +309,10 @@ class Scope:
         self.void(call)
 
     def _note_cancellation(self, call: Call, error: BaseException) -> None:
-        if self._shared.activity.over.done() or not call.ordered:
+        activity = self._shared.activity
+        # A step that outlasts its handler may still act on the timeout of a step within it.
+        counts_late = self.key and call.attempt and not (call.unwound or activity.suspension)
+        if activity.over.done() and not counts_late or not call.ordered:
             return
         with self._journal.lock:
             if call.past:

@@ -41,7 +41,7 @@ export class Entry {
   readonly moments = new WeakMap<TaskSignal | TaskStep, bigint>();
   /** The moment of its outcome. */
   endUs = 0n;
-  /** Its parent may have acted on an earlier outcome. */
+  /** Its parent was retried since its start, so its outcome beats a timeout that has passed. */
   retried = false;
   /** Replaces that of `spec` once it has begun again. */
   laterPayload?: Uint8Array;

@@ -184,7 +184,7 @@ export class Ledger {
       });
       task.runAt = task.failure = task.cause = task.finishTime = task.forgetTime = undefined;
     }
-    for (const each of again) each.retried = true;
+    for (const { children } of again) for (const child of children.values()) child.retried = true;
     for (const each of again) this.#admit(each);
   }
 

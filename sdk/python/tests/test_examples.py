@@ -103,3 +103,12 @@ def test_examples_of_signals_time_out_in_the_fake(capsys):
         assert fake.run("chat", "ada") == b""
         assert fake.run("trial", "ada") == b"the trial of ada has ended"
     assert capsys.readouterr().out == "to ada: your trial has begun\nto ada: three days are left\n"
+
+
+def test_chat_answers_each_message_across_its_lives():
+    with FakeSyncClient(runpy.run_path(SDK / "examples/steps/chat.py")["worker"]) as fake:
+        id = fake.enqueue("chat", "ada")
+        for number in range(201):
+            fake.send(id, "message", str(number))
+        assert [item.text for item in fake.output(id)] == [f"You asked: {n}" for n in range(201)]
+        assert fake.get(id).begun_again == 2

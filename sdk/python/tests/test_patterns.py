@@ -85,6 +85,32 @@ async def test_escalation_asks_the_manager_the_same_question(patterns, client, e
         assert await client.wait(id, returns=str) == "yes"
 
 
+async def test_first_answer_decides_an_expense(patterns, client, effects):
+    answers = {"a": ["reject", "approve"], "b": ["approve", "reject"], "c": []}
+    for id, names in answers.items():
+        await client.enqueue("expense", id, id=id)
+        for name in names:
+            await client.send(id, name, "why")
+    async with patterns(shorter={'"3d"': '"1ms"'})["worker"]:
+        results = await client.wait_many(answers, returns=str)
+    assert results == ["rejected: why", "approved", "no answer"]
+    assert [about for who, about in effects if who == "payroll"] == ["b"]
+
+
+async def test_cart_applies_each_change_once_and_is_read_without_a_worker(patterns, client):
+    page = patterns()
+    changes = [("remove", "b"), ("add", "a"), ("add", "b"), ("add", b"\xff"), ("remove", "a")]
+    async with page["worker"]:
+        for number, change in enumerate(changes):
+            await page["change_cart"](client, "cart", *change, str(number))
+        await until_task(client, "cart", lambda info: info.begun_again == len(changes))
+    assert await page["read_cart"](client, "cart") == ["b"]
+    await page["change_cart"](client, "cart", "add", "a", "1")
+    await client.send("cart", "order")
+    async with patterns()["worker"]:
+        assert await client.wait("cart", returns=list[str]) == ["b"]
+
+
 async def test_three_runs_of_a_customer_wait_at_a_time(patterns, client):
     page = patterns()
 
@@ -104,7 +130,7 @@ async def test_three_runs_of_a_customer_wait_at_a_time(patterns, client):
 
 async def test_endless_run_continues_at_its_cursor(patterns, client, effects):
     async with patterns()["worker"]:
-        await client.run("watch", 0)
+        await client.enqueue("watch", 0)
         await until(lambda: len(effects) >= 5)
     assert effects[:5] == [0, 1, 2, 3, 4]
 

@@ -5,18 +5,19 @@ import { createClient, WaitTimeout, Worker } from "@reparto/sdk/node";
 const balancer = process.argv[2] ?? "http://localhost:9090";
 const worker = new Worker({ balancer });
 
-worker.task("chat", async (task, { onAbort, receive, step, emit }) => {
+worker.task("chat", async (task, { onAbort, receive, step, emit, beginAgain }) => {
   await onAbort("close", "tickets.close", task.text());
-  for (let turn = 0; ; turn++) {
+  for (let turn = 0; turn < 100; turn++) {
     let text;
     try {
       text = (await receive(`message/${turn}`, "message", { timeout: "2s" })).text(); // a real chat waits for an hour
     } catch (error) {
-      if (error instanceof WaitTimeout) return `${turn} turns`;
+      if (error instanceof WaitTimeout) return "the chat has ended";
       throw error;
     }
     await step(`reply/${turn}`, () => emit(`You have asked: ${text}`), { attempts: 5, timeout: "60s" });
   }
+  return beginAgain(task.text());
 });
 worker.task("tickets.close", (task) => console.log(`closing the ticket of ${task.text()}`));
 

@@ -1,6 +1,6 @@
 // What came first wins, however late a worker looks, and a run can begin again.
 
-import { defineFunction, Fail, json, Retry, Snooze, WaitTimeout, Worker } from "@reparto/sdk/node";
+import { defineFunction, json, Retry, Snooze, WaitTimeout, Worker } from "@reparto/sdk/node";
 import type { Client, TaskContext, TaskHandler } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -71,7 +71,10 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
 
   test("waits that have ended unobserved return in the order of their ends", async () => {
     const c = await start(async (_, { start, receive, waitAny }) => {
-      const [a, b] = [await start("a", "ask", "", { manual: true }), await start("b", "ask", "", { manual: true })];
+      const [a, b] = [
+        await start("a", "ask", "", { manual: true }),
+        await start("b", "ask", "", { manual: true }),
+      ];
       await receive("go", "go");
       const order = [(await waitAny("first", [a, b])).name];
       await Promise.all([
@@ -82,7 +85,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       return order.join();
     });
     await suspended(c);
-    await c.answer(await childOf(c, "b"), new Fail("REJECTED", "no"));
+    await c.answer(await childOf(c, "b"), "no", { fail: "REJECTED" });
     await c.send("t", "m");
     await c.answer(await childOf(c, "a"), "yes");
     await c.send("t", "go");
@@ -102,7 +105,8 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     const c = await start(main, ["add=b", "add=c"], "a");
     await expect.poll(() => c.get("t")).toMatchObject({ begunAgain: 2, state: "scheduled" });
     expect((await c.get("t", { payload: true })).payload!.text()).toBe("abc");
-    const reasons = async () => (await all(c.list({ state: "cancelled" }))).map((each) => each.failure!.reason);
+    const reasons = async () =>
+      (await all(c.list({ state: "cancelled" }))).map((each) => each.failure!.reason);
     await expect
       .poll(async () => (await reasons()).sort().join())
       .toBe("PARENT_FINISHED,PARENT_FINISHED,PARENT_SUCCEEDED,PARENT_SUCCEEDED");

@@ -5,7 +5,6 @@ then cancels the chat, which runs its clean-up.
 """
 
 import asyncio
-import itertools
 from functools import partial
 
 from reparto import Client, Context, WaitTimeout, Worker
@@ -20,12 +19,13 @@ async def reply(ctx: Context, text: str) -> None:
 @worker.task("chat")
 async def chat(ctx: Context, user: str) -> None:
     await ctx.on_abort("close", "tickets.close", user)
-    for turn in itertools.count():
+    for turn in range(100):
         try:
             text = await ctx.receive(f"message/{turn}", "message", timeout="1h", returns=str)
         except WaitTimeout:
             return
         await ctx.step(f"reply/{turn}", partial(reply, ctx, text), attempts=5, timeout="60s")
+    await ctx.begin_again(user)
 
 
 @worker.task("tickets.close")

@@ -351,10 +351,8 @@ class Tasks:
             return
         ends = [record.sleeps[wait.sleep_name] for wait in record.waits if wait.sleep_name]
         ends += (self.unanswered.get(record.children[name], 0) for name in record.awaited)
-        end = record.skipped + (max(ends, default=0) - self.clock) / 1000
-        record.time_to_live = max(record.time_to_live, limits.moved_time_to_live(record.skipped))
-        if end >= record.time_to_live:
-            record.time_to_live = limits.moved_time_to_live(end)
+        end = record.skipped + (max([self.clock, *ends]) - self.clock) / 1000
+        record.time_to_live = max(record.time_to_live, limits.moved_time_to_live(end))
 
     def _end_waits(self, record: Record) -> None:
         record.waits, record.awaited = [], set()

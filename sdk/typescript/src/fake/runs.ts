@@ -154,9 +154,7 @@ export class Runs {
 
   suspend(entry: Entry, waits: Suspend[]): void {
     const ends = waits.map((wait) => (wait.sleepName ? endOf(entry.steps.get(wait.sleepName)!) : Infinity));
-    extendLife(entry, this.ledger.now);
-    for (const end of waits.map((wait) => latestEndOf(entry, wait)))
-      if (end >= timestampMs(entry.task.expireTime!)) extendLife(entry, end);
+    for (const wait of waits) extendLife(entry, Math.max(latestEndOf(entry, wait), this.ledger.now));
     this.ledger.suspend(entry, waits, Math.min(...ends));
     if (waits.length === 0)
       this.ledger.resume(entry); // it has begun again

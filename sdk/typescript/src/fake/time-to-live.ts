@@ -4,15 +4,11 @@ import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { DEFAULT_LIFE_MS, type Entry } from "./entry.js";
 import { YEAR_MS } from "./refusals.js";
 
-export function hasDefaultLife({ spec }: Entry): boolean {
-  return !spec.expireTime && !spec.timeToLive;
-}
-
-/** Moves a default deadline behind the end of a wait. */
+/** Lets a default time to live count from the end of a wait. */
 export function extendLife(entry: Entry, waitEnd: number): void {
   const { task } = entry;
-  if (!hasDefaultLife(entry) || waitEnd < timestampMs(task.expireTime!)) return;
-  const longest = timestampMs(task.enqueueTime!) + YEAR_MS;
+  if (!entry.hasDefaultLife) return;
+  const longest = timestampMs(task.beginAgainTime ?? task.enqueueTime!) + YEAR_MS;
   task.expireTime = timestampFromMs(
     Math.max(Math.min(waitEnd + DEFAULT_LIFE_MS, longest), timestampMs(task.expireTime!)),
   );

@@ -130,6 +130,7 @@ async def steps(ctx: Context) -> None:
     assert_type(await ctx.call("a", resize, Job(1), timeout="1h"), str)
     assert_type(await ctx.receive("a", "message", timeout="1h", returns=str), str)
     assert_type(await ctx.receive("a", "message"), bytes)
+    assert_type((await ctx.receive("a", ["yes", "no"])).value(int), int)
     assert_type((await ctx.close_inbox("a"))[0].value(int), int)
     await ctx.on_abort("a", resize, Job(1))
     await ctx.on_abort("a", half, 1)

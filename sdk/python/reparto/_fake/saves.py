@@ -101,7 +101,9 @@ def _note_failures(record: Record, reports: Iterable[worker_pb2.StepFailure]) ->
         record.failed_steps[report.name] = failed
 
 
-def _receive(tasks: Tasks, record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved) -> None:
+def _receive(
+    tasks: Tasks, record: Record, receive: worker_pb2.Receive, saved: worker_pb2.Saved
+) -> None:
     name = receive.name
     if name not in record.steps:
         arrival, _ = record.inbox.oldest(receive)

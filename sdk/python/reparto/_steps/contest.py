@@ -67,7 +67,8 @@ class Contest:
             return True
         if not (entrant := self._entrants[call]).end:
             self._unasked[entrant] = None
-        granted = self._queued[call] = asyncio.get_running_loop().create_future()
+        granted: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        self._queued[call] = granted
         self._advance()
         return await granted
 

@@ -69,6 +69,12 @@ class Additions(SimpleTestCase):
         result.cancel()
         assert result.status == "FAILED" and result.errors[0].exception_class is reparto.NoVerdict
 
+    def test_task_begins_again_only_with_arguments_that_fit(self):
+        result = tasks.countdown.enqueue(2)
+        assert (result.wait(), result.errors, result.info().begun_again) == ("lift-off", [], 2)
+        misspelt = tasks.countdown.enqueue(2, "lft")
+        self.assertRaisesMessage(reparto.TaskFailed, "STEP_VALUE_INVALID", misspelt.wait)
+
     def test_result_equals_the_one_that_is_read(self):
         later = timezone.now() + timedelta(days=1)
         for options in {}, {"key": "acme"}, {"id": "chosen"}:

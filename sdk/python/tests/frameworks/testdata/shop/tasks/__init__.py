@@ -119,6 +119,13 @@ async def saga():
 
 
 @task
+def countdown(left, argument="left"):
+    if left:
+        reparto.current_context().begin_again({"kwargs": {argument: left - 1}})
+    return "lift-off"
+
+
+@task
 def unsteady():
     reparto.current_context().step(str(uuid.uuid4()), int)
 

@@ -55,7 +55,7 @@ func (v Saver) admitPayload(size int) error {
 			"at most %d are allowed: pass a reference, or raise --max-payload", size, max(room, 0))
 	}
 	more := size - int(run.Life.PayloadBytes) - run.Bytes
-	if quota, over := s.Quotas.NotesExceed(e.task.Owner, more); over && more > 0 {
+	if quota, over := s.Quotas.StepsExceed(e.task.Owner, more); over && more > 0 {
 		return s.admission.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
 	}
 	return nil

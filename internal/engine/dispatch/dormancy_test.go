@@ -23,11 +23,15 @@ type approval struct {
 	ask, undo string
 }
 
-func startApproval(w *stepper) approval {
+func startChildren(w *stepper) approval {
 	ask, undo := childSave("undo", "ask"), childSave("undo", "undo")
 	ask.Children[0].Task.Durable.Manual = true
 	undo.Children[0].CleanUp, undo.Children[0].Detach = true, true
-	f := approval{w, w.save(ask).Children[0].Task.ID, w.save(undo).Children[0].Task.ID}
+	return approval{w, w.save(ask).Children[0].Task.ID, w.save(undo).Children[0].Task.ID}
+}
+
+func startApproval(w *stepper) approval {
+	f := startChildren(w)
 	w.suspend(allOf("ask"))
 	return f
 }
@@ -102,14 +106,50 @@ func (s unreadableMarks) ReadSettings(ctx context.Context, r task.SettingRange) 
 	return s.Store.ReadSettings(ctx, r)
 }
 
+// hideMarks restarts the balancer with unreadableMarks.
+func (f approval) hideMarks() (broken *atomic.Bool) {
+	broken = &atomic.Bool{}
+	broken.Store(true)
+	f.d.Close()
+	o := f.d.Options()
+	o.Store = unreadableMarks{f.store, broken}
+	f.d = open(f.t, o)
+	return broken
+}
+
+func TestDormancy_RetryFromANameBeforeTheAlert_WaitsForTheChild(t *testing.T) {
+	withDormantApproval(t, func(t *testing.T, f approval) {
+		broken := f.hideMarks()
+		f.cancel(f.undo)
+		f.cancel("p")
+		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{From: "ask"}); !errors.Is(err, errChildrenGoOn) {
+			t.Fatalf("got %v, while the child that it forgets is unfinished", err)
+		}
+		broken.Store(false)
+		f.rest()
+		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{From: "ask"}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestDormancy_ParentBeginsAgain_ChildAndCleanUpEnd(t *testing.T) {
+	withRun(t, tight, func(_ *testing.T, w *stepper) {
+		w.d.mu.Lock()
+		w.ses.core.Pages = true
+		w.d.mu.Unlock()
+		f := startChildren(w)
+		f.wantWarm(1)
+		f.save(Save{BeginAgain: &task.BeginAgain{}})
+		f.rest()
+		f.wantState(f.ask, task.Cancelled, task.CancelParentFinished)
+		f.wantState(f.undo, task.Cancelled, task.CancelParentSucceeded)
+	})
+}
+
 func TestDormancy_BalancerStopsBeforeTheAlert_TheNextFindsTheMark(t *testing.T) {
 	withDormantApproval(t, func(t *testing.T, f approval) {
-		var broken atomic.Bool
-		broken.Store(true)
-		f.d.Close()
-		o := f.d.Options()
-		o.Store = unreadableMarks{f.store, &broken}
-		f.d = open(t, o)
+		broken := f.hideMarks()
 		f.cancel(f.ask)
 		f.wantWarm(0)
 		wantMarks(t, f.store, task.EndMark, 1)

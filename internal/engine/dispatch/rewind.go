@@ -2,11 +2,13 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/loop"
 )
 
 // planRewind returns nil for a plain retry, if the task may have one.
@@ -36,6 +38,11 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions
 	}
 	if err := rewind.AddRepeat(opt.Repeat); err != nil {
 		return nil, err
+	}
+	if opt.From != "" && r.Run().MarksEnd {
+		if err := h.awaitChildrensEnd(ctx, r); err != nil {
+			return nil, err
+		}
 	}
 	return rewind, h.checkCleanUpsEnded(ctx, saves.CleanUpIDs())
 }
@@ -74,4 +81,25 @@ func (h holder) checkCleanUpsEnded(ctx context.Context, all []string) error {
 		}
 	}
 	return nil
+}
+
+var errChildrenGoOn = &StoreError{errors.New("the children of the task are still being cancelled; retry it again")}
+
+// awaitChildrensEnd waits a moment until the end of a task has reached its dormant children. One that the task forgets
+// would otherwise go on beside its successor.
+func (h holder) awaitChildrensEnd(ctx context.Context, r *task.Record) error {
+	q := task.Query{Parent: r.ID, ParentTask: r, Among: task.UnfinishedStates, Limit: 100}
+	for looks := 0; looks < copyLooks; {
+		page, next, err := h.d.ListTasks(ctx, q)
+		switch {
+		case slices.ContainsFunc(page, func(child task.Record) bool { return child.EndsWithParent() }):
+			looks++
+			loop.Sleep(ctx, copyPause)
+		case err != nil || next == "":
+			return err
+		default:
+			q.Before = next
+		}
+	}
+	return errChildrenGoOn
 }

@@ -75,9 +75,8 @@ SELECT 'waits', n, to_char(n, 'FM00000') FROM unnest(ARRAY[1, %[1]d, %[1]d + 1])
 func TestOpen_AnotherSessionBuildsIndexes_LocksNoPartition(t *testing.T) {
 	t.Parallel()
 	url := database(t)
-	_, err := Migrate(t.Context(), url, MigrateOptions{})
-	check(t, err)
 	conn := session(t, url)
+	run(t, conn, "ALTER TABLE reparto.outcome_rest DROP CONSTRAINT "+restConstraint)
 	var s *Store
 	check(t, whileIndexing(t.Context(), conn, func() error {
 		s = open(t, url, "a")

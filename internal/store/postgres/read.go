@@ -172,9 +172,9 @@ func (s *Store) Forgettable(ctx context.Context, _ time.Time, _ task.Page) ([]ta
 	return nil, "", nil
 }
 
-// selectSettings steps over the marks, from the kind $1 on, and the counts of writes that follow them.
+// selectSettings steps over the marks, from the kind $1 to $2, and the counts of writes among them.
 const selectSettings = `SELECT kind, name, body FROM reparto.setting WHERE kind < $1
-UNION ALL SELECT kind, name, body FROM reparto.setting WHERE kind > ` + writeCountKind
+UNION ALL SELECT kind, name, body FROM reparto.setting WHERE kind > $2`
 
 // Settings returns all settings except marks.
 func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
@@ -184,7 +184,7 @@ func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	}
 	defer end()
 	err = retryBroken(ctx, s.reads, func() error {
-		rows, err := s.reads.Query(ctx, selectSettings, int16(task.OrphanMark))
+		rows, err := s.reads.Query(ctx, selectSettings, int16(task.OrphanMark), int16(task.EndMark))
 		if err != nil {
 			return err
 		}

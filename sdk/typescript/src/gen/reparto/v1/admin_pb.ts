@@ -1667,7 +1667,7 @@ export const GetServerInfoResponseSchema: GenMessage<GetServerInfoResponse> = /*
  */
 export type Stall = Message<"reparto.v1.Stall"> & {
   /**
-   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail" or "runs".
+   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs" or "relatives".
    * Later versions may add others.
    *
    * @generated from field: string kind = 1;

@@ -81,10 +81,11 @@ func (j *job) recordError(err error) (abandon error) {
 	if e.Snooze {
 		j.pool.checkSnooze()
 	}
+	endsJob := e.RetryByDefault != failure.Unset && !f.GetRetry() // of a typed.Job, which has no caller to report it
 	switch {
 	case j.isLastAttempt() && (j.attemptTimedOut() || ended == nil && f.GetRetry() && f.GetReason() != reasonCancelled):
 		j.pool.errorLog.writeUsedUp(j, f, err)
-	case ended != nil || !e.Unexpected():
+	case ended != nil || !e.Unexpected() && !endsJob:
 		j.pool.log.Debug("task failed", "task_id", j.answer.TaskId, "reason", f.GetReason())
 	case j.pool.errorLog.redacts:
 		j.pool.errorLog.write(j, fmt.Sprintf("the handler returned a %T; the task's failure has its text", err), failure.Types(err))

@@ -22,7 +22,8 @@ func (a *Admin) EnsureKeepFirst(ctx context.Context, function string) error {
 	if rule := OnLimit(limits.GetOnLimit()); rule == KeepFirst {
 		return nil
 	} else if rule != Wait {
-		return fmt.Errorf("function %s has %v, which keep-first would replace: remove that first", function, limits.GetOnLimit())
+		return fmt.Errorf("function %s has %v, which keep-first would replace: remove that first",
+			function, limits.GetOnLimit())
 	}
 	limits.OnLimit, limits.Scope = pb.OnLimit_ON_LIMIT_KEEP_FIRST, pb.Scope_SCOPE_CLUSTER
 	set := &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}

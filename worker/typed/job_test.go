@@ -15,6 +15,7 @@ import (
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/client/schedules"
+	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 	"reparto/worker"
 	"reparto/worker/typed"
@@ -144,7 +145,8 @@ func TestJob_Error_IsRetriedUnlessSomethingElseIsAskedFor(t *testing.T) {
 		if c.policy {
 			h = policy.Wrap(h)
 		}
-		if _, err := h(t.Context(), worker.Task{Payload: []byte("{}")}); worker.VerdictOf(err) != c.want || !errors.Is(err, c.err) {
+		_, err := h(t.Context(), worker.Task{Payload: []byte("{}")})
+		if worker.VerdictOf(err) != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: got %v with %+v", name, err, worker.VerdictOf(err))
 		}
 	}
@@ -167,5 +169,15 @@ func TestJob_FailedCall_RetriesAStepButNoChild(t *testing.T) {
 		if v := worker.VerdictOf(err); v.Retry != step || v.Reason == "" {
 			t.Errorf("got %v with %+v", err, v)
 		}
+	}
+}
+
+func TestJob_PayloadOfAnotherType_FailsAtOnceAndIsLogged(t *testing.T) {
+	var log testkit.Output
+	b := repartotest.Start(t)
+	b.Work(Welcome.Handlers(welcome), worker.Options{Log: slog.New(slog.NewTextHandler(&log, nil)), LogErrorText: true})
+	_, err := b.Client().Run(t.Context(), client.DurableTask{Function: Welcome.Name(), Payload: []byte("7")})
+	if got := log.String(); err == nil || !strings.Contains(got, `attempt=1 error="json: cannot unmarshal`) {
+		t.Errorf("got %v, and the log:\n%s", err, got)
 	}
 }

@@ -135,9 +135,8 @@ func TestDormancy_RetryFromANameBeforeTheAlert_WaitsForTheChild(t *testing.T) {
 
 func TestDormancy_ParentBeginsAgain_ChildAndCleanUpEnd(t *testing.T) {
 	withRun(t, tight, func(_ *testing.T, w *stepper) {
-		w.d.mu.Lock()
-		w.ses.core.Pages = true
-		w.d.mu.Unlock()
+		w.pages = true
+		w.restart(Claim{TaskID: "p", Attempt: 1, Token: w.Token})
 		f := startChildren(w)
 		f.wantWarm(1)
 		f.save(Save{BeginAgain: &task.BeginAgain{}})

@@ -23,6 +23,7 @@ type stepper struct {
 	store  *storetest.Faulty
 	ses    *session
 	number uint32
+	pages  bool // the next session knows pages
 }
 
 // withRun runs test with the task "p" assigned.
@@ -45,7 +46,7 @@ func withRun(t *testing.T, o Options, test func(t *testing.T, w *stepper)) {
 
 func (w *stepper) connect(claims ...Claim) {
 	var err error
-	if w.ses, err = w.d.attach(Registration{WorkerID: "w", Slots: 1, Functions: []string{"f"}, Saves: true, Running: claims}); err != nil {
+	if w.ses, err = w.d.attach(Registration{WorkerID: "w", Slots: 1, Functions: []string{"f"}, Saves: true, Pages: w.pages, Running: claims}); err != nil {
 		w.t.Fatal(err)
 	}
 }

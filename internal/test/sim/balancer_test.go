@@ -25,6 +25,7 @@ type balancer struct {
 	peeker  *client.Client            // nil unless the plan has peeks
 	disk    atomic.Pointer[vfs.MemFS] // of a lone balancer
 	faulty  atomic.Pointer[faultfs.Disk]
+	file    atomic.Pointer[file.Store]
 	server  atomic.Pointer[server.Server] // nil unless it serves
 }
 
@@ -136,6 +137,7 @@ func (b *balancer) openDisk(l *life, o *server.Options) (closeStore func(), _ er
 	if err != nil {
 		return func() {}, err
 	}
+	b.file.Store(f)
 	o.Store = "file:data"
 	d := &o.Dispatch
 	d.Store, d.Cold, d.Contents, d.StoreFull = observedFileStore{f, b, l}, f, f, f.Full

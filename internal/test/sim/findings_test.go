@@ -113,7 +113,7 @@ func (f *findings) checkPromises() {
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
 			f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
-			f.checkCleanUpComesLast, f.checkCleanUpsUnspent,
+			f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
 			f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.countOutcome,
 		} {
 			if !s.foreign {

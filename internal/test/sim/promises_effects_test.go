@@ -12,6 +12,7 @@ import (
 var (
 	cleanUpComesLast = newCheck(cleanUpsRun, "a clean-up waits for the handlers of its run")
 	cleanUpIsUnspent = newCheck(cleanUpsRun, "a run registers no clean-up that an earlier end has released")
+	stepRunsOnce     = newCheck(savedOnce, "a step that has succeeded runs again only after a fault")
 	savesHaveNoGap   = newCheck(savedOnce, "an attempt does not build on a save that the store has lost")
 )
 
@@ -107,4 +108,25 @@ func (s *story) sawSaved(name string, attempt int, by moment) bool {
 func (f *findings) unnamedCleanUp(s *story) bool {
 	names := func(v *version) bool { return v.sure && slices.Contains(v.cleanUps, s.id) }
 	return s.cleanUp && !slices.ContainsFunc(f.history.versionsOf(s.parent.id), names)
+}
+
+// checkStepsRunOnce: only a fault or the end of its attempt may come between the effect of a step and its save.
+func (f *findings) checkStepsRunOnce(s *story) {
+	for i, first := range s.calls {
+		if first.kind != stepBody || first.err != nil {
+			continue
+		}
+		again := slices.ContainsFunc(s.calls[i+1:], func(c namedCall) bool { return c.kind == stepBody && c.name == first.name })
+		interrupted := func(a *attempt) bool { return a.number == first.attempt && f.interrupted(a) }
+		if f.judges(stepRunsOnce, again && (!f.once(s) || slices.ContainsFunc(s.attempts, interrupted))) && again {
+			f.report(savedOnce, []*story{s}, "the step %s has succeeded in attempt %d, and runs again", first.name, first.attempt)
+		}
+	}
+}
+
+// interrupted reports whether an attempt was stopped, has run out of time, or has met a fault.
+func (f *findings) interrupted(a *attempt) bool {
+	limit := a.story.task.AttemptTimeout
+	overdue := limit > 0 && a.to >= f.assigned(a)+limit
+	return a.cancelled != never || overdue || !f.quiet(span{a.delivery.at, a.to})
 }

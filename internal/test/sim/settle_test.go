@@ -10,6 +10,7 @@ import (
 	"reparto/client/admin"
 	"reparto/client/schedules"
 	"reparto/gen/reason"
+	"reparto/internal/core/task"
 )
 
 // stallLimit is how long a world without faults may go without progress. It exceeds every delay,
@@ -30,7 +31,6 @@ func (w *world) settle() {
 	finished := func(reminders bool) func() bool {
 		return func() bool {
 			all, ok := w.list()
-			w.makeRoomForRuns(all)
 			open = slices.DeleteFunc(all, func(t client.TaskInfo) bool { return !reminders && w.isReminder(t) })
 			return ok && len(open) == 0
 		}
@@ -108,20 +108,6 @@ func (w *world) resume() bool {
 	return err == nil || reasonOf(err) == string(reason.ScheduleNotFound)
 }
 
-// makeRoomForRuns cancels the reminders once a run has backed off for long, since they may be what fills the memory.
-func (w *world) makeRoomForRuns(open []client.TaskInfo) {
-	if !slices.ContainsFunc(open, func(t client.TaskInfo) bool { return t.Attempt > 20 }) {
-		return
-	}
-	for _, t := range open {
-		var s *story
-		w.history.locked(func() { s = w.history.byID[t.ID] })
-		if s != nil && w.isReminder(t) {
-			w.finish(s)
-		}
-	}
-}
-
 func (w *world) isReminder(t client.TaskInfo) bool { return w.history.at(t.RunAt) > reminderDelay/2 }
 
 // finish reads a task for the last time, and cancels it if it is a reminder.
@@ -159,7 +145,19 @@ func (w *world) held() string {
 		}
 		c.Close()
 	}
+	if marks, err := w.endMarks(); len(marks) > 0 || err != nil {
+		held = append(held, fmt.Sprintf("the store has the marks %+v (%v)", marks, err))
+	}
 	return strings.Join(held, "; ")
+}
+
+// endMarks returns some of the stored marks of the kind task.EndMark.
+func (w *world) endMarks() ([]task.Setting, error) {
+	some := task.SettingRange{Kind: task.EndMark, Limit: 3}
+	if lone := w.balancers[0].file.Load(); lone != nil {
+		return lone.ReadSettings(w.ctx, some)
+	}
+	return w.store.ReadSettings(w.ctx, some)
 }
 
 // reportStall reports tasks that never end, with the balancers' explanations.

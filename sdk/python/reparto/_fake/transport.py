@@ -24,9 +24,9 @@ from . import limits
 from .admin import AdminService
 from .attempts import Attempt
 from .calls import TaskService
+from .limits import default_limit
 from .restarts import Restarts
 from .schedules import ScheduleService
-from .limits import default_limit
 from .tasks import Record, Tasks, invalid, wake
 
 M = TypeVar("M", bound=Message)

@@ -15,6 +15,8 @@ type RetryOptions struct {
 	// saved after it, so its handler repeats these. An unknown name gets STEP_NOT_FOUND. A task with clean-ups
 	// can only be retried in this way, once they have ended; otherwise it gets CLEAN_UP_BEGUN.
 	From string
+	// DropSignal deletes the signal that the receive From has taken, such as a malformed one. That takes the next.
+	DropSignal bool
 	// Repeat selects failed steps that the handler calls again, although it has dealt with their errors. With nil,
 	// those that are FailedStep.Kept give it the same errors again.
 	Repeat *Repeat
@@ -33,12 +35,14 @@ type Dependents struct {
 
 // RetryTaskWith is RetryTask with options. It also counts the task's dependents; nil if none was cancelled.
 func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (TaskInfo, *Dependents, error) {
-	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents, FromName: o.From}
+	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents, FromName: o.From, DropSignal: o.DropSignal}
 	if o.Repeat != nil {
 		req.RepeatFailed, req.RepeatSteps = o.Repeat.All, o.Repeat.Steps
 	}
 	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, req)
-	return infoOf(resp.GetTask()), addDependents(nil, resp.GetDependents()), err
+	info := infoOf(resp.GetTask())
+	info.MaybeUndone = resp.GetMaybeUndone()
+	return info, addDependents(nil, resp.GetDependents()), err
 }
 
 // addDependents adds the counts of a response to sum, which may be nil.

@@ -87,6 +87,8 @@ type BulkResult struct {
 	// retry, children that are not detached, and those that the caller may not submit. RetryTask
 	// retries such a task, or says why it can't. For RescheduleTasks, see there.
 	Refused int64 `json:"refused,omitzero"`
+	// WithCleanUps is how many of Refused have clean-ups, and so need RetryOptions.From.
+	WithCleanUps int64 `json:"with_clean_ups,omitzero"`
 	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
 	Needed int64 `json:"needed,omitzero"`
 }
@@ -135,6 +137,7 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()
 			all.Refused += retried.GetRefused()
+			all.WithCleanUps += retried.GetWithCleanUps()
 			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
 		}
 		if moved, ok := resp.(*pb.RescheduleTasksResponse); ok {

@@ -74,6 +74,13 @@ type TaskInfo struct {
 	Signals        []TaskSignal `json:"signals,omitempty"`
 	UnreadSignals  int          `json:"unread_signals,omitempty"`
 	AwaitedSignals []string     `json:"awaited_signals,omitempty"`
+	// BegunAgain counts how often its handler has called worker.BeginAgain, last at BegunAgainAt. Payload, steps and
+	// signals are those since then.
+	BegunAgain   int       `json:"begun_again,omitempty"`
+	BegunAgainAt time.Time `json:"begin_again_time,omitzero"`
+	// MaybeUndone, only from RetryTaskWith, names the steps and children that count as done, although a clean-up may
+	// have undone them.
+	MaybeUndone []string `json:"maybe_undone,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -259,6 +266,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
 		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),
+		BegunAgain: int(t.GetBegunAgain()), BegunAgainAt: convert.Time(t.GetBeginAgainTime()),
 		FailedSteps: failedStepsOf(t.GetFailedSteps()),
 	}
 	for _, a := range t.GetAttempts() {

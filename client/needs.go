@@ -33,7 +33,8 @@ func needs(request any) (s feature.Set) {
 		return feature.Reschedule | filterNeeds(r.GetFilter())
 	case *pb.RetryTaskRequest:
 		return feature.Dependents.If(r.GetIncludeDependents()) | feature.RetryFrom.If(r.GetFromName() != "") |
-			feature.FailedSteps.If(r.GetRepeatFailed() || len(r.GetRepeatSteps()) > 0)
+			feature.FailedSteps.If(r.GetRepeatFailed() || len(r.GetRepeatSteps()) > 0) |
+			feature.DropSignal.If(r.GetDropSignal())
 	case *pb.SendSignalRequest:
 		return feature.Signals
 	case *pb.RetryTasksRequest:

@@ -31,7 +31,7 @@ func (c *Client) RunNow(ctx context.Context, id string) (TaskInfo, error) {
 // handler, or waits for other tasks or an answer, and TASK_EXPIRES_FIRST that it needs a new TTL.
 func (c *Client) Reschedule(ctx context.Context, id string, to NewTime) (TaskInfo, error) {
 	resp, err := callWithRetry(ctx, c, id, c.tasks.RescheduleTask, &pb.RescheduleTaskRequest{
-		TaskId: id, RunAt: convert.Timestamp(to.RunAt), Delay: convert.Duration(to.Delay),
+		TaskId: id, RunAt: convert.Timestamp(to.RunAt), Delay: convert.Duration(max(to.Delay, 0)),
 		TimeToLive: convert.Duration(to.TTL),
 	})
 	return infoOf(resp.GetTask()), err
@@ -51,7 +51,8 @@ func (c *Client) RescheduleTasks(ctx context.Context, f Filter, to NewTime, o Re
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.RescheduleTasks, &pb.RescheduleTasksRequest{
 			Filter: f, DryRun: o.DryRun, RetriesOnly: o.RetriesOnly, PageToken: token,
-			RunAt: convert.Timestamp(to.RunAt), Delay: convert.Duration(to.Delay), TimeToLive: convert.Duration(to.TTL),
+			RunAt: convert.Timestamp(to.RunAt), Delay: convert.Duration(max(to.Delay, 0)),
+			TimeToLive: convert.Duration(to.TTL),
 		})
 	})
 }

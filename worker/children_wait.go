@@ -36,7 +36,7 @@ func WaitAll[C Started[T], T any](ctx context.Context, children ...C) ([]T, erro
 }
 
 // WaitAny returns ErrSuspended until one of the children has ended in any state, and then that child;
-// of several, the first in the list. It saves the choice as the step name, so every run gets the same.
+// of several, the first to end. It saves the choice as the step name, so every run gets the same.
 // The other children continue.
 func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...C) (none C, _ error) {
 	if len(children) == 0 {
@@ -55,10 +55,8 @@ func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...
 		if err := run.Wait(ctx, names, true, timeout); err != nil {
 			return "", err
 		}
-		for _, c := range children {
-			if run.Finished(c.child().Name) {
-				return c.child().Name, nil
-			}
+		if first := run.First(names); first != nil {
+			return first.GetName(), nil
 		}
 		return "", fmt.Errorf("%q: the balancer ended the wait without an outcome", name)
 	})

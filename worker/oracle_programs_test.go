@@ -46,6 +46,15 @@ func generate(seed uint64) *node {
 	return &node{kind: "sequence", name: "top", parts: parts}
 }
 
+// generateEarlierLife returns what a third of the handlers do before they begin again, and nil for the others.
+func generateEarlierLife(seed uint64) *node {
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 3)), names: 1000}
+	if g.IntN(3) > 0 {
+		return nil
+	}
+	return &node{kind: "sequence", name: "earlier", parts: []*node{{kind: "receive", name: "hello"}, g.node(2, false)}}
+}
+
 func (g *generator) pick(words string) string {
 	all := strings.Fields(words)
 	return all[g.IntN(len(all))]

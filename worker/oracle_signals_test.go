@@ -33,7 +33,13 @@ func (p *pass) timed(ctx context.Context, n *node, seen choices, child worker.Ch
 		if n.fails == 0 {
 			limited = ctx
 		}
-		choice, err = worker.ReceiveJSON[string](limited, n.name, "message")
+		if n.errorForm%2 == 0 {
+			choice, err = worker.ReceiveJSON[string](limited, n.name, "message")
+		} else {
+			var signal worker.Signal
+			signal, err = worker.ReceiveAny(limited, n.name, "other", "message")
+			choice = signal.ID
+		}
 		if err == nil {
 			p.trial.took(n.name, choice)
 		}
@@ -90,6 +96,12 @@ func (t *trial) judgeSignals(s *site, sent []string) {
 			t.report("the signal %s is out of order or unread: %q took it, and %q got it", signal.ID, signal.TakenBy, name)
 		}
 		last = at
+	}
+	if (info.BegunAgain == 1) != (t.earlier != nil) {
+		t.report("the task has begun again %d times", info.BegunAgain)
+	}
+	if t.earlier != nil { // it has deleted those that it had got before
+		sent = slices.DeleteFunc(sent, func(id string) bool { return t.taken[id] != "" && !slices.Contains(stored, id) })
 	}
 	if !slices.Equal(stored, sent) {
 		t.report("the task has the signals %v, and %v were acknowledged", stored, sent)

@@ -29,6 +29,8 @@ var (
 // A trial runs one generated handler against a real balancer, kills it at random points, and judges it.
 type trial struct {
 	program *node
+	// earlier, unless nil, is performed in a life before that of program.
+	earlier *node
 	// deployAt is the first attempt that runs the changed handler; 0: none does.
 	deployAt   int
 	goroutines sync.WaitGroup // the losers of races
@@ -140,10 +142,10 @@ func (p *pass) finish(n *node) {
 	})
 }
 
-func (t *trial) handle(ctx context.Context, _ worker.Task) ([]byte, error) {
+func (t *trial) handle(ctx context.Context, task worker.Task) ([]byte, error) {
 	var p *pass
 	t.locked(func() { p = t.current })
-	seen, err := p.perform(ctx, t.program, nil)
+	seen, err := p.live(ctx, task.Payload)
 	t.locked(func() {
 		p.over = true
 		t.log("pass %d returns %v, %q", p.number, seen, err)
@@ -152,6 +154,17 @@ func (t *trial) handle(ctx context.Context, _ worker.Task) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(seen)
+}
+
+// live performs one life. The second acts on the decisions of the first, which are its payload.
+func (p *pass) live(ctx context.Context, payload []byte) (seen choices, err error) {
+	if p.trial.earlier == nil || json.Unmarshal(payload, &seen) == nil {
+		return p.perform(ctx, p.trial.program, seen)
+	}
+	if seen, err = p.perform(ctx, p.trial.earlier, nil); err != nil {
+		return nil, err
+	}
+	return nil, worker.BeginAgainJSON(ctx, seen)
 }
 
 func (t *trial) child(_ context.Context, task worker.Task) ([]byte, error) {
@@ -251,9 +264,10 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 		trial := &trial{
 			program: generate(seed), dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
 			decided: choices{}, tries: map[string]int{}, finished: map[string]*pass{}, stored: map[string]bool{},
-			taken: map[string]string{},
+			taken: map[string]string{}, earlier: generateEarlierLife(seed),
 		}
-		if !trial.program.has("panic") { // in a goroutine of a new process, that comes back as an error
+		// In a goroutine of a new process, a panic comes back as an error.
+		if !trial.program.has("panic") && (trial.earlier == nil || !trial.earlier.has("panic")) {
 			trial.deployAt = int(seed % 5)
 		}
 		atSite(t, trial.run)
@@ -261,7 +275,8 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 		excused += trial.excused
 		if len(trial.faults) > 0 {
 			wrong++
-			t.Errorf("-oracle.first %d: %s\n%v\n%s", seed, trial.faults[0], trial.program, strings.Join(trial.history, "\n"))
+			t.Errorf("-oracle.first %d: %s\n%v\n%v\n%s",
+				seed, trial.faults[0], trial.earlier, trial.program, strings.Join(trial.history, "\n"))
 		}
 	}
 	t.Logf("%d of %d handlers went wrong; %d decisions were judged, and %d repeated steps excused",

@@ -35,6 +35,19 @@ func Receive(ctx context.Context, name, signal string) ([]byte, error) {
 	return taken.GetValue(), err
 }
 
+// ReceiveAny is Receive for 1 to 100 names. It takes the oldest unread signal that has one of them, and leaves the
+// others in the inbox.
+//
+//	decision, err := worker.ReceiveAny(ctx, "decision", "approve", "reject")
+func ReceiveAny(ctx context.Context, name string, signals ...string) (Signal, error) {
+	_, taken, err := receive(ctx, name, signals...)
+	return signalOf(taken), err
+}
+
+func signalOf(s *pb.Signal) Signal {
+	return Signal{Name: s.GetName(), Value: s.GetValue(), ID: s.GetSignalId()}
+}
+
 // ReceiveJSON is Receive for a value in JSON. One that is no T is taken all the same, and its error has
 // ErrInvalidValue, so the handler can go on with the next signal.
 //
@@ -53,12 +66,12 @@ func ReceiveJSON[T any](ctx context.Context, name, signal string) (zero T, _ err
 	return value, nil
 }
 
-func receive(ctx context.Context, name, signal string) (*steps.Run, *pb.Signal, error) {
+func receive(ctx context.Context, name string, signals ...string) (*steps.Run, *pb.Signal, error) {
 	run, err := runOf(ctx, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	taken, err := run.Receive(ctx, name, signal)
+	taken, err := run.Receive(ctx, name, signals)
 	return run, taken, err
 }
 
@@ -93,7 +106,7 @@ func CloseInbox(ctx context.Context, name string) ([]Signal, error) {
 	}
 	unread := make([]Signal, len(taken))
 	for i, s := range taken {
-		unread[i] = Signal{Name: s.GetName(), Value: s.GetValue(), ID: s.GetSignalId()}
+		unread[i] = signalOf(s)
 	}
 	return unread, nil
 }

@@ -188,8 +188,12 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			}
 			if r.Refused > 0 && cmd.Name() != "retry" {
 				c.noteNotMoved(cmd.Name(), r.Refused)
-			} else if r.Refused > 0 {
-				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; client list shows their IDs, and client retry ID retries one or says why it can't", count(int(r.Refused), "task", "tasks"))
+			} else if r.Refused > r.WithCleanUps {
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; client list shows their IDs, and client retry ID retries one or says why it can't", count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
+			}
+			if r.WithCleanUps > 0 {
+				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with client retry ID --from NAME",
+					count(int(r.WithCleanUps), "run", "runs"))
 			}
 			if r.Ordered > 0 {
 				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,6 +17,8 @@ import (
 func checkFrom(cmd *cobra.Command, _ []string) error {
 	from := cmd.Flags().Lookup("from")
 	switch {
+	case !from.Changed && cmd.Flags().Lookup("drop-signal").Value.String() == "true":
+		return cli.Usagef("--drop-signal needs --from: name the receive that has taken the signal")
 	case !from.Changed:
 		return nil
 	case from.Value.String() == "":
@@ -24,6 +27,18 @@ func checkFrom(cmd *cobra.Command, _ []string) error {
 		return cli.Usagef("--from does not work with --all: give the IDs of the tasks")
 	}
 	return nil
+}
+
+// noteMaybeUndone lists the steps that a retry from a name keeps after a clean-up.
+func (c *caller) noteMaybeUndone(id string, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	list := clean(strings.Join(names[:min(len(names), maxShownSteps)], ", "))
+	if more := len(names) - maxShownSteps; more > 0 {
+		list += fmt.Sprintf(" and %d more, which get --wide shows", more)
+	}
+	c.notef("%s keeps %s that a clean-up may have undone: %s", clean(id), count(len(names), "step", "steps"), list)
 }
 
 // maxKeptSteps is how many steps noteKeptSteps names.

@@ -75,8 +75,11 @@ func (c *caller) send(ctx context.Context, taskID string, signal client.Signal) 
 	return nil
 }
 
-// signalFields returns the lines of get about a task's signals.
+// signalFields returns the lines of get about a task's lives and signals.
 func signalFields(t *client.TaskInfo) (all [][2]string) {
+	if t.BegunAgain > 0 {
+		all = append(all, [2]string{"begun again", count(t.BegunAgain, "time", "times") + ", last " + moment(t.BegunAgainAt)})
+	}
 	if len(t.AwaitedSignals) > 0 {
 		all = append(all, [2]string{"awaits signal", clean(strings.Join(t.AwaitedSignals, ", "))})
 	}

@@ -68,6 +68,7 @@ func newRetry() *cobra.Command {
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
 		defer c.noteDependents(cmd.Flags(), dependents, false)
 		defer c.noteKeptFailures(id, t.FailedSteps)
+		defer c.noteMaybeUndone(id, t.MaybeUndone)
 		t.FailedSteps = nil // like the saved steps, they are only in the JSON of get
 		if err == nil && o.From == "" {
 			defer c.noteKeptSteps(ctx, &t)
@@ -78,7 +79,8 @@ func newRetry() *cobra.Command {
 		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
-	withoutVariables(cmd.Flags(), "from")
+	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
+	withoutVariables(cmd.Flags(), "from", "drop-signal")
 	cli.OneValue(cmd.Flags(), "from")
 	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents

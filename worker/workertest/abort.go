@@ -106,6 +106,23 @@ func (r *Run) RetryFrom(name string) error {
 	return nil
 }
 
+// DropSignal is RetryFrom for a receive, and deletes the signal that it has taken, as client.RetryOptions.DropSignal
+// does.
+func (r *Run) DropSignal(name string) error {
+	taken := func(s *signal) bool { return name != "" && s.GetTakenBy() == name }
+	found := false
+	r.locked(func() {
+		in := &r.ledger.inbox
+		if found = name != in.closedBy && slices.ContainsFunc(in.all, taken); found {
+			in.deleteIf(taken)
+		}
+	})
+	if !found {
+		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "it has taken no signal"}
+	}
+	return r.RetryFrom(name)
+}
+
 // RepeatFailed makes the next Call repeat the failed steps with these names, or without names all of them, although
 // the handler has dealt with their errors. An operator does that with client.RetryOptions.
 func (r *Run) RepeatFailed(names ...string) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,13 +14,25 @@ import (
 	"reparto/worker/internal/steps"
 )
 
-// maxSignals is as in a balancer.
-const maxSignals = 5000
+// These are as in a balancer.
+const maxSignals, maxDeletedSignals = 5000, 1000
+
+type signal struct {
+	*pb.Signal
+	// sent is a value of ledger.now, and stamp one of ledger.stamp.
+	sent  time.Duration
+	stamp int64
+	bytes int
+}
 
 // inbox has the signals of a task. The mutex of its Run guards it.
 type inbox struct {
 	// all has them in the order of their arrival. TakenBy is empty while one is unread.
-	all []*pb.Signal
+	all []*signal
+	// deleted are the last that have left all. A repeat of one changes nothing.
+	deleted []*signal
+	// sent counts all that have ever come.
+	sent int
 	// bytes is what they count.
 	bytes int
 	// closedBy is the name under which the handler has closed the inbox; empty while it is open.
@@ -51,7 +64,8 @@ func (r *Run) Unread() (unread []worker.Signal) {
 
 func (l *ledger) send(s worker.Signal, maxPayload int) *pb.Error {
 	in := &l.inbox
-	same := slices.IndexFunc(in.all, func(other *pb.Signal) bool {
+	known := slices.Concat(in.all, in.deleted)
+	same := slices.IndexFunc(known, func(other *signal) bool {
 		return other.GetName() == s.Name && other.GetSignalId() == s.ID
 	})
 	size := nameOverhead + len(s.Name) + len(s.ID) + len(s.Value)
@@ -62,7 +76,7 @@ func (l *ledger) send(s worker.Signal, maxPayload int) *pb.Error {
 		return refusal(reason.SignalID, "an ID has at most 128 bytes of UTF-8, without control characters")
 	case len(s.Value) > maxPayload:
 		return refusal(reason.PayloadTooLarge, "the value has %d bytes; at most %d are allowed", len(s.Value), maxPayload)
-	case same >= 0 && bytes.Equal(in.all[same].GetValue(), s.Value):
+	case same >= 0 && bytes.Equal(known[same].GetValue(), s.Value):
 		return nil
 	case same >= 0:
 		return refusal(reason.SignalIDConflict, "the task has a signal with the ID %q and another value", s.ID)
@@ -73,18 +87,37 @@ func (l *ledger) send(s worker.Signal, maxPayload int) *pb.Error {
 	case len(in.all) == maxSignals || l.bytes+in.bytes+size > max(maxSavedBytes, maxPayload)/2:
 		return refusal(reason.InboxFull, "the task has no room for further signals")
 	}
+	in.sent++
 	if s.ID == "" {
-		s.ID = fmt.Sprint("signal~", len(in.all)+1)
+		s.ID = fmt.Sprint("signal~", in.sent)
 	}
-	in.all = append(in.all, &pb.Signal{Name: s.Name, SignalId: s.ID, Value: slices.Clone(s.Value)})
+	content := &pb.Signal{Name: s.Name, SignalId: s.ID, Value: slices.Clone(s.Value)}
+	in.all = append(in.all, &signal{content, l.now, l.stamp(), size})
 	in.bytes += size
 	return nil
 }
 
-// oldest returns the oldest unread signal of a name, or nil.
-func (in *inbox) oldest(name string) *pb.Signal {
+func (in *inbox) deleteIf(gone func(*signal) bool) {
 	for _, s := range in.all {
-		if s.GetName() == name && s.GetTakenBy() == "" {
+		if gone(s) {
+			in.deleted = append(in.deleted, s)
+			in.bytes -= s.bytes
+		}
+	}
+	in.all = slices.DeleteFunc(in.all, gone)
+	in.deleted = in.deleted[max(len(in.deleted)-maxDeletedSignals, 0):]
+}
+
+// signalNames is a receive or a wait.
+type signalNames interface {
+	GetSignal() string
+	GetSignals() []string
+}
+
+// oldest returns the oldest unread signal that has one of the names, or nil.
+func (in *inbox) oldest(of signalNames) *signal {
+	for _, s := range in.all {
+		if s.GetTakenBy() == "" && (s.GetName() == of.GetSignal() || slices.Contains(of.GetSignals(), s.GetName())) {
 			return s
 		}
 	}
@@ -94,13 +127,14 @@ func (in *inbox) oldest(name string) *pb.Signal {
 // receive applies that part of a save, and adds it to the answer.
 func (l *ledger) receive(receive *pb.Receive, answer *pb.Saved) {
 	name := receive.GetName()
-	var chosen []*pb.Signal
-	switch s := l.inbox.oldest(receive.GetSignal()); {
+	var chosen []*signal
+	timedOut := l.sleepEnd(receive.GetTimeout()) != 0
+	switch s := l.inbox.oldest(receive); {
 	case receive.GetCloseInbox():
-		chosen = slices.DeleteFunc(slices.Clone(l.inbox.all), func(s *pb.Signal) bool { return s.GetTakenBy() != "" })
-	case s != nil:
-		chosen = []*pb.Signal{s}
-	case !receive.GetOrNone():
+		chosen = slices.DeleteFunc(slices.Clone(l.inbox.all), func(s *signal) bool { return s.GetTakenBy() != "" })
+	case s != nil && (!timedOut || s.sent <= l.sleeps[receive.GetTimeout()]):
+		chosen = []*signal{s}
+	case !receive.GetOrNone() && !timedOut:
 		return
 	}
 	answer.Error = l.admit(name, 0)
@@ -112,7 +146,7 @@ func (l *ledger) receive(receive *pb.Receive, answer *pb.Saved) {
 	}
 	for _, s := range chosen {
 		s.TakenBy = name
-		answer.Signals = append(answer.Signals, proto.CloneOf(s))
+		answer.Signals = append(answer.Signals, proto.CloneOf(s.Signal))
 	}
 	answer.Steps = []*pb.Step{{Name: name, Received: true}}
 	l.Steps, l.Signals = append(l.Steps, answer.GetSteps()...), append(l.Signals, answer.GetSignals()...)

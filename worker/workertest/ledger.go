@@ -47,6 +47,11 @@ type ledger struct {
 	failedStep string
 	// keySeed is AssignTask.key_seed.
 	keySeed []byte
+	// stamped is the last result of stamp.
+	stamped int64
+	// begunAgain counts the earlier lives. If there are any, payload is that of this one.
+	begunAgain int
+	payload    []byte
 }
 
 type child struct {
@@ -141,6 +146,12 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 		l.Steps = append(l.Steps, step)
 	}
 	saved := &pb.Saved{}
+	if s.GetBeginAgain() != nil {
+		saved.Error = l.beginAgain(s.GetBeginAgain())
+	}
+	for _, w := range s.GetPoll() {
+		saved.EndUs = append(saved.EndUs, l.endOf(w))
+	}
 	if s.GetReceive() != nil {
 		l.receive(s.GetReceive(), saved)
 	}
@@ -166,6 +177,9 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 func (l *ledger) start(c *pb.Child) *pb.Error {
 	name, t := c.GetName(), c.GetTask()
 	id := l.taskID + ":" + name
+	if l.begunAgain > 0 {
+		id = fmt.Sprint(id, ":", l.begunAgain+1)
+	}
 	if l.children[name] != nil {
 		return nil
 	}
@@ -209,6 +223,10 @@ func (l *ledger) end(c *child, outcome *pb.Input) {
 		outcome.State, outcome.Result = pb.TaskState_TASK_STATE_FAILED, nil
 		outcome.Failure = &pb.Failure{Reason: string(reason.ResultTooLarge), Message: refused.GetMessage()}
 	}
+	outcome.EndUs = l.stamp()
+	if outcome.GetState() == pb.TaskState_TASK_STATE_EXPIRED {
+		outcome.EndUs = c.expires.Microseconds() + 1
+	}
 	c.outcome = outcome
 	l.Children = append(l.Children, outcome)
 }
@@ -221,11 +239,11 @@ func (l *ledger) endSleep(name string) {
 
 // outcomes returns those of a wait's children, and whether the wait is over.
 func (l *ledger) outcomes(w *pb.Suspend) (inputs []*pb.Input, over bool) {
-	if signal := w.GetSignal(); signal != "" {
-		return nil, l.inbox.oldest(signal) != nil
+	if len(w.GetChildren()) == 0 {
+		return nil, l.inbox.oldest(w) != nil
 	}
 	for _, name := range w.GetChildren() {
-		if c := l.children[name]; c.ended() {
+		if c := l.children[name]; c != nil && c.ended() {
 			inputs = append(inputs, c.outcome)
 		}
 	}

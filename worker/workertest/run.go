@@ -1,7 +1,9 @@
 package workertest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -35,6 +37,9 @@ type Run struct {
 	MaxPayload int
 	// Errors is worker.Options.Errors. The replays of CheckReplay get copies of all others, as a new process does.
 	Errors []error
+	// MaxLives is how often the handler may begin again in one Call, which then returns worker.ErrSuspended. That ends
+	// the test of a handler that never returns. 0: 10,000.
+	MaxLives int
 
 	originals *standin.Originals
 	attempts  int
@@ -65,9 +70,26 @@ func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 	if refused != nil {
 		return nil, refused
 	}
+	if r.CheckReplay != nil {
+		r.CheckReplay.Helper()
+	}
+	for range cmp.Or(r.MaxLives, defaultMaxLives) {
+		if times, payload := r.BegunAgain(); times > 0 {
+			t.Payload = payload
+		}
+		if result, err := r.live(ctx, h, t); !errors.Is(err, errBegunAgain) {
+			return result, r.conclude(ctx, err)
+		}
+	}
+	return nil, worker.ErrSuspended
+}
+
+var errBegunAgain = errors.New("the handler has begun again")
+
+// live is the part of Call that ends with errBegunAgain at the latest.
+func (r *Run) live(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
 	if r.CheckReplay == nil {
-		result, err := r.call(ctx, h, t)
-		return result, r.conclude(ctx, err)
+		return r.call(ctx, h, t)
 	}
 	r.CheckReplay.Helper()
 	c := newCheck(h, t, r.Errors)
@@ -77,10 +99,11 @@ func (r *Run) Call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 	for _, fault := range c.faults(ctx, result, err) {
 		r.CheckReplay.Errorf("workertest: CheckReplay: %s", fault)
 	}
-	return result, r.conclude(ctx, err)
+	return result, err
 }
 
 func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte, error) {
+	life, _ := r.BegunAgain()
 	for payload := t.Payload; ctx.Err() == nil; {
 		r.attempts++
 		t.Attempt, t.Payload = r.attempts, slices.Clone(payload)
@@ -94,7 +117,9 @@ func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 			return err
 		}})
 		r.locked(func() { r.ledger.finishAttempt(end) })
-		switch {
+		switch present, _ := r.BegunAgain(); {
+		case present != life:
+			return nil, errBegunAgain
 		case end.Err != nil:
 			return nil, end.Err
 		case !end.GivesBack() && err == nil && len(result) > r.maxPayload():

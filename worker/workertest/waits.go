@@ -3,6 +3,7 @@ package workertest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ type pass struct {
 // running, which may depend on it.
 func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 	r, w := p.run, s.GetWait()
-	key := w.GetSleepName() + "\n" + w.GetSignal() + "\n" + strings.Join(w.GetChildren(), "\n")
+	key := w.GetSleepName() + "\n" + w.GetSignal() + "\n" + strings.Join(slices.Concat(w.GetChildren(), w.GetSignals()), "\n")
 	var asked time.Time
 	refused := false
 	r.locked(func() {
@@ -37,7 +38,9 @@ func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 		for _, c := range saved.GetChildren() {
 			refused = refused || c.GetError() != nil
 		}
-		r.check.noteSave(r.ledger.State, refused)
+		if s.GetBeginAgain() == nil { // the next life has a check of its own
+			r.check.noteSave(r.ledger.State, refused)
+		}
 		if asked = p.asked[key]; asked.IsZero() {
 			p.asked[key] = time.Now()
 		}
@@ -53,7 +56,7 @@ func (p *pass) save(_ context.Context, s *pb.Save) (saved *pb.Saved, _ error) {
 	if steps.IsTimeout(w.GetSleepName()) && r.ledger.sleeps[w.GetSleepName()] > r.ledger.now {
 		sleep = time.Duration(w.GetSleepMs()) * time.Millisecond
 	}
-	if name := w.GetSleepName(); name != "" && time.Since(asked) >= sleep {
+	if name := w.GetSleepName(); name != "" && (time.Since(asked) >= sleep || r.ledger.sleepEnd(name) != 0) {
 		r.ledger.endSleep(name)
 		saved.Ready = true
 	}

@@ -53,6 +53,9 @@ func (p *page) dryRun() (any, error) {
 	if n.refused > 0 {
 		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutRefused"], p.number(n.refused)))
 	}
+	if n.cleanUps > 0 {
+		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutCleanUps"], p.number(n.cleanUps)))
+	}
 	if n.left > 0 {
 		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutDependents"], p.number(n.left)))
 	}
@@ -100,7 +103,7 @@ func (p *page) changeAll() (next string, err error) {
 	if rest == "" && n.moreRuns {
 		next = withParameter(bulkPath(do, f), "more", "1")
 	}
-	if left := n.ordered + n.refused + n.left + n.needed; left > 0 {
+	if left := n.ordered + n.refused + n.cleanUps + n.left + n.needed; left > 0 {
 		next = withParameter(next, "left", strconv.FormatInt(left, 10))
 	}
 	return withNotice(next, noticeOf[do], n.changed), err
@@ -114,7 +117,7 @@ const (
 
 // bulkCounts are the sums of the responses to a change of many tasks.
 type bulkCounts struct {
-	matched, changed, ordered, refused, dependents, dependencies, left, needed int64
+	matched, changed, ordered, refused, cleanUps, dependents, dependencies, left, needed int64
 	// runs counts the runs that are retried for their children. moreRuns means that there may be others.
 	runs, children int64
 	moreRuns       bool
@@ -179,7 +182,8 @@ func (p *page) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest str
 		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			n.ordered, n.dependencies = n.ordered+retried.GetOrdered(), n.dependencies+retried.GetDependencies()
-			n.refused += retried.GetRefused()
+			n.refused += retried.GetRefused() - retried.GetWithCleanUps()
+			n.cleanUps += retried.GetWithCleanUps()
 			n.dependents, n.left = n.dependents+retried.GetDependents().GetRetried(), n.left+retried.GetDependents().GetLeft()
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {

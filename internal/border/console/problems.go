@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -59,6 +60,7 @@ func (p *page) problems(s *situation, function string) problemsData {
 		rest  string // the page that shows all
 	}{
 		{p.balancerProblems(s), "/console/cluster"},
+		{p.cleanUpProblems(s), "/console/failures"},
 		{p.failureProblems(s), "/console/failures"},
 		{p.queueProblems(s), "/console/functions"},
 		{p.workerProblems(s), "/console/workers"},
@@ -190,6 +192,22 @@ func (p *page) failureProblems(s *situation) (all []problem) {
 	if _, n := s.failedInLastHour(); n > 0 {
 		text := fmt.Sprintf(p.T["InLastHour"], p.T["OtherFunctions"], p.counted(n, "OneFailedTask", "SoManyFailedTasks"))
 		all = append(all, problem{Kind: "FailuresKind", Key: " others", Text: text, Path: "/console/failures", Severe: true})
+	}
+	return all
+}
+
+// cleanUpProblems names each clean-up that has failed or expired, since no handler answers for it.
+func (p *page) cleanUpProblems(s *situation) (all []problem) {
+	for _, groups := range []map[string]*survey.Group{s.Failed.Recent, s.Expired.Recent} {
+		for _, name := range slices.Sorted(maps.Keys(groups)) {
+			for _, t := range groups[name].CleanUps {
+				all = append(all, problem{
+					Kind: "CleanUpKind", Key: t.GetTaskId(), Path: taskPath(t.GetTaskId()), Severe: true,
+					Text:      fmt.Sprintf(p.T["CleanUpFailed"], clean(t.GetChildName()), t.GetParentId()),
+					functions: []string{name},
+				})
+			}
+		}
 	}
 	return all
 }

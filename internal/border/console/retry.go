@@ -13,6 +13,7 @@ import (
 // retryByForm retries a task with the options of the posted form.
 func (p *page) retryByForm(id string) error {
 	req := &pb.RetryTaskRequest{TaskId: id, FromName: p.r.PostFormValue("from_name")}
+	req.DropSignal = p.r.PostFormValue("drop_signal") != ""
 	switch p.r.PostFormValue("repeat") {
 	case "all":
 		req.RepeatFailed = true

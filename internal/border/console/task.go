@@ -78,7 +78,7 @@ func (p *page) task() (any, error) {
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
 	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ",
-		t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil)
+		t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil, t.GetBegunAgain())
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
@@ -185,6 +185,10 @@ func (p *page) facts(t *pb.Task) []fact {
 		all = append(all, fact{Name: p.T["UnreadSignals"], Value: p.number(int64(t.UnreadSignals))})
 	}
 	all = append(all, fact{Name: p.T["Enqueued"], Value: moment(t.EnqueueTime)})
+	if t.GetBegunAgain() > 0 {
+		all = append(all, fact{Name: p.T["BegunAgain"], Value: p.number(t.GetBegunAgain())},
+			fact{Name: p.T["BegunAgainAt"], Value: moment(t.GetBeginAgainTime())})
+	}
 	for _, when := range []struct {
 		word string
 		at   *timestamppb.Timestamp

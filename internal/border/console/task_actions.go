@@ -87,6 +87,8 @@ func (p *page) again(run *runs.Run, t *pb.Task) *againData {
 type retryFromData struct {
 	ID, From, Repeated, Kept string
 	Incomplete, Changes      bool
+	// MaybeUndone are those of Kept that follow a clean-up, and Signal names what From has taken.
+	MaybeUndone, Signal string
 }
 
 // askRetryFrom says what a retry from a name would repeat.
@@ -104,8 +106,22 @@ func (p *page) askRetryFrom() (any, error) {
 			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
 		}
 		d.Kept, d.Repeated, d.Incomplete = p.someNames(names[:i]), p.someNames(names[i:]), run.Incomplete
+		d.MaybeUndone, d.Signal = p.someNames(run.MaybeUndone(names[:i])), takenSignal(t, d.From)
 		return nil
 	})
+}
+
+// takenSignal returns the name of the signal that a receive has taken, or "".
+func takenSignal(t *pb.Task, receive string) string {
+	isReceive := func(s *pb.TaskStep) bool {
+		return s.GetName() == receive && s.GetKind() == pb.StepKind_STEP_KIND_RECEIVE
+	}
+	for _, s := range t.GetSignals() {
+		if s.GetTakenBy() == receive && slices.ContainsFunc(t.GetSteps(), isReceive) {
+			return s.GetName()
+		}
+	}
+	return ""
 }
 
 // someNames lists names, and counts those that are too many.

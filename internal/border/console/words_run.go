@@ -56,6 +56,22 @@ var runWords = map[string]text{
 		"Sus limpiezas pueden haber deshecho algunos pasos, así que un reintento necesita el primer paso que se repite.",
 	},
 
+	// Lives and repair.
+	"BegunAgain":   {"Times begun again", "Veces que ha vuelto a empezar"},
+	"BegunAgainAt": {"Last begun again", "Último nuevo comienzo"},
+	"MaybeUndone":  {"Kept, but a clean-up may have undone", "Se conserva, pero una limpieza puede haberlo deshecho"},
+	"DropSignal":   {"Delete the signal that it has taken:", "Borrar la señal que ha tomado:"},
+	"CleanUpKind":  {"Clean-up", "Limpieza"},
+	"CleanUpFailed": {
+		"The clean-up %s of task %s has failed, so that task's work may not be undone.",
+		"La limpieza %s de la tarea %s ha fallado, así que su trabajo puede no haberse deshecho.",
+	},
+	"LeftOutCleanUps": {
+		"Runs that are left out because their clean-ups may have undone steps: %s. Retry each from a name, on its page.",
+		"Ejecuciones que se omiten porque sus limpiezas pueden haber deshecho pasos: %s. " +
+			"Reintenta cada una desde un nombre, en su página.",
+	},
+
 	// Failed steps.
 	"FailedSteps":    {"Failed steps", "Pasos fallidos"},
 	"FailedStep":     {"Step", "Paso"},

@@ -185,6 +185,7 @@ paths:
       parameters:
         - {name: include_dependents, in: query, schema: {type: boolean}, description: "Also retry the tasks that are cancelled because of this one."}
         - {name: from_name, in: query, schema: {type: string}, description: "The task forgets this step, sleep, receive or child, and all that it has saved after it."}
+        - {name: drop_signal, in: query, schema: {type: boolean}, description: "Delete the signal that the receive from_name has taken, so that it takes the next."}
         - {name: repeat_failed, in: query, schema: {type: boolean}, description: "Call all failed steps again, also those whose errors the handler has caught."}
         - {name: repeat_steps, in: query, schema: {type: array, maxItems: 100, items: {type: string}}, description: "Like repeat_failed, for one step. May be repeated."}
       responses:

@@ -205,10 +205,14 @@ var dependentsParameter = option[pb.RetryTaskRequest]{"include_dependents", func
 	return err
 }}
 
-var repeatFailedParameter = option[bool]{"repeat_failed", func(to *bool, v string) (err error) {
-	*to, err = parse.Bool(v)
-	return err
-}}
+var repeatFailedParameter, dropSignalParameter = flagParameter("repeat_failed"), flagParameter("drop_signal")
+
+func flagParameter(name string) option[bool] {
+	return option[bool]{name, func(to *bool, v string) (err error) {
+		*to, err = parse.Bool(v)
+		return err
+	}}
+}
 
 // readRepeat reads which failed steps a retry repeats. A name may have commas, so each has its own parameter.
 func readRepeat(req *pb.RetryTaskRequest, r *http.Request) error {
@@ -226,7 +230,9 @@ func readRepeat(req *pb.RetryTaskRequest, r *http.Request) error {
 }
 
 var retryNames = names{
-	query:     []string{dependentsParameter.name, "from_name", "repeat_steps", repeatFailedParameter.name},
+	query: []string{
+		dependentsParameter.name, "from_name", "repeat_steps", repeatFailedParameter.name, dropSignalParameter.name,
+	},
 	misplaced: []string{"from", "from_step", "repeat", "repeat_step"},
 }
 
@@ -241,6 +247,9 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 		}
 		req.FromName = from[0]
 	}
+	if _, err := dropSignalParameter.apply(&req.DropSignal, r.URL.Query()[dropSignalParameter.name]); err != nil {
+		return badParameter(dropSignalParameter.name, err.Error())
+	}
 	if err := readRepeat(req, r); err != nil {
 		return err
 	}
@@ -253,6 +262,7 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 		s.Dependents, err = protoNames.Marshal(resp.GetDependents())
 	}
 	if err == nil {
+		s.MaybeUndone = resp.GetMaybeUndone()
 		writeJSON(w, http.StatusOK, s)
 	}
 	return err
@@ -296,8 +306,9 @@ type taskState struct {
 	Done bool            `json:"done"`
 	Text *string         `json:"text,omitempty"`
 	Task json.RawMessage `json:"task"`
-	// Dependents is set only by a retry.
-	Dependents json.RawMessage `json:"dependents,omitempty"`
+	// Dependents and MaybeUndone are set only by a retry.
+	Dependents  json.RawMessage `json:"dependents,omitempty"`
+	MaybeUndone []string        `json:"maybe_undone,omitempty"`
 }
 
 func stateOf(t *pb.Task) (taskState, error) {

@@ -64,7 +64,8 @@ var allRows = slices.Concat(
 	registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows,
 	cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows,
 	waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, rescheduleRows,
-	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, questionRows, replayRows, failedStepRows,
+	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, orderRows, lifeRows,
+	questionRows, replayRows, failedStepRows,
 )
 
 // Select returns the rows whose names match one of the patterns, as in path.Match; without

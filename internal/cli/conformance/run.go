@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -30,6 +31,14 @@ type run struct {
 	// checkpoints has each write of one, as NAME=VALUE.
 	checkpoints []string
 	failedSteps []*pb.StepFailure
+	// clock counts the waits that have ended, and arrived has its value for each signal.
+	clock   int64
+	arrived map[*pb.Signal]int64
+	// hidden has the failures of children that no wait has returned, by name.
+	hidden map[string]*pb.Input
+	// lives has each request to begin again, and refusal answers these.
+	lives   []*pb.BeginAgain
+	refusal *pb.Error
 	// warning is in the answer to each wait.
 	warning string
 	// last is the assignment of the last pass, and ran has the steps whose functions have begun in any.
@@ -37,22 +46,33 @@ type run struct {
 	ran  []string
 }
 
-// currentWorker starts a worker whose balancer has all features.
+// currentWorker starts a worker whose balancer has the features of 0.5.0.
 func (x *scene) currentWorker() *session {
 	x.start(script.Worker{})
 	return x.currentSession()
 }
 
 // currentSession accepts the worker's next registration, as currentWorker does.
-func (x *scene) currentSession() *session {
+func (x *scene) currentSession() *session { return x.sessionWith(0) }
+
+// orderingWorker is currentWorker for a balancer that also knows ORDER and BEGINNING AGAIN.
+func (x *scene) orderingWorker() *session {
+	x.start(script.Worker{})
+	return x.sessionWith(feature.ReceiveAny | feature.WaitOrder | feature.BeginAgain)
+}
+
+func (x *scene) sessionWith(more feature.Set) *session {
 	s := x.registration()
 	s.ack.Journals = true
-	s.ack.Features = (feature.Signals | feature.CleanUp | feature.OmitResult).Names()
+	s.ack.Features = (feature.Signals | feature.CleanUp | feature.OmitResult | more).Names()
 	return s.acceptSaves()
 }
 
 func (s *session) newRun(calls ...script.Action) *run {
-	return &run{s: s, calls: calls, action: "run", function: function, saved: &pb.AssignTask{}, sleeps: map[string]int64{}}
+	return &run{
+		s: s, calls: calls, action: "run", function: function, saved: &pb.AssignTask{}, sleeps: map[string]int64{},
+		arrived: map[*pb.Signal]int64{}, hidden: map[string]*pb.Input{},
+	}
 }
 
 // assign begins a pass.
@@ -133,13 +153,20 @@ func (r *run) apply(save *pb.Save) *pb.Saved {
 	if receive := save.GetReceive(); receive != nil {
 		answer.Steps, answer.Signals = r.receive(receive)
 	}
+	if next := save.GetBeginAgain(); next != nil {
+		r.lives, answer.Error = append(r.lives, next), r.refusal
+	}
+	for _, wait := range save.GetPoll() {
+		r.s.x.check(r.orders(), "a poll was sent without the feature wait-order")
+		answer.EndUs = append(answer.EndUs, r.end(wait))
+	}
 	if wait := save.GetWait(); wait != nil {
 		if name := wait.GetSleepName(); name != "" && r.sleeps[name] == 0 {
 			r.sleeps[name] = wait.GetSleepMs()
 		}
 		answer.Ready, answer.Warning = r.over(wait), r.warning
 		if answer.GetReady() {
-			answer.Inputs = r.outcomes(wait)
+			r.deliver(wait, answer)
 		}
 	}
 	return answer
@@ -148,26 +175,29 @@ func (r *run) apply(save *pb.Save) *pb.Saved {
 func (r *run) receive(receive *pb.Receive) (saved []*pb.Step, taken []*pb.Signal) {
 	r.receives = append(r.receives, receive)
 	r.s.x.check(!r.has(receive.GetName()), "the receive %q is saved, and was sent again", receive.GetName())
+	end := r.end(&pb.Suspend{SleepName: receive.GetTimeout()})
 	if receive.GetCloseInbox() {
 		taken, r.inbox = r.inbox, nil
-	} else if i := r.unread(receive.GetSignal()); i >= 0 {
-		taken = []*pb.Signal{r.inbox[i]}
+	} else if i := r.unread(receive.GetSignal(), receive.GetSignals()); i >= 0 && (end == 0 || r.arrived[r.inbox[i]] < end) {
+		taken, end = []*pb.Signal{r.inbox[i]}, r.arrived[r.inbox[i]]
 		r.inbox = slices.Delete(r.inbox, i, i+1)
-	} else if !receive.GetOrNone() {
+	} else if !receive.GetOrNone() && end == 0 {
 		return nil, nil
 	}
 	for _, signal := range taken {
 		signal.TakenBy = receive.GetName()
 	}
-	saved = []*pb.Step{{Name: receive.GetName(), Received: true}}
+	saved = []*pb.Step{{Name: receive.GetName(), Received: true, EndUs: end}}
 	r.saved.Steps = append(r.saved.Steps, saved...)
 	r.saved.Signals = append(r.saved.Signals, taken...)
 	return saved, taken
 }
 
-// unread returns the index of the oldest signal of a name in the inbox, or -1.
-func (r *run) unread(name string) int {
-	return slices.IndexFunc(r.inbox, func(s *pb.Signal) bool { return s.GetName() == name })
+// unread returns the index of the oldest signal with one of the names in the inbox, or -1.
+func (r *run) unread(name string, others []string) int {
+	return slices.IndexFunc(r.inbox, func(s *pb.Signal) bool {
+		return s.GetName() == name || slices.Contains(others, s.GetName())
+	})
 }
 
 func (r *run) has(name string) bool {
@@ -175,7 +205,8 @@ func (r *run) has(name string) bool {
 }
 
 func (r *run) outcomes(wait *pb.Suspend) []*pb.Input {
-	return slices.DeleteFunc(slices.Clone(r.saved.GetInputs()), func(in *pb.Input) bool {
+	all := slices.AppendSeq(slices.Clone(r.saved.GetInputs()), maps.Values(r.hidden))
+	return slices.DeleteFunc(all, func(in *pb.Input) bool {
 		return in.GetState() == pb.TaskState_TASK_STATE_UNSPECIFIED || !slices.Contains(wait.GetChildren(), in.GetName())
 	})
 }
@@ -184,8 +215,8 @@ func (r *run) over(wait *pb.Suspend) bool {
 	switch {
 	case wait.GetSleepName() != "":
 		return r.has(wait.GetSleepName())
-	case wait.GetSignal() != "":
-		return r.unread(wait.GetSignal()) >= 0
+	case len(wait.GetChildren()) == 0:
+		return r.unread(wait.GetSignal(), wait.GetSignals()) >= 0
 	case wait.GetAny():
 		return len(r.outcomes(wait)) > 0
 	}
@@ -194,7 +225,7 @@ func (r *run) over(wait *pb.Suspend) bool {
 
 // wake ends a sleep.
 func (r *run) wake(name string) {
-	r.saved.Steps = append(r.saved.Steps, &pb.Step{Name: name, Slept: true})
+	r.saved.Steps = append(r.saved.Steps, &pb.Step{Name: name, Slept: true, EndUs: r.tick()})
 }
 
 // succeed gives a child the result "out".
@@ -202,10 +233,12 @@ func (r *run) succeed(child string) {
 	i := slices.IndexFunc(r.saved.GetInputs(), func(in *pb.Input) bool { return in.GetName() == child })
 	r.s.x.check(i >= 0, "the child %q was not started", child)
 	r.saved.Inputs[i] = finished(child)[0]
+	r.saved.Inputs[i].EndUs, r.saved.Inputs[i].Unseen = r.tick(), r.orders()
 }
 
 func (r *run) signal(name, id, value string) {
-	r.inbox = append(r.inbox, &pb.Signal{Name: name, SignalId: id, Value: []byte(value)})
+	s := &pb.Signal{Name: name, SignalId: id, Value: []byte(value)}
+	r.inbox, r.arrived[s] = append(r.inbox, s), r.tick()
 }
 
 // returns expects the task's result.

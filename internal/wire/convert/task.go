@@ -87,7 +87,8 @@ type (
 // Enqueue fills a message, which must be empty.
 func (t *Durable[B, C, A]) Enqueue(to *pb.EnqueueTask) {
 	to.Function, to.Payload, to.TaskId, to.Metadata = t.Function, t.Payload, t.ID, t.Metadata
-	to.RunAt, to.Delay, to.ExpireTime, to.TimeToLive = Timestamp(t.RunAt), Duration(t.Delay), Timestamp(t.ExpireAt), Duration(t.TTL)
+	to.RunAt, to.Delay = Timestamp(t.RunAt), Duration(max(t.Delay, 0)) // a time that has passed means now
+	to.ExpireTime, to.TimeToLive = Timestamp(t.ExpireAt), Duration(t.TTL)
 	to.MaxAttempts, to.Priority, to.Key = Int32(t.MaxAttempts), Int32(t.Priority), t.Key
 	to.AttemptTimeout, to.Retention, to.FailedRetention = Duration(t.AttemptTimeout), Duration(t.Retention), Duration(t.FailedRetention)
 	to.Manual = t.Manual

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	pb "reparto/gen/reparto/v1"
 )
 
 // Names returns the names from which the focus can be retried, in the order in which its handler has saved them.
@@ -32,6 +34,22 @@ func (r *Run) Names() (names []string) {
 		names = append(names, failed)
 	}
 	return lastOfEach(names)
+}
+
+// MaybeUndone returns the steps and children that follow a clean-up, among the first of Names.
+func (r *Run) MaybeUndone(kept []string) []string {
+	cleanUps, effects := map[string]bool{}, map[string]bool{}
+	for _, c := range r.Nodes[0].Children {
+		cleanUps[c.Name], effects[c.Name] = c.CleanUp, !c.CleanUp
+	}
+	for _, s := range r.focus.GetSteps() {
+		effects[s.GetName()] = s.GetKind() == pb.StepKind_STEP_KIND_STEP || s.GetKind() == pb.StepKind_STEP_KIND_CHECKPOINT
+	}
+	first := slices.IndexFunc(kept, func(name string) bool { return cleanUps[name] })
+	if first < 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(kept[first:]), func(name string) bool { return !effects[name] })
 }
 
 // lastOfEach removes the earlier places of a name. The children that a retry has replaced still have theirs.

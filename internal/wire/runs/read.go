@@ -183,6 +183,11 @@ func (r *reader) take(c *call) {
 	if c.relation == sameFunction {
 		c.found = slices.DeleteFunc(c.found, func(t *pb.Task) bool { return r.byID[t.GetTaskId()] == nil })
 	}
+	if c.relation == children { // those of earlier lives would crowd out the others
+		c.found = slices.DeleteFunc(c.found, func(t *pb.Task) bool {
+			return t.GetFinishTime() != nil && timeOf(t.GetEnqueueTime()).Before(n.begunAgain)
+		})
+	}
 	if c.token != "" && (c.relation != sameFunction || len(c.found) >= listAfter) {
 		r.first = append(r.first, call{node: n, relation: c.relation, token: c.token, before: c.before})
 	}

@@ -44,6 +44,8 @@ type Node struct {
 	Progress *pb.TaskProgress
 	// CleanUp means that it runs only if its parent does not succeed.
 	CleanUp bool
+	// begunAgain is when its handler last did that, or zero.
+	begunAgain time.Time
 
 	Parent                      *Node
 	Children, After, Dependents []*Node
@@ -134,7 +136,7 @@ func (n *Node) fill(t *pb.Task, now time.Time) {
 	n.Function, n.Name, n.State, n.Progress = t.GetFunction(), t.GetChildName(), StateOf(t, now), t.GetProgress()
 	n.Enqueued, n.Started, n.Finished = timeOf(t.GetEnqueueTime()), timeOf(t.GetStartTime()), timeOf(t.GetFinishTime())
 	n.runAt, n.attempt, n.Failure = timeOf(t.GetRunAt()), t.GetAttempt(), brief(t.GetFailure())
-	n.CleanUp = t.GetCleanUp()
+	n.CleanUp, n.begunAgain = t.GetCleanUp(), timeOf(t.GetBeginAgainTime())
 	n.always, n.detached, n.manual, n.saves = t.GetAfter().GetAlways(), t.GetDetached(), t.GetManual(), t.GetHasSaves()
 }
 

@@ -21,7 +21,7 @@ const (
 // outcome also waits for the calls that have preceded it, so the loser of a race gets its own only when the handler
 // has acted on the winner's.
 //
-// The caller of each method holds the mutex. Begin and Receive release it while they block.
+// The caller of each method holds the mutex. Begin, Receive and AwaitReplay release it while they block.
 type Order struct {
 	mu      *sync.Mutex
 	journal *Journal
@@ -191,6 +191,15 @@ func (o *Order) indexIn(indices map[ID]int, call ID) int {
 	}
 	return len(o.past)
 }
+
+// Has reports whether the outcome of a call has a place from an earlier pass.
+func (o *Order) Has(call ID) bool {
+	_, known := o.gotten[call]
+	return known
+}
+
+// AwaitReplay blocks until the events of earlier passes have happened again, or are given up.
+func (o *Order) AwaitReplay() { o.await(len(o.past), false) }
 
 // Replaying reports whether events of earlier passes are still expected.
 func (o *Order) Replaying() bool { return o.cursor < len(o.past) }

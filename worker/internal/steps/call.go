@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/output"
 	"reparto/worker/internal/standin"
@@ -35,6 +36,9 @@ type call struct {
 	// first is the first try of a step, if this call is a later one or the sleep before one. To the handler, and so in
 	// the journal's order, these are one call.
 	first *call
+	// awaits is all that the call waits for, beside its timeout; nil unless it is a wait.
+	awaits  *pb.Suspend
+	timeout Timeout
 	// warned means that the balancer's warning about its wait is logged. Only the call's goroutine uses it.
 	warned bool
 
@@ -60,6 +64,8 @@ type call struct {
 	saving bool
 	// waits counts its own open wait and those inside it. With one, it does not run.
 	waits int
+	// rival is nil unless it takes turns with other waits.
+	rival *rival
 	// cancelled means that the end of its context has reached it.
 	cancelled bool
 	// taken are the names of the calls inside it.
@@ -197,6 +203,12 @@ func (r *Run) enter(ctx context.Context, c *call, done func() bool) (_ *journal.
 		return nil, false, nil
 	}
 	failure := r.journal.Failure(c.failureID)
+	if failure == nil {
+		r.enlist(c, saved)
+	}
+	if c.kind == receive {
+		r.receiving[c.name] = true
+	}
 	if saved || failure != nil {
 		r.noteReplayed(c)
 	}
@@ -330,6 +342,9 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.leave(c, o.err != nil)
+	if c.awaits != nil && c.kind != receive { // a receive has had its turn before it took a signal
+		r.awaitTurn(ctx, c)
+	}
 	if r.host.Attempt.Err() != nil {
 		r.order.Close() // others may wait for this outcome
 		if o.err != nil && c.kind == step {
@@ -361,6 +376,10 @@ func (r *Run) leave(c *call, failed bool) {
 			delete(r.used, name)
 		}
 	}
+	if c.kind == receive {
+		delete(r.receiving, c.name)
+	}
+	r.endTurn(c)
 	c.open = false
 	r.open--
 	if c.saving {

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,13 +21,14 @@ func (r *Run) Start(ctx context.Context, one *pb.Child, waits bool) error {
 	c.names, c.content = []string{name}, Digest(one.GetTask())
 	var awaited *wait
 	if waits {
-		awaited = &wait{suspend: &pb.Suspend{Children: c.names}, timeout: r.Timeout(ctx, name)}
+		c.awaits, c.timeout = &pb.Suspend{Children: c.names}, r.Timeout(ctx, name)
+		awaited = &wait{suspend: c.awaits, timeout: c.timeout}
 	}
 	var swapped error
 	done := func() bool {
 		r.contents.noteOptions(one)
 		swapped = r.checkContent(name, c.content)
-		return swapped == nil && r.saved[name].child != nil && (!waits || r.finished(name))
+		return swapped == nil && r.saved[name].child != nil && (!waits || r.finished(name) && !r.endedLate(c))
 	}
 	return r.do(ctx, c, done, func() error {
 		if swapped != nil {
@@ -174,13 +176,7 @@ func (r *Run) OmitsResult(name string) bool {
 	return r.contents.omitted[name]
 }
 
-// Finished reports whether the outcome of a child is known.
-func (r *Run) Finished(name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.finished(name)
-}
-
+// finished reports whether the outcome of a child is known.
 func (r *Run) finished(name string) bool {
 	return r.saved[name].child.GetState() != pb.TaskState_TASK_STATE_UNSPECIFIED
 }
@@ -192,16 +188,78 @@ func (r *Run) Wait(ctx context.Context, children []string, first bool, timeout T
 		name = fmt.Sprintf("%s and %d more", name, len(children)-1)
 	}
 	c := newCall(ctx, waitFor, name)
+	c.awaits, c.timeout = &pb.Suspend{Children: children, Any: first}, timeout
 	var open []string
 	done := func() bool {
 		open = slices.DeleteFunc(slices.Clone(children), r.finished)
-		return len(open) == 0 || first && len(open) < len(children)
+		return (len(open) == 0 || first && len(open) < len(children) && !r.ordersWaits()) && !r.endedLate(c)
 	}
 	return r.do(ctx, c, done, func() error {
+		someEnded := len(open) < len(children)
 		slices.Sort(open)
 		suspend := &pb.Suspend{Children: slices.Compact(open), Any: first}
+		if first && someEnded && len(open) > 0 {
+			return r.fetchEarlier(ctx, c, suspend)
+		}
 		return r.awaitChildren(ctx, c, &wait{suspend: suspend, timeout: timeout})
 	})
+}
+
+// fetchEarlier ends a wait for any child, of which one has finished. Another may have failed before that, which an
+// assignment does not show.
+func (r *Run) fetchEarlier(ctx context.Context, c *call, others *pb.Suspend) error {
+	ends := r.endsOf(c.name, []*pb.Suspend{others})
+	if ends != nil && ends[0] != 0 && ends[0] < r.First(c.awaits.GetChildren()).GetEndUs() {
+		if err := r.race(ctx, c, &wait{suspend: others}); err != nil {
+			return err
+		}
+	}
+	return r.checkInTime(c)
+}
+
+// First returns the child that has finished first, or nil if none has.
+func (r *Run) First(children []string) *pb.Input {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.decider(&pb.Suspend{Children: children, Any: true})
+}
+
+// decider returns the child with whose outcome a wait has ended, or nil if it is not known to be over.
+func (r *Run) decider(s *pb.Suspend) *pb.Input {
+	var ended []*pb.Input
+	for _, name := range s.GetChildren() {
+		if r.finished(name) {
+			ended = append(ended, r.saved[name].child)
+		}
+	}
+	byTime := func(a, b *pb.Input) int { return cmp.Compare(a.GetEndUs(), b.GetEndUs()) }
+	switch {
+	case len(ended) > 0 && s.GetAny():
+		return slices.MinFunc(ended, byTime)
+	case len(ended) == len(s.GetChildren()):
+		return slices.MaxFunc(ended, byTime)
+	}
+	return nil
+}
+
+// endedLate reports whether the timeout of a call has passed before its children ended, while no worker looked.
+func (r *Run) endedLate(c *call) bool {
+	timedOut := r.saved[c.timeout.sleep].end
+	if timedOut == 0 {
+		return false
+	}
+	last := r.decider(c.awaits)
+	return last.GetUnseen() && last.GetEndUs() > timedOut
+}
+
+// checkInTime returns the error of a timeout for a call that has endedLate.
+func (r *Run) checkInTime(c *call) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.endedLate(c) {
+		return c.timeout.err()
+	}
+	return nil
 }
 
 // onlyLacksOutcomes reports whether the children of a wait have ended, so that its timeout must not win.
@@ -219,11 +277,11 @@ func (r *Run) awaitChildren(ctx context.Context, c *call, w *wait) error {
 		w.timeout = Timeout{}
 	}
 	r.mu.Unlock()
-	if err != nil {
+	if err := cmp.Or(err, r.checkInTime(c)); err != nil {
 		return err
 	}
 	if err := r.race(ctx, c, w); !errors.Is(err, errTimeout) {
-		return err
+		return cmp.Or(err, r.checkInTime(c))
 	}
 	return w.timeout.err()
 }

@@ -85,6 +85,9 @@ func (r *Run) end(exit Exit) (end Ending) {
 	escaped := namedBy(err, r.failures.all)
 	r.awaitCalls(err, wasUnwound, len(escaped.possible()) > 0)
 	suspends := wasUnwound && !r.beatsSuspension(escaped.possible())
+	if r.nextLife != nil { // it ends this life as a success would, whatever the handler has returned
+		err, suspends = nil, false
+	}
 	if r.host.Attempt.Err() == nil {
 		if !suspends && !r.stopped {
 			r.checkEnd(err, exit.Panicked, r.failures.all)
@@ -100,6 +103,10 @@ func (r *Run) end(exit Exit) (end Ending) {
 		end.Err = r.verdict
 	case r.stopped:
 		end.Again = true
+	case r.nextLife != nil:
+		if end = r.startNextLife(); end.Again {
+			return end
+		}
 	case suspends:
 		end = r.suspension()
 		r.tryCopies()
@@ -143,7 +150,10 @@ func (r *Run) beatsSuspension(escaped []*received) bool {
 // suspension ends a pass that was unwound.
 func (r *Run) suspension() (end Ending) {
 	for _, w := range r.waits.unwound {
-		if w.suspend != nil {
+		for _, name := range w.suspend.GetSignals() { // the result may reach an older balancer
+			end.Waits = append(end.Waits, &pb.Suspend{Signal: name})
+		}
+		if w.suspend != nil && len(w.suspend.GetSignals()) == 0 {
 			end.Waits = append(end.Waits, w.suspend)
 		}
 		if w.timeout.sleep != "" {

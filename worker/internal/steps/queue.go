@@ -24,7 +24,9 @@ const (
 )
 
 // Weight returns what a wait counts in a frame, which is more than its size.
-func Weight(wait *pb.Suspend) int { return proto.Size(wait) + nameWeight*(len(wait.GetChildren())+1) }
+func Weight(wait *pb.Suspend) int {
+	return proto.Size(wait) + nameWeight*(len(wait.GetChildren())+len(wait.GetSignals())+1)
+}
 
 // Queue keeps the saves of a worker until they are answered. Its owner's mutex guards it.
 type Queue struct {
@@ -76,6 +78,7 @@ func (q *Queue) Take(f *output.Frame, maxMessage int) {
 			continue
 		}
 		weight := r.size + saveWeight + childWeight*len(r.save.GetChildren()) + nameWeight*len(r.save.GetWait().GetChildren())
+		weight += nameWeight * (len(r.save.GetPoll()) + len(r.save.GetBeginAgain().GetUndelivered()))
 		if !r.output.Take(f) || f.Size > 0 && f.Size+weight > f.Limit {
 			return
 		}
@@ -91,6 +94,8 @@ func (q *Queue) Take(f *output.Frame, maxMessage int) {
 // lacksFeature refuses a save whose call was made in a session with a newer balancer. This one would ignore a part.
 func (q *Queue) lacksFeature(s *pb.Save) *pb.Error {
 	needed := feature.Signals.If(s.GetReceive() != nil || s.GetWait().GetSignal() != "") | needs(s.GetChildren()...)
+	needed |= feature.ReceiveAny.If(len(s.GetReceive().GetSignals())+len(s.GetWait().GetSignals()) > 0)
+	needed |= feature.BeginAgain.If(s.GetBeginAgain() != nil)
 	if missing := needed &^ q.features; missing != 0 {
 		return &pb.Error{Reason: string(reason.FeatureMissing), Message: tooOldFor(missing), RetryAfterMs: 1000}
 	}
@@ -103,7 +108,7 @@ func (r *request) tooLarge(maxMessage int) *pb.Error {
 		return nil
 	}
 	why := reason.NotesTooLarge
-	if len(r.save.GetChildren()) > 0 {
+	if len(r.save.GetChildren()) > 0 || r.save.GetBeginAgain() != nil {
 		why = reason.PayloadTooLarge
 	}
 	return &pb.Error{Reason: string(why), Message: fmt.Sprintf("it has %d bytes, which is above the balancer's --max-payload: store the data elsewhere, and pass a reference", r.size)}

@@ -104,6 +104,8 @@ type entry struct {
 	kind  kind
 	value []byte
 	child *pb.Input
+	// end is the end_us of a sleep or a receive; 0: unknown.
+	end int64
 }
 
 // phase is how far a run is. It only rises.
@@ -132,6 +134,8 @@ type Run struct {
 	saved map[string]entry
 	// signals has those that each receive has taken, by its name.
 	signals map[string][]*pb.Signal
+	// receiving has the names of the receives that have not returned.
+	receiving map[string]bool
 	// timeouts counts the waits with a timeout, by the name from which their sleeps derive.
 	timeouts map[string]int
 	used     map[string]bool // by calls of this pass that have not failed
@@ -159,8 +163,11 @@ type Run struct {
 	reports     reports
 	checkpoints checkpoints
 	waits       waits
+	turns       turns
 	running     running
 
+	// nextLife is set once the handler has called BeginAgain.
+	nextLife *pb.BeginAgain
 	// interrupted is why a call was ended by the end of the assignment.
 	interrupted error
 	// cutOff is the first step whose function has ended with the assignment.
@@ -218,7 +225,7 @@ func NewRun(host Host, s State) *Run {
 	r := &Run{
 		host: host, saved: make(map[string]entry, len(s.Steps)+len(s.Children)), used: make(map[string]bool, len(s.Steps)),
 		tries: map[journal.ID]int{}, journal: journal.Load(s.Records), lineages: lineages{}, contents: newContents(),
-		signals: map[string][]*pb.Signal{}, timeouts: map[string]int{},
+		signals: map[string][]*pb.Signal{}, timeouts: map[string]int{}, receiving: map[string]bool{},
 	}
 	r.began = time.Now()
 	r.checkpoints.holdUntil = r.began.Add(longestHold)
@@ -241,7 +248,7 @@ func NewRun(host Host, s State) *Run {
 }
 
 func (r *Run) keepStep(s *pb.Step) {
-	e := entry{kind: step, value: s.GetValue()}
+	e := entry{kind: step, value: s.GetValue(), end: s.GetEndUs()}
 	switch {
 	case s.GetSlept():
 		e.kind = sleep
@@ -344,6 +351,9 @@ func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, err
 	case len(answer.GetChildren()) != len(s.GetChildren()):
 		return nil, fmt.Errorf("%q: the balancer answered for %d of %d children",
 			name, len(answer.GetChildren()), len(s.GetChildren()))
+	}
+	if awaitsSignal(s.GetWait()) {
+		r.waits.slotNeeded = answer.GetSlotNeeded()
 	}
 	r.keepSignals(answer.GetSignals())
 	for _, saved := range append(slices.Clip(s.GetSteps()), answer.GetSteps()...) {

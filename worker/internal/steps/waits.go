@@ -19,7 +19,7 @@ const (
 	// longSleep is above what a branch that is cut off should have to wait.
 	longSleep = time.Minute
 	// While steps keep the handler here, a wait asks again at intervals between these.
-	firstAsk, longestAsk = 50 * time.Millisecond, 30 * time.Second
+	firstAsk, longestAsk = 50 * time.Millisecond, 500 * time.Millisecond
 	// signalAsk is the shortest such interval of a wait for a signal, which also asks while the handler lingers.
 	signalAsk = 200 * time.Millisecond
 )
@@ -50,7 +50,9 @@ type waits struct {
 	latest time.Time
 	// elsewhere means that a goroutine other than the handler's has waited.
 	elsewhere bool
-	timer     *time.Timer
+	// slotNeeded is Saved.slot_needed of the last wait for a signal.
+	slotNeeded bool
+	timer      *time.Timer
 	// closed is closed when the open waits must return.
 	closed chan struct{}
 
@@ -73,6 +75,7 @@ func (r *Run) Sleep(ctx context.Context, name string, d time.Duration) error {
 
 func (r *Run) sleep(ctx context.Context, c *call, d time.Duration) error {
 	c.names = []string{c.name}
+	c.awaits = &pb.Suspend{SleepName: c.name, SleepMs: convert.Millis(max(d, 0))}
 	done := func() bool {
 		_, over := r.saved[c.name]
 		return over
@@ -81,8 +84,7 @@ func (r *Run) sleep(ctx context.Context, c *call, d time.Duration) error {
 		if err := r.begin(ctx, c); err != nil {
 			return err
 		}
-		suspend := &pb.Suspend{SleepName: c.name, SleepMs: convert.Millis(max(d, 0))}
-		if err := r.race(ctx, c, &wait{suspend: suspend}); err != nil {
+		if err := r.race(ctx, c, &wait{suspend: c.awaits}); err != nil {
 			return err
 		}
 		r.mu.Lock()
@@ -156,7 +158,7 @@ func (r *Run) openEnded(c *call, s *pb.Suspend) bool {
 		return branches && s.GetSleepMs() > longSleep.Milliseconds()
 	}
 	isManual := func(name string) bool { return r.contents.manual[name] }
-	return (branches || !r.host.Hurries) && (s.GetSignal() != "" || slices.ContainsFunc(s.GetChildren(), isManual))
+	return (branches || !r.host.Hurries) && (awaitsSignal(s) || slices.ContainsFunc(s.GetChildren(), isManual))
 }
 
 // block releases r.mu until a wait is over, the handler is unwound or has returned, or ctx ends.
@@ -167,12 +169,20 @@ func (r *Run) block(ctx context.Context, c *call, w *wait) error {
 	w.call, w.strays = c, max(c.origin.steps-c.depth(), 0)
 	r.addWait(ctx, w)
 	defer r.removeWait(w)
+	var due <-chan struct{}
+	if w.suspend == nil {
+		r.turns.remove(c.rival)
+		c.rival = nil
+	} else if c.rival != nil {
+		due = c.rival.due
+	}
 	for began := time.Now(); ; {
 		closed, ask := r.waits.closed, r.nextAsk(w, time.Since(began))
 		r.mu.Unlock()
 		select {
 		case <-closed:
 		case <-ask:
+		case <-due:
 		case <-ctx.Done():
 		case <-r.host.Attempt.Done():
 		}
@@ -184,7 +194,7 @@ func (r *Run) block(ctx context.Context, c *call, w *wait) error {
 			return r.interruption(err)
 		}
 		// Unless a step runs, the handler is unwound soon. A signal should not have to wait for that.
-		if r.waits.running > r.waits.strays || w.suspend.GetSignal() != "" {
+		if r.waits.running > r.waits.strays || awaitsSignal(w.suspend) || c.hasEnded() {
 			if over, err := r.askAgain(ctx, w); over || err != nil {
 				return err
 			}
@@ -197,8 +207,8 @@ func (r *Run) nextAsk(w *wait, age time.Duration) <-chan time.Time {
 	if w.suspend == nil {
 		return nil
 	}
-	pause := min(max(age/4, firstAsk, time.Duration(len(r.waits.open))*time.Millisecond), longestAsk)
-	if w.suspend.GetSignal() != "" {
+	pause := max(min(age/4, longestAsk), firstAsk, time.Duration(len(r.waits.open))*time.Millisecond)
+	if awaitsSignal(w.suspend) {
 		pause = max(pause, signalAsk)
 	}
 	if left := max(time.Duration(w.suspend.GetSleepMs())*time.Millisecond, w.timeout.length) - age; left > 0 {
@@ -209,6 +219,7 @@ func (r *Run) nextAsk(w *wait, age time.Duration) <-chan time.Time {
 
 func (r *Run) askAgain(ctx context.Context, w *wait) (over bool, _ error) {
 	r.waits.asking++
+	seemedOver := w.call.hasEnded()
 	r.mu.Unlock()
 	over, err := r.ask(ctx, w.call, w)
 	r.mu.Lock()
@@ -216,6 +227,9 @@ func (r *Run) askAgain(ctx context.Context, w *wait) (over bool, _ error) {
 	if over || err != nil {
 		w.call.cancelled = ctx.Err() != nil && !errors.Is(err, errTimeout)
 		return over, err
+	}
+	if seemedOver { // another receive has taken its signal
+		r.turns.setEnd(w.call.rival, 0)
 	}
 	r.settle()
 	return false, nil
@@ -295,10 +309,11 @@ func (r *Run) settleLater() {
 
 // lingering returns how long a goroutine that is between two calls may take.
 func (r *Run) lingering() time.Duration {
+	branches := r.journal.Parallel() || r.waits.elsewhere
 	switch {
-	case r.waits.brief == 0 || r.order.Replaying():
+	case r.waits.brief == 0 && (branches || !r.waits.slotNeeded) || r.order.Replaying():
 		return linger
-	case r.journal.Parallel() || r.waits.elsewhere:
+	case r.waits.brief == 0 || branches:
 		return briefLinger
 	}
 	return 0
@@ -321,6 +336,7 @@ func (r *Run) unwind() {
 func (r *Run) enterPhase(p phase) {
 	if r.phase == live {
 		r.order.Close()
+		r.turns.close()
 		if r.waits.closed != nil {
 			close(r.waits.closed)
 		}

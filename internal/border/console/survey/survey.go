@@ -61,6 +61,8 @@ type Group struct {
 	Tasks int64
 	// Errors has up to maxErrors kinds of their failures, the one that occurred last first.
 	Errors []Error
+	// CleanUps are those of the tasks that are clean-ups, the newest first.
+	CleanUps []*pb.Task
 }
 
 // Error counts the tasks that have one reason and type of error.
@@ -72,6 +74,9 @@ type Error struct {
 // add counts a task that ended before all others of the group.
 func (g *Group) add(t *pb.Task) {
 	g.Tasks++
+	if t.GetCleanUp() {
+		g.CleanUps = append(g.CleanUps, t)
+	}
 	for i, e := range g.Errors {
 		if a, b := e.Last.GetFailure(), t.GetFailure(); a.GetReason() == b.GetReason() && a.GetErrorType() == b.GetErrorType() {
 			g.Errors[i].Tasks++

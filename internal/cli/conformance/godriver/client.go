@@ -45,7 +45,8 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		_, err = d.client.Send(ctx, op.ID, client.Signal{Name: op.Signal, Value: []byte(op.Payload), ID: op.SignalID})
 	case "retry":
 		repeat := &client.Repeat{All: op.RepeatFailed, Steps: op.Repeat}
-		_, _, err = d.client.RetryTaskWith(ctx, op.ID, client.RetryOptions{From: op.From, Repeat: repeat})
+		o := client.RetryOptions{From: op.From, Repeat: repeat, DropSignal: op.DropSignal}
+		_, _, err = d.client.RetryTaskWith(ctx, op.ID, o)
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
 		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"reparto/internal/cli/conformance/script"
 	"reparto/worker"
@@ -71,6 +72,10 @@ func (r run) call(ctx context.Context, c script.Action) (string, error) {
 		return child.ID, err
 	case "on_abort":
 		return "-", worker.OnAbort(ctx, c.Name, childTask(c))
+	case "begin_again":
+		return "", worker.BeginAgain(ctx, []byte(c.Value))
+	case "race":
+		return r.race(ctx, c.Calls)
 	case "close_inbox":
 		unread, err := worker.CloseInbox(ctx, c.Name)
 		var yields []string
@@ -82,9 +87,26 @@ func (r run) call(ctx context.Context, c script.Action) (string, error) {
 	return r.wait(ctx, c)
 }
 
+// race yields the first of some calls to end, and cancels the others.
+func (r run) race(ctx context.Context, calls []script.Action) (yield string, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var branches sync.WaitGroup
+	var first sync.Once
+	for _, c := range calls {
+		branches.Go(func() {
+			value, failed := r.calls(ctx, []script.Action{c})
+			first.Do(func() { yield, err = c.Name+":"+string(value), failed })
+			cancel()
+		})
+	}
+	branches.Wait()
+	return yield, err
+}
+
 // wait makes the calls that take the timeout of a wait.
 func (r run) wait(ctx context.Context, c script.Action) (string, error) {
-	if c.TimeoutMs > 0 {
+	if c.TimeoutMs != 0 {
 		ctx = worker.WithWaitTimeout(ctx, duration(c.TimeoutMs))
 	}
 	children := slices.SortedFunc(maps.Values(r.children), byName)
@@ -102,6 +124,10 @@ func (r run) wait(ctx context.Context, c script.Action) (string, error) {
 		results, err := worker.WaitAll(ctx, children...)
 		return string(bytes.Join(results, []byte("+"))), err
 	case "receive":
+		if c.Signals != nil {
+			s, err := worker.ReceiveAny(ctx, c.Name, c.Signals...)
+			return fmt.Sprintf("%s=%s", s.Name, s.Value), err
+		}
 		number, err := worker.ReceiveJSON[int](ctx, c.Name, c.Signal)
 		return strconv.Itoa(number), err
 	}

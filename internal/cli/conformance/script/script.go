@@ -62,6 +62,7 @@ type Call struct {
 
 	Repeat       []string `json:"repeat,omitempty"`
 	RepeatFailed bool     `json:"repeat_failed,omitempty"`
+	DropSignal   bool     `json:"drop_signal,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.
@@ -84,6 +85,7 @@ type Action struct {
 	Attempts   int      `json:"attempts,omitempty"`
 	BackoffMs  int64    `json:"backoff_ms,omitempty"`
 	Signal     string   `json:"signal,omitempty"`
+	Signals    []string `json:"signals,omitempty"`
 	OmitResult bool     `json:"omit_result,omitempty"`
 	Manual     bool     `json:"manual,omitempty"`
 	JSON       bool     `json:"json,omitempty"`

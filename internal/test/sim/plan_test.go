@@ -9,6 +9,7 @@ import (
 
 	"reparto/client/admin"
 	"reparto/internal/server"
+	"reparto/worker"
 )
 
 // dice are the choices of one actor. They depend on the seed, the actor's name and the number of
@@ -118,6 +119,8 @@ type plan struct {
 	StoreLatency, Skew, ReconnectWindow                                     time.Duration
 
 	Limits map[string]admin.FunctionLimits
+	// handlers are those of a test with a load of its own.
+	handlers worker.Handlers
 }
 
 // workerPlan describes a worker. It serves the balancer with the number Serves, or all, or the one

@@ -109,6 +109,11 @@ func (f *findings) checkNoneIsPassedOver(s *story, m move, value string, order [
 			proved = v.from
 		}
 	}
+	for _, c := range s.calls { // a signal that came after the timeout had passed stays, however late that is written
+		if c.kind == receive && c.name == m.Name {
+			proved = min(proved, c.from+m.Takes-f.plan.tolerance())
+		}
+	}
 	for _, earlier := range s.signals {
 		if !earlier.acked() || !f.judges(signalsInOrder, false) {
 			continue

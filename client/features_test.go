@@ -267,6 +267,12 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.TaskResult.failed_steps":   "it is only shown to people",
 	"reparto.v1.TaskResult.repeated_steps": "it is only shown to people",
 
+	"reparto.v1.Receive.signals": acknowledged, "reparto.v1.Suspend.signals": acknowledged,
+	"reparto.v1.Save.begin_again": acknowledged,
+	"reparto.v1.Save.poll":        "without an answer, waits return in any order, as they did",
+	"reparto.v1.Receive.timeout":  "a late signal is then taken, as it was",
+	"reparto.v1.Step.end_us":      "only the balancer sends it",
+
 	"reparto.v1.Save.receive": acknowledged, "reparto.v1.Suspend.signal": acknowledged,
 	"reparto.v1.Child.on_abort": acknowledged, "reparto.v1.Child.omit_result": acknowledged,
 	"reparto.v1.Save.traceparent":          "the run then has several traces",

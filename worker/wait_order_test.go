@@ -88,6 +88,20 @@ func TestWaits_EndDuringAnOutage_ReturnInThatOrder(t *testing.T) {
 	}
 }
 
+func TestWaits_FirstToEndIsMadeLast_StillWins(t *testing.T) {
+	atSite(t, func(s *site) {
+		s.outage(func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			ended := make(chan string, 2)
+			for _, length := range []time.Duration{20 * time.Second, 10 * time.Second} {
+				go func() { ended <- fmt.Sprint(length, worker.Sleep(ctx, length.String(), length)) }()
+				time.Sleep(5 * time.Millisecond)
+			}
+			return []byte(<-ended), nil
+		}, nil)
+		s.wantResult("10s <nil>")
+	})
+}
+
 func TestWaitTimeout_PassesDuringAnOutage_WinsOnlyIfItCameFirst(t *testing.T) {
 	for name, wait := range map[string]func(ctx context.Context, second int) error{
 		"receive": func(ctx context.Context, _ int) error { return errorOf(worker.Receive(ctx, "w", "go")) },

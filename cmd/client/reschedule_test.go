@@ -13,8 +13,8 @@ func TestReschedule_OneOrAll_GetTheNewTime(t *testing.T) {
 	t.Setenv("REPARTO_DELAY", "1h")
 	b.want(t, cli.Usage, `.*give either --delay or --run-at.*`, "reschedule", "t-1")
 	b.want(t, cli.Usage, `.*--retries-only needs --all.*`, "run-now", "--retries-only", "t-1")
-	b.want(t, cli.Failed, `.*also a new time to live.*`, "reschedule", "--delay", "30d", "t-1")
 	b.want(t, cli.OK, `t-1 SCHEDULED\n`, "reschedule", "--delay", "30d", "--ttl", "1h", "t-1")
+	b.want(t, cli.Failed, `.*also a new time to live.*`, "reschedule", "--delay", "60d", "t-1")
 	b.want(t, cli.OK, `t-1 QUEUED\n`, "run-now", "t-1")
 
 	const leftOut = `left out: 1 task with more.*client run-now ID says why\n`

@@ -70,3 +70,30 @@ func TestRetry_From_RepeatsThatStep(t *testing.T) {
 	b.want(t, cli.OK, `o [A-Z]+\n`, "retry", "o", "--from", "reserve")
 	b.want(t, cli.OK, `done\n`, "wait", "o")
 }
+
+func TestRetry_MalformedSignalInALaterLife_IsDropped(t *testing.T) {
+	b := startBalancer(t, worker.Handlers{
+		"undo": func(context.Context, worker.Task) ([]byte, error) { return nil, errors.New("stuck") },
+		"chat": func(ctx context.Context, task worker.Task) ([]byte, error) {
+			if string(task.Payload) == "first" {
+				return nil, worker.BeginAgain(ctx, []byte("second"))
+			}
+			err := errors.Join(worker.OnAbort(ctx, "close", worker.ChildTask{Function: "undo"}),
+				worker.Do(ctx, "greet", func(context.Context) error { return nil }))
+			if err != nil {
+				return nil, err
+			}
+			text, err := worker.ReceiveJSON[string](ctx, "turn", "message")
+			return []byte(text), err
+		},
+	})
+	b.want(t, cli.OK, `.*`, "enqueue", "--id", "c", "chat", "first")
+	b.want(t, cli.OK, `.*`, "send", "c", "message", "{")
+	b.await(t, `"close"`, "explain", "c")
+	b.want(t, cli.OK, `.*begun again +1 time.*second.*`, "get", "c")
+	b.want(t, cli.OK, `.*1 run with clean-ups.*`, "retry", "--all", "--function", "chat")
+	b.want(t, cli.Usage, `.*needs --from.*`, "retry", "c", "--drop-signal")
+	b.want(t, cli.OK, `.*may have undone: greet\n.*`, "retry", "c", "--from", "turn", "--drop-signal")
+	b.want(t, cli.OK, `.*`, "send", "c", "message", `"hello"`)
+	b.want(t, cli.OK, `hello\n`, "wait", "c")
+}

@@ -32,6 +32,8 @@ func TestSignalsAndRetry_EachRequest_GetsItsAnswer(t *testing.T) {
 		{"POST c/signals/message", "", "late", 409, "TASK_FINISHED"},
 		{"POST c/retry?from_name=charge", "", "", 400, "STEP_NOT_FOUND"},
 		{"POST c/retry?from_name=", "", "", 400, "give the name"},
+		{"POST c/retry?drop_signal=true", "", "", 400, "name the receive"},
+		{"POST c/retry?from_name=m&drop_signal=perhaps", "", "", 400, "drop_signal"},
 		{"POST c/retry?from=charge", "", "", 400, "from_name"},
 		{"POST c/retry?repeat_steps=charge", "", "", 400, "STEP_NOT_FOUND"},
 		{"POST c/retry?repeat_steps=charge&repeat_steps=", "", "", 400, "give the name"},

@@ -130,6 +130,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addOutput()
 	f.addRuns()
 	f.addSignals()
+	f.addLaterLife()
 	f.addFailedSteps()
 	if !blobs {
 		return

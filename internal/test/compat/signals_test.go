@@ -42,7 +42,7 @@ func (f *filler) addSignals() {
 func (b *balancer) wantSignalsToWake(tasks []*pb.Task) {
 	b.t.Helper()
 	for _, run := range tasks {
-		if len(run.GetAwaitedSignals()) == 0 {
+		if len(run.GetAwaitedSignals()) == 0 || run.GetBegunAgain() > 0 {
 			continue
 		}
 		must(b.tasks().SendSignal(b.as(operator), &pb.SendSignalRequest{TaskId: run.GetTaskId(), Name: "other"}))(b.t)

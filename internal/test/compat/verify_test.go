@@ -48,6 +48,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantQueuedTaskToRun(r.request("late.queued"))
 	b.wantBacklogToRunInOrder(r)
 	b.wantRunsToContinue(r.tasks.Tasks)
+	b.wantLaterLives(r.tasks.Tasks)
 	b.wantSignalsToWake(r.tasks.Tasks)
 	b.wantStepsToBeRepeated(r.tasks.Tasks)
 	b.wantManualTasksToTakeAnswers(r.requests[shop].Tasks)

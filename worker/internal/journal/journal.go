@@ -236,6 +236,10 @@ func (j *Journal) queueEvent(event item) {
 	}
 }
 
+// KeepCalls makes the next record needed although no outcome was received. The next pass then knows which calls to
+// expect before it lets one of them win.
+func (j *Journal) KeepCalls() { j.needAll() }
+
 func (j *Journal) needAll() {
 	j.needed = j.confirmed + len(j.unconfirmed)
 	j.streak.name = 0

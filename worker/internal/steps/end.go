@@ -160,6 +160,9 @@ func (r *Run) suspension() (end Ending) {
 			end.Waits = append(end.Waits, w.timeout.suspend())
 		}
 	}
+	if len(r.waits.unwound) > 1 && r.ordersWaits() {
+		r.journal.KeepCalls()
+	}
 	if !r.waits.turnedAway {
 		r.order.Heal()
 	}

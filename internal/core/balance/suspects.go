@@ -6,7 +6,7 @@ import "time"
 // again without progress is a suspect. It is on trial while it runs apart from other suspects. A further loss
 // that another doubtful task may have caused counts only against a suspect, and is never its last.
 
-// suspicion is what entry.lossesSinceFailure does not say about the time since the last loss that a task was blamed for.
+// suspicion is what has happened since the last loss that a task was blamed for.
 type suspicion struct {
 	progressed  bool // it has saved something
 	cleared     bool // it has outlived a trial

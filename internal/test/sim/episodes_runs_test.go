@@ -72,8 +72,9 @@ func TestRun_StoreLosesASave_BeginsAgain(t *testing.T) {
 						x.end(&x.balancers[1].process, true, time.Hour)
 					}
 					time.Sleep(2 * time.Minute)
-					if info, err := x.operator.Get(x.ctx, "run"); info.State != client.Succeeded || len(info.Attempts) != want {
-						x.t.Errorf("the run is %s after the attempts %+v, %v; want %d", info.State, info.Attempts, err, want)
+					info, err := x.operator.Get(x.ctx, "run")
+					if info.State != client.Succeeded || len(info.Attempts) != want {
+						x.t.Errorf("%s after the attempts %+v, %v; want %d", info.State, info.Attempts, err, want)
 					}
 				})
 			})
@@ -85,6 +86,8 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 	const outlasts = 20 * time.Second
 	stubborn := script{Takes: time.Hour, Outlasts: outlasts}
 	cancel := func(x *episode) { x.must(x.caller.CancelTask(x.ctx, "run")) }
+	crash := func(x *episode) { cancel(x); time.Sleep(time.Second / 2); x.end(&x.home.process, true, 0) }
+	loseWorker := func(x *episode) { cancel(x); x.end(x.workers[0], true, time.Second) }
 	for name, c := range map[string]struct {
 		balancers int
 		does      script
@@ -94,8 +97,8 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 		"cancel":       {1, stubborn, cancel, outlasts},
 		"another home": {2, stubborn, cancel, outlasts},
 		"expiry":       {1, stubborn, func(*episode) { time.Sleep(9 * time.Second) }, outlasts},
-		"crash":        {1, stubborn, func(x *episode) { cancel(x); time.Sleep(time.Second / 2); x.end(&x.home.process, true, 0) }, outlasts},
-		"lost worker":  {1, stubborn, func(x *episode) { cancel(x); x.end(x.workers[0], true, time.Second) }, time.Second},
+		"crash":        {1, stubborn, crash, outlasts},
+		"lost worker":  {1, stubborn, loseWorker, time.Second},
 		"for ever":     {1, script{Takes: time.Hour, Outlasts: 2 * cleanUpPatience}, cancel, cleanUpPatience},
 		"child":        {2, script{Moves: []move{childMove(callChild, "book", plain, stubborn)}}, cancel, outlasts},
 	} {
@@ -119,7 +122,8 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 func TestCleanUp_RunIsCancelledWhileItRegistersAndRetried_RunsOnceAfterTheFailure(t *testing.T) {
 	for _, pause := range []time.Duration{5 * time.Second, 0} {
 		enactWith(t, 2, plain, func(p *plan) { p.StoreLatency = 20 * time.Millisecond }, func(x *episode) {
-			moves := []move{{Kind: step, Name: "a", Takes: 3 * time.Second}, childMove(onAbort, "undo", plain, script{})}
+			undo := childMove(onAbort, "undo", plain, script{})
+			moves := []move{{Kind: step, Name: "a", Takes: 3 * time.Second}, undo}
 			run := x.enqueue("run", plain, script{Moves: moves, Takes: time.Hour})
 			storing := make(chan struct{})
 			x.aims.await(beforeNewTask, func(*balancer, *process) { close(storing) })

@@ -28,10 +28,11 @@ func (f *findings) checkCleanUpComesLast(s *story) {
 	ended := f.history.stored[s.parent.id].endedSince(began)
 	for _, a := range s.parent.attemptsWithChildren() {
 		overlaps := a.from < began && began < a.to && began < ended+patience-time.Second-f.plan.tolerance()
-		excused := !f.once(s.parent) || !f.once(a.story) || f.mayBeGone(s.parent, began) || f.mayBeGone(a.story, began) ||
+		excused := !f.once(s.parent) || !f.once(a.story) ||
+			f.mayBeGone(s.parent, began) || f.mayBeGone(a.story, began) ||
 			f.givenUp(a) <= began || !f.undisturbed(span{a.from, began}, (*fault).hitsStore)
 		if f.judges(cleanUpComesLast, overlaps && excused) && overlaps {
-			f.report(cleanUpsRun, []*story{s, a.story}, "the clean-up begins beside attempt %d of %s", a.number, a.story.id)
+			f.report(cleanUpsRun, []*story{s, a.story}, "it begins beside attempt %d of %s", a.number, a.story.id)
 		}
 	}
 }
@@ -41,7 +42,8 @@ func (s *story) attemptsWithChildren() []*attempt {
 	all := slices.Clone(s.attempts)
 	for _, children := range s.children {
 		for _, c := range children {
-			if end, seen := c.lastOutcome(); !c.detached && (!seen || reasonOf(end.Err) == string(reason.ParentFinished)) {
+			end, seen := c.lastOutcome()
+			if !c.detached && (!seen || reasonOf(end.Err) == string(reason.ParentFinished)) {
 				all = append(all, c.attemptsWithChildren()...)
 			}
 		}
@@ -82,7 +84,8 @@ func (f *findings) checkNoGapInSaves(s *story) {
 			continue
 		}
 		if slices.ContainsFunc(f.history.setbacks, v.overlaps) {
-			if slices.ContainsFunc(f.history.setbacks, func(o span) bool { return o.from+time.Millisecond < v.from && v.to < o.to }) {
+			covers := func(o span) bool { return o.from+time.Millisecond < v.from && v.to < o.to }
+			if slices.ContainsFunc(f.history.setbacks, covers) {
 				lost[v.steps[0]] = token
 			}
 			continue
@@ -116,10 +119,12 @@ func (f *findings) checkStepsRunOnce(s *story) {
 		if first.kind != stepBody || first.err != nil {
 			continue
 		}
-		again := slices.ContainsFunc(s.calls[i+1:], func(c namedCall) bool { return c.kind == stepBody && c.name == first.name })
+		again := slices.ContainsFunc(s.calls[i+1:], func(c namedCall) bool {
+			return c.kind == stepBody && c.name == first.name
+		})
 		interrupted := func(a *attempt) bool { return a.number == first.attempt && f.interrupted(a) }
 		if f.judges(stepRunsOnce, again && (!f.once(s) || slices.ContainsFunc(s.attempts, interrupted))) && again {
-			f.report(savedOnce, []*story{s}, "the step %s has succeeded in attempt %d, and runs again", first.name, first.attempt)
+			f.report(savedOnce, []*story{s}, "%s has succeeded in attempt %d, and runs again", first.name, first.attempt)
 		}
 	}
 }

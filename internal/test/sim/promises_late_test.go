@@ -138,7 +138,8 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 		excused := queued.maybeSuspect() || !c.undisturbed(wait, (*fault).hitsStore)
 		for _, a := range other.attempts {
 			v := c.history.assignmentOf(a)
-			if v != nil && v.by == queued.by && wait.from < v.from && c.judges(priorityOrders, excused) && v.from < wait.to {
+			later := v != nil && v.by == queued.by && wait.from < v.from
+			if later && c.judges(priorityOrders, excused) && v.from < wait.to {
 				c.reportWait(priorityCounts, c.history.stored[s.id], span{wait.from, v.from}, other.id+" overtakes it")
 			}
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 // Snooze returns an error that puts the task off: it runs again after the given time, but at least
-// 100 ms, and no attempt counts as failed. Task.Attempt still rises. A snooze extends a default
-// time to live; if the task would expire first all the same, it fails with reason SNOOZED.
+// 100 ms, and no attempt counts as failed. Task.Attempt still rises. One snooze that is longer than
+// a default time to live extends that. Otherwise a task that would expire first fails with reason SNOOZED.
 // Options.OnError is not called.
 //
 //	if !exportIsReady {

@@ -32,10 +32,10 @@ func (s *State) outlastWait(now time.Time, e *entry, end time.Time) {
 	e.task.Deadline = clock.Later(e.task.Deadline, renewed)
 }
 
-// outlastPause is outlastWait for the backoff or the snooze of any task. These are no progress, so they move only a
-// deadline that would cut them off.
+// outlastPause is outlastWait for the backoff or the snooze of any task. These are no progress, and the deadline ends
+// a loop of them. So only one that could never fit moves it.
 func (s *State) outlastPause(now time.Time, e *entry, end time.Time) {
-	if e.d != nil && !end.Before(e.task.Deadline) {
+	if e.d != nil && end.Sub(now) >= e.task.Durable.TTL {
 		s.outlastWait(now, e, end)
 	}
 }

@@ -27,7 +27,7 @@ from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import saves
-from .limits import backoff, has_own_limit, moved_time_to_live
+from .limits import backoff, default_limit, has_own_limit, moved_time_to_live
 from .replay import ReplayCheck
 from .tasks import Record, Tasks, wake
 
@@ -212,11 +212,10 @@ class Attempt:
             failure.reason = self._entry.failure.reason = "SNOOZED"
         else:
             task.failed_attempts += 1
-        record.skipped += failure.retry_after_ms / 1000 or backoff(
-            record.request, task.failed_attempts
-        )
+        pause = failure.retry_after_ms / 1000 or backoff(record.request, task.failed_attempts)
+        record.skipped += pause
         may_move = not record.submitted and not has_own_limit(record.request)
-        if may_move and record.skipped >= record.time_to_live:
+        if may_move and pause >= default_limit(record.request):
             record.time_to_live = moved_time_to_live(record.skipped)
         if not failure.retry:
             task.no_retry = pb.NO_RETRY_NOT_REQUESTED

@@ -107,7 +107,7 @@ export class Ledger {
     else task.failedAttempts++;
     Object.assign(task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
     const wanted = failure.retry && task.failedAttempts < task.maxAttempts;
-    if (wanted && dueAt >= timestampMs(task.expireTime!)) extendLife(entry, dueAt);
+    if (wanted && dueAt - this.now >= DEFAULT_LIFE_MS) extendLife(entry, dueAt);
     if (wanted && dueAt < timestampMs(task.expireTime!)) {
       if (snoozed) task.runAt = timestampFromMs(dueAt);
       return this.#set(entry, snoozed ? TaskState.SCHEDULED : TaskState.QUEUED);

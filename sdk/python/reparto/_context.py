@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import Future
 from pathlib import Path
-from typing import Any, Awaitable, Callable, Generator, Protocol, TypeVar
+from typing import Any, Awaitable, Callable, Protocol, TypeVar
 
 from . import _codecs
 from ._client import Client
@@ -23,6 +23,7 @@ from ._inputs import Input
 from ._retry_policy import RetryPolicy
 from ._standing import Standing
 from ._steps import pages
+from ._steps.blocking import DONE
 from ._steps.branches import Branches
 from ._steps.calls import _Steps
 from ._steps.host import Host, Observer
@@ -65,14 +66,6 @@ class Sink(Protocol):
 
     def log(self, ctx: Context, line: str) -> None:
         """Take a line, or drop it."""
-
-
-class _Done:
-    def __await__(self) -> Generator[None, None, None]:
-        yield from ()
-
-
-_DONE = _Done()
 
 
 def _formatted(message: object, args: tuple[object, ...]) -> str:
@@ -368,7 +361,7 @@ class Context(_Steps):
             except asyncio.CancelledError:
                 self._noticed = True
                 raise
-        return _DONE
+        return DONE
 
     def log(self, message: object, *args: object) -> None:
         """Add `message % args` to the task's log, line by line; each is cut at 16 KiB.

@@ -18,14 +18,14 @@ async def test_next_life_has_unread_signals_recent_ids_and_new_keys(runs: Runs):
     keys, errors = set(), []
 
     def main(ctx: Context, text: str) -> list[str]:
-        def reply() -> None:
+        def count_keys() -> str:
             keys.add(ctx.step_key())
-            ctx.emit(str(len(keys)))
+            return str(len(keys))
 
         ctx.on_abort("undo", "undo")
         ctx.start("ask", "ask", manual=True)
         signal = ctx.receive("next", ["add", "end"])
-        ctx.step("reply", reply)
+        ctx.step("reply", lambda: ctx.emit(count_keys()))
         if signal.name == "add":
             with contextlib.suppress(Suspended):
                 ctx.begin_again(text + signal.value(str))

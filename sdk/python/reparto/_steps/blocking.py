@@ -5,7 +5,7 @@ import concurrent.futures
 import contextlib
 import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import Future
 from typing import Any, TypeAlias, TypeVar
 
@@ -13,6 +13,15 @@ from .._threads import post, resolve
 
 T = TypeVar("T")
 Timer: TypeAlias = asyncio.TimerHandle | threading.Timer
+
+
+class _Done:
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
+
+
+#: What a call without a value returns if it has ended at once. A caller may await it or not.
+DONE = _Done()
 
 
 def perform(call: Coroutine[Any, Any, Any]) -> Any:

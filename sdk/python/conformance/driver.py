@@ -60,7 +60,8 @@ def credentials(op: Op) -> Op:
     return {"tls": bool(files) and reparto.TLS(**files), "token_file": op.get("token_file")}
 
 
-async def handle(ctx: reparto.Context, order: Op) -> str:
+async def handle(ctx: reparto.Context, payload: bytes) -> str:
+    order: Op = json.loads(payload)
     loop, released = asyncio.get_running_loop(), asyncio.Event()
     releases[ctx.task_id] = lambda: loop.call_soon_threadsafe(released.set)
     emit("begin", task=ctx.task_id, attempt=ctx.attempt)

@@ -187,7 +187,8 @@ class _Queries(_Base):
 
         Args:
             delay, run_at: The new time; give one of them.
-            time_to_live: From the new time to a new deadline. Default: the deadline stays.
+            time_to_live: From the new time to a new deadline. Default: a deadline that you have
+                set stays, and a default one moves along.
 
         Raises:
             NoVerdict: With reason TASK_NOT_SCHEDULED if the task is in another state, TASK_WAITING

@@ -467,7 +467,7 @@ async def test_schedule_is_kept_paused_and_triggered(client):
 
 async def test_a_task_that_waits_only_for_its_time_gets_another(client):
     for id in "ab":
-        await client.enqueue(half, 2, id=id, delay="1h", key="k")
+        await client.enqueue(half, 2, id=id, delay="1h", key="k", time_to_live="7d")
     await client.enqueue(half, 4, id="next", after="b", key="k")
     with pytest.raises(NoVerdict, match="TASK_WAITING"):
         await client.run_now("next")

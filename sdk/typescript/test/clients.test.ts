@@ -44,7 +44,7 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     const c = await start({}, (worker) => worker.task("nap", (_, { sleep }) => sleep("nap", "1h")));
     const refusal = (call: Promise<unknown>, reason: string) =>
       expect(call).rejects.toMatchObject({ reason });
-    for (const id of ["a", "b"]) await c.enqueue("echo", id, { id, delay: "1h", key: "k" });
+    for (const id of ["a", "b"]) await c.enqueue("echo", id, { id, delay: "1h", key: "k", timeToLive: "7d" });
     await c.enqueue("echo", "", { id: "next", after: "b", key: "k" });
     await c.enqueue("nap", "", { id: "nap", key: "k" });
     await expect.poll(async () => (await c.get("nap")).state).toBe("scheduled");

@@ -47,6 +47,6 @@ class NewTime:
         """Return the seconds from the new time to the task's deadline."""
         moved = (self._at - record.task.run_at.ToNanoseconds()) / _SECOND
         left = float(self._time_to_live or record.time_to_live - moved)
-        if left <= 0 and not limits.has_own_limit(record.request):
-            return limits.time_to_live(record.request)
-        return left
+        if self._time_to_live or limits.has_own_limit(record.request):
+            return left
+        return max(left, limits.time_to_live(record.request))

@@ -17,7 +17,7 @@ export interface RescheduleOptions extends CallOptions {
   delay?: Duration;
   /** The new time. One in the past means now. */
   runAt?: Date;
-  /** The time from the new time to a new deadline. Default: the deadline stays. */
+  /** From the new time to a new deadline. Default: one that you have set stays, and a default one moves along. */
   timeToLive?: Duration;
 }
 

@@ -192,8 +192,7 @@ export class Ledger {
   reschedule(entry: Entry, runAt: number, timeToLive: number): void {
     entry.task.runAt = timestampFromMs(runAt);
     if (timeToLive) entry.task.expireTime = timestampFromMs(runAt + timeToLive);
-    else if (runAt >= timestampMs(entry.task.expireTime!))
-      entry.task.expireTime = timestampFromMs(runAt + DEFAULT_LIFE_MS);
+    else extendLife(entry, runAt);
     this.#place(entry);
   }
 

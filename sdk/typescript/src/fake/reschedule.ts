@@ -17,7 +17,7 @@ import type { Ledger } from "./ledger.js";
 import { detailed, select } from "./queries.js";
 import { checkTimes, invalid, refusal } from "./refusals.js";
 
-/** In milliseconds. A `timeToLive` of 0 keeps the deadline. */
+/** In milliseconds. A `timeToLive` of 0 sets no new deadline. */
 interface NewTime {
   now: number;
   at: number;

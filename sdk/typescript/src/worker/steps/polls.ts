@@ -7,7 +7,7 @@ import type { Wait } from "./activity.js";
 import type { RunHost } from "./host.js";
 import { MAX_NAMES } from "./names.js";
 
-const INTERVAL_MS = 250;
+const INTERVAL_MS = 400;
 
 /** A wait, and its timeout if it has one. */
 export type Question = Pick<Wait, "request" | "timer">;

@@ -55,6 +55,10 @@ func (v Saver) Applied(number uint32) {
 	v.s.Writes.touch(v.e)
 }
 
+// AwaitApplied makes the Position include the write of Applied. That is for saves that are sent beside a running step,
+// which would run twice if the attempt began again.
+func (v Saver) AwaitApplied() { v.e.runNotes().AddBarrier() }
+
 // SavesLost reports whether an error of Wait shows that the store has lost saves. Call BeginFromStored then.
 func SavesLost(err error) bool { return errors.Is(err, errSavesLost) }
 

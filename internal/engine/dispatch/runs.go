@@ -319,6 +319,9 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 	}
 	x.answer.SlotNeeded = len(x.Poll) > 0 && v.SlotNeeded()
 	v.Applied(x.Number)
+	if len(x.Poll) > 0 {
+		v.AwaitApplied()
+	}
 	x.mark, h.applied = v.Position(), append(h.applied, x)
 }
 

@@ -1,6 +1,10 @@
 package ledger
 
-import "reparto/internal/core/task"
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
 
 // Notes holds the changed notes of a task until they are on disk. They are written with its record.
 type Notes struct {
@@ -33,7 +37,7 @@ func journalBytes(notes []task.Note) (bytes int) {
 // Take appends the notes that must be written. It does so again until Saved is called.
 func (q *Notes) Take(to []task.Note) []task.Note {
 	q.saving = len(q.notes)
-	return append(to, q.notes...)
+	return slices.DeleteFunc(append(to, q.notes...), func(n task.Note) bool { return n.Name == barrier })
 }
 
 // Saved records that the notes of the last Take are on disk, and reports whether there were any.
@@ -53,6 +57,12 @@ func (q *Notes) Add(notes ...task.Note) {
 	q.notes = append(q.notes, notes...)
 	q.journalBytes += journalBytes(notes)
 }
+
+// barrier is the name of no stored note.
+const barrier = "-"
+
+// AddBarrier advances the Position without a note, so that it is Written only with the next record.
+func (q *Notes) AddBarrier() { q.notes = append(q.notes, task.Note{Name: barrier}) }
 
 // Untaken reports whether notes were added since the last Take.
 func (q *Notes) Untaken() bool { return len(q.notes) > q.saving }

@@ -27,7 +27,7 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (found map[string][
 	return found, s.explain(ctx, "read notes", err)
 }
 
-var noNotes = task.Verdict{Code: task.Refused, Reason: `the tables are too old for output, and for tasks that wait for other tasks: run "client store migrate"`}
+var noNotes = task.Verdict{Code: task.Refused, Reason: `the tables are too old for output, and for tasks that wait for other tasks: run "reparto store migrate"`}
 
 // HasNotes reports whether the tables can store notes. It does not block.
 func (s *Store) HasNotes() bool { return s.upgraded.Load() }

@@ -63,7 +63,7 @@ func (s *Store) partitionAtStart(ctx context.Context) (postponed bool, err error
 			"error", err)
 	case isCode(err, noIdentity): // the default partition takes all outcomes meanwhile
 		s.o.Log.Warn(`PostgreSQL: the outcomes are in a publication and have no key yet; `+
-			`their partitions are maintained after "client store migrate"`, "error", err)
+			`their partitions are maintained after "reparto store migrate"`, "error", err)
 	default:
 		return false, err
 	}

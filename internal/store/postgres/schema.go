@@ -55,6 +55,7 @@ const (
 	lockIndexes     = 1919250552 // while a session builds an index
 	lockRescue      = 1919250553 // while a session looks through a partition that is to be dropped
 	lockRecount     = 1919250560 // while the cold tasks of a journal are counted
+	lockSequences   = 1919250570 // while a sequence is raised
 )
 
 // meta comes before the first step. migrate leaves out its first statement, since the schema may exist.
@@ -85,10 +86,10 @@ func (s *Store) checkTables(ctx context.Context) error {
 		s.upgradeAside(ctx)
 		return nil
 	case from >= oldestUsable:
-		s.o.Log.Warn(`the tables have an older version or lack indexes: listings and large output are slow, before version 7 a long transaction slows down all work, before version 4 a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
+		s.o.Log.Warn(`the tables have an older version or lack indexes: listings and large output are slow, before version 7 a long transaction slows down all work, before version 4 a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "reparto store migrate"`, "database", s.Database, "version", from, "newest_version", to)
 		return nil
 	case !s.o.Migrate:
-		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"client store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
+		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"reparto store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
 	}
 	from, to, err = migrate(ctx, conn.Conn(), s.o.Cluster, steps, keepOlder)
 	if err == nil && from < to {
@@ -128,7 +129,7 @@ WHERE nspname = 'reparto' AND relkind IN ('r', 'p') AND ` + ownRelation
 		return 0, 0, 0, err
 	}
 	if group == unfinishedCopy && cluster != unfinishedCopy {
-		return 0, 0, 0, errors.New("the database is an unfinished copy: run \"client store copy\" again")
+		return 0, 0, 0, errors.New("the database is an unfinished copy: run \"reparto store copy\" again")
 	}
 	if group != cluster {
 		return 0, 0, 0, fmt.Errorf("the database belongs to the cluster %q, and this balancer to %q: use --cluster %[1]s, or another database", group, cluster)

@@ -32,7 +32,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 		want      string
 	}{
 		{"missing", server.URL("nowhere"), Options{Migrate: true}, "create it: createdb nowhere"},
-		{"without tables", server.Database(t), Options{}, `the tables have version 0 (0: none), and this balancer needs 1: run "client store migrate"`},
+		{"without tables", server.Database(t), Options{}, `the tables have version 0 (0: none), and this balancer needs 1: run "reparto store migrate"`},
 		{"of another program", foreign, Options{Migrate: true}, `has a schema "reparto" that no balancer created: use another database`},
 		{"of a newer balancer", newer, Options{Migrate: true}, "the tables have version 9, and this balancer knows up to 7: use a newer balancer"},
 		{"of another cluster", migrated, Options{Cluster: "test"}, `belongs to the cluster "reparto", and this balancer to "test"`},

@@ -229,7 +229,7 @@ func (s *Store) upgradeAside(ctx context.Context) {
 		switch {
 		case s.life.Err() != nil:
 		case err != nil:
-			s.o.Log.Warn(`the tables were not changed, and the balancer uses them as they are; run "client store migrate"`,
+			s.o.Log.Warn(`the tables were not changed, and the balancer uses them as they are; run "reparto store migrate"`,
 				"error", s.explain(s.life, "change the tables", err))
 		case u.done.From < u.done.To:
 			s.o.Log.Info("the tables were changed",

@@ -1,0 +1,26 @@
+package postgres
+
+import "testing"
+
+func TestOpen_SequencesWereNotCopied_RaisesThemAll(t *testing.T) {
+	t.Parallel()
+	url := database(t)
+	closeStore(t, open(t, url, "a"))
+	execute(t, url, `INSERT INTO reparto.journal
+(id, name, epoch, beat, holder, holder_name, address, build, since, settled)
+OVERRIDING SYSTEM VALUE VALUES (40, 'b', 1, 1, 7, 'b', '', '', now(), 60)`,
+		"INSERT INTO reparto.mail (id, journal, kind, body) OVERRIDING SYSTEM VALUE VALUES (50, 40, 0, '')",
+		"INSERT INTO reparto.shelf_change VALUES (40, '', 1, 1, 1)")
+	s, conn := open(t, url, "a"), session(t, url)
+	const tens = `SELECT string_agg(coalesce(last_value / 10, 0)::text, ' ' ORDER BY sequencename) FROM pg_sequences`
+	if got := ask(t, conn, tens); got != "4 5 6" {
+		t.Errorf("the sequences are at %s tens; want 4 5 6, and each one in the list sequences", got)
+	}
+	if got := ask(t, conn, "SELECT settled::text FROM reparto.journal WHERE id = 40"); got != "0" {
+		t.Errorf("the changes up to %s are still hidden", got)
+	}
+	check(t, s.raiseSequences(t.Context()))
+	if got := ask(t, conn, tens); got != "4 5 6" {
+		t.Errorf("the sequences went back to %s tens", got)
+	}
+}

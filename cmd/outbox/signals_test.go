@@ -154,7 +154,7 @@ func TestSignals_OutboxOfAnEarlierRelease_AreRefusedUntilItsUpgrade(t *testing.T
 	s.enqueue("f", `{"task_id":"a"}`)
 	s.leaves("")
 
-	command(t, cli.OK, "from version 3 to 4", "install", s.url)
+	command(t, cli.OK, "from version 3 to 5", "install", s.url)
 	s.exec("SET ROLE " + role + "_app")
 	s.exec(client.OutboxSQL, row.Args()...)
 	s.send("a", "second")
@@ -191,5 +191,26 @@ func TestOutboxSignal_ByEachRelay_Arrives(t *testing.T) {
 	s.wantInbox("a", "one two \x00\xff ")
 	if _, err := client.OutboxSignal("a", client.Signal{Name: "m", Value: make([]byte, 3<<20+1)}); err == nil {
 		t.Error("a value above the limit is accepted")
+	}
+}
+
+func TestSend_IntegersUUIDsAndJSON_BecomeTexts(t *testing.T) {
+	s := newShop(t)
+	const id = "0193f6a2-7c1e-7d30-8a55-3b1f0c9e4d21"
+	for call, want := range map[string]string{
+		`send(7, 'm')`:                             "7||",
+		`send('7', 'm', '{"a":1}', NULL)`:          `7|{"a":1}|`,
+		`send('a', 'm', '{"a":1}'::jsonb)`:         `a|{"a": 1}|`,
+		`send(7::smallint, 'm', to_json(1), 31)`:   "7|1|31",
+		`send('a'::varchar, 'm', 'v', 31::bigint)`: "a|v|31",
+		`send(7, 'm', signal_id => 'x')`:           "7||x",
+		`send('ID'::uuid, 'm', 'v', 'ID'::uuid)`:   id + "|v|" + id,
+		`send_bytes(7, 'm', 'v', 31)`:              "7|v|31",
+	} {
+		s.exec("DELETE FROM reparto_outbox.signal; SELECT reparto_outbox." + strings.ReplaceAll(call, "ID", id))
+		got := s.text("SELECT concat_ws('|', task_id, encode(value, 'escape'), signal_id) FROM reparto_outbox.signal")
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", call, got, want)
+		}
 	}
 }

@@ -12,12 +12,12 @@ import (
 // SQL creates the schema reparto_outbox, or upgrades any earlier version. A later version is a
 // further file that does so too; sdk/python/generate copies the newest.
 //
-//go:embed schema/4.sql
+//go:embed schema/5.sql
 var SQL string
 
 const (
 	// SchemaVersion is what reparto_outbox.schema_version() returns after SQL.
-	SchemaVersion = 4
+	SchemaVersion = 5
 	// rowVersion is what reparto_outbox.version() returns. Raising it stops all released relays.
 	rowVersion = 1
 )
@@ -27,9 +27,9 @@ const lockKey = "1919971956, 1868722040"
 
 var (
 	// ErrNotInstalled means that the database has no outbox.
-	ErrNotInstalled = errors.New(`the database has no outbox: run "outbox install", or the output of "outbox sql"`)
+	ErrNotInstalled = errors.New(`the database has no outbox: run "reparto-outbox install", or the output of "reparto-outbox sql"`)
 	// ErrNotOwner means that the database has an earlier outbox, which still works.
-	ErrNotOwner = errors.New(`this role may not upgrade the outbox: run "outbox install" as its owner`)
+	ErrNotOwner = errors.New(`this role may not upgrade the outbox: run "reparto-outbox install" as its owner`)
 )
 
 // Install creates or upgrades the outbox. It returns the version that it has found; 0 for none.

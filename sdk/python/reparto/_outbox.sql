@@ -1,4 +1,4 @@
--- Installs version 4 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 5 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -7,10 +7,12 @@ DECLARE
 	routine text;
 	definer regrole;
 	granted record;
+	variant record;
+	sender regprocedure;
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 4 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 5 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -60,7 +62,7 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 4';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 5';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
@@ -117,7 +119,7 @@ BEGIN
 		IF known IS NULL THEN
 			RAISE invalid_parameter_value USING MESSAGE = concat('reparto_outbox: invalid option ', to_jsonb(prefix || left(entry.key, 64)),
 				': it must be left out, or be one of ', (SELECT string_agg(DISTINCT n.value, ', ') FROM jsonb_each_text(names) n)),
-				HINT = 'An option of a later release needs the "outbox install" of that release.';
+				HINT = 'An option of a later release needs the "reparto-outbox install" of that release.';
 		ELSIF normal -> known IS NOT NULL THEN
 			RAISE invalid_parameter_value USING MESSAGE = concat('reparto_outbox: invalid options: give ', prefix, known, ' only once');
 		END IF;
@@ -323,14 +325,34 @@ BEGIN
 	RETURN reparto_outbox.enqueue('signal', value, jsonb_build_object('task_id', task_id, 'signal', signal, 'signal_id', signal_id));
 END $body$;
 
+-- Both also take integers and UUIDs as IDs, and send takes JSON as its value. An argument without a type is a text.
+-- Only texts have defaults, or a call that leaves them out would be ambiguous.
+FOR variant IN
+	SELECT * FROM unnest(ARRAY['text', 'bigint', 'uuid']) task_type, unnest(ARRAY['text', 'bigint', 'uuid']) id_type,
+		(VALUES ('send', 'text', 'text'), ('send', 'json', 'text'), ('send', 'jsonb', 'text'), ('send_bytes', 'bytea', 'bytea'))
+			v (name, value_type, sent_as)
+	WHERE (task_type, id_type, value_type) <> ('text', 'text', sent_as)
+LOOP
+	EXECUTE concat('CREATE OR REPLACE FUNCTION reparto_outbox.', variant.name, '(task_id ', variant.task_type,
+		', signal text, value ', variant.value_type,
+		CASE WHEN (variant.value_type, variant.id_type) = ('text', 'text') THEN ' DEFAULT ' || quote_literal('') END,
+		', signal_id ', variant.id_type, CASE variant.id_type WHEN 'text' THEN ' DEFAULT NULL' END,
+		') RETURNS text LANGUAGE sql AS ', quote_literal(concat('SELECT reparto_outbox.', variant.name,
+			'(task_id::text, signal, value::', variant.sent_as, ', signal_id::text)')));
+END LOOP;
+
 -- An upgrade keeps the grants. It also keeps option_problem of version 1, which a running call may need.
 IF is_new THEN
 	REVOKE ALL ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes FROM PUBLIC;
 END IF;
-GRANT EXECUTE ON FUNCTION reparto_outbox.version, reparto_outbox.schema_version, reparto_outbox.send, reparto_outbox.send_bytes TO PUBLIC;
+GRANT EXECUTE ON FUNCTION reparto_outbox.version, reparto_outbox.schema_version TO PUBLIC;
 -- enqueue_bytes calls these as its owner, and another role may be running this statement.
 SELECT p.proowner INTO definer FROM pg_proc p WHERE p.oid = 'reparto_outbox.enqueue_bytes(text, bytea, jsonb)'::regprocedure;
-FOREACH routine IN ARRAY ARRAY['schema_version', 'seconds', 'normal_object', 'normal_option', 'add_signal', 'send', 'send_bytes'] LOOP
+FOREACH routine IN ARRAY ARRAY['schema_version', 'seconds', 'normal_object', 'normal_option', 'add_signal'] LOOP
 	EXECUTE concat('ALTER FUNCTION reparto_outbox.', routine, ' OWNER TO ', definer);
+END LOOP;
+FOR sender IN SELECT p.oid FROM pg_proc p WHERE p.pronamespace = to_regnamespace('reparto_outbox') AND p.proname IN ('send', 'send_bytes') LOOP
+	EXECUTE concat('GRANT EXECUTE ON FUNCTION ', sender, ' TO PUBLIC');
+	EXECUTE concat('ALTER FUNCTION ', sender, ' OWNER TO ', definer);
 END LOOP;
 END $install$;

@@ -36,7 +36,7 @@ class Rate:
 @_keywords.checked
 @dataclass(frozen=True, kw_only=True)
 class Limits:
-    """The limits of a function, named like the flags of `client functions limits`.
+    """The limits of a function, named like the flags of `reparto functions limits`.
 
     0 and None mean no limit. A pattern is a key, or a prefix and *. `Client.get_limits` returns
     durations as `timedelta`.

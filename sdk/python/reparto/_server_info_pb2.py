@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areparto/_server_info.proto\x12\x0ereparto.python\"V\n\nServerInfo\x12\r\n\x05store\x18\x0c \x01(\t\x12\x19\n\x11\x63ontract_versions\x18\x11 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x12 \x03(\t\x12\x0c\n\x04node\x18\x1e \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areparto/_server_info.proto\x12\x0ereparto.python\"~\n\nServerInfo\x12\r\n\x05store\x18\x0c \x01(\t\x12&\n\x06\x63\x61ller\x18\x10 \x01(\x0b\x32\x16.reparto.python.Rights\x12\x19\n\x11\x63ontract_versions\x18\x11 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x12 \x03(\t\x12\x0c\n\x04node\x18\x1e \x01(\t\"\'\n\x06Rights\x12\x0c\n\x04work\x18\x03 \x03(\t\x12\x0f\n\x07observe\x18\x06 \x01(\x08\"G\n\rQueuesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0f\n\x07\x63luster\x18\x03 \x01(\x08\"\x7f\n\x06Queues\x12\x32\n\tfunctions\x18\x01 \x03(\x0b\x32\x1f.reparto.python.Queues.Function\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x1a(\n\x08\x46unction\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06queued\x18\x04 \x01(\x03\x62\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto._server_info_pb2', globals())
@@ -21,5 +21,13 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   _SERVERINFO._serialized_start=46
-  _SERVERINFO._serialized_end=132
+  _SERVERINFO._serialized_end=172
+  _RIGHTS._serialized_start=174
+  _RIGHTS._serialized_end=213
+  _QUEUESREQUEST._serialized_start=215
+  _QUEUESREQUEST._serialized_end=286
+  _QUEUES._serialized_start=288
+  _QUEUES._serialized_end=415
+  _QUEUES_FUNCTION._serialized_start=375
+  _QUEUES_FUNCTION._serialized_end=415
 # @@protoc_insertion_point(module_scope)

@@ -23,7 +23,7 @@ def price(order: Order) -> int:
 
 
 def mail(question: str, id: str) -> None:
-    print(f"{question} To approve: client answer {id} yes", flush=True)
+    print(f"{question} To approve: reparto answer {id} yes", flush=True)
 
 
 @worker.task("order")

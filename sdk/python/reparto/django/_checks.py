@@ -44,8 +44,8 @@ def _unserved(backend: Configured, where: str) -> Iterator[checks.CheckMessage]:
     """Say why no worker might run a task that `enqueue` accepts."""
     if not backend.queues:
         message = (
-            "QUEUES is empty, so enqueue accepts any queue, but a worker serves only the default "
-            "and those that the modules tasks name: list all queues, or give the others to --queue"
+            "QUEUES is empty, so enqueue accepts any queue, but a worker finds only those whose "
+            "tasks it may see: with --auth, give it the right observe, or list all queues"
         )
         yield checks.Info(message, obj=where, id="reparto.W004")
     try:

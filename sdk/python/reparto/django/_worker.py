@@ -20,7 +20,7 @@ from .._handler import Handler
 from .._hooks import PlainNext
 from .._source import Source
 from .._worker import Worker
-from . import _functions, _offers, _pools
+from . import _any_queue, _functions, _offers, _pools
 from ._attempt import Attempts, is_no_repeat
 from ._children import Start
 from ._config import Config
@@ -45,6 +45,8 @@ def for_command(start: Start) -> tuple[Worker, Offers]:
     in_threads = not worker._settings.limits
     attempts = Attempts(backend, catalog, start.flags["id"], in_threads=in_threads)
     offers = equip(worker, backend, offers, attempts, attempts.run)
+    if serves_any_queue(start):
+        _any_queue.accept(worker, backend.config)
     if "sentry_sdk" in sys.modules and hasattr(sys.modules["sentry_sdk"], "isolation_scope"):
         from .. import sentry
 
@@ -53,6 +55,10 @@ def for_command(start: Start) -> tuple[Worker, Offers]:
     if in_threads:
         _pools.fit(worker._settings.slots)
     return worker, offers
+
+
+def serves_any_queue(start: Start) -> bool:
+    return not start.queues and not task_backends[start.alias].queues
 
 
 def in_child() -> Worker:

@@ -95,6 +95,27 @@ def test_worker_needs_no_right_for_a_path_that_only_imports_a_task(shop, tmp_pat
     assert "continues without the earlier names" in shop.log()
 
 
+@pytest.mark.parametrize(("observe", "mode"), [(True, []), (False, ["--processes=1"])])
+def test_worker_finds_the_queues_that_an_empty_list_allows(shop, tmp_path, observe, mode):
+    digest, patterns = hashlib.sha256(b"secret").hexdigest(), ["shop.*", "django.*l*"]
+    site = {"name": "shop", "tokens": [f"sha256:{digest}"], "submit": ["*"], "work": patterns}
+    rights = tmp_path / "auth.yaml"
+    rights.write_text(json.dumps({"principals": [site | {"observe": observe}]}))
+    with testing.balancer(f"--auth={rights}") as own, Client.sync(own.address, token="secret") as c:
+        access = {"address": own.address, "token": "secret"}
+        shop.append("settings.py", f"TASKS['default']['QUEUES'] = []\nOPTIONS |= {access}")
+        foreign = c.enqueue("django.alien")
+        shop.start(*WORKER, *mode)
+        enqueue = """
+            from shop.tasks import echo
+            print(*(echo.using(queue_name=name).enqueue().id for name in ["denied", "late"]))
+            """
+        denied, late = shop.shell(enqueue).split()
+        assert c.wait(late) == b"[[],{}]"
+        assert {c.get(id).state for id in (foreign, denied)} == {State.QUEUED}
+    assert "does not serve django.denied" in shop.log()
+
+
 def test_more_tasks_than_a_worker_has_functions(shop, sync):
     many = "".join(f"@task\ndef t{n}(): return {n}\n" for n in range(300))
     shop.append("shop/tasks/many.py", "from django.tasks import task\n" + many)

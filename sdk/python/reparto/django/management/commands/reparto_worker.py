@@ -17,6 +17,7 @@ from ...._errors import WorkerError
 from ...._settings import random_id
 from ...._worker import Worker
 from ... import Backend, _functions, _worker, testing
+from ..._any_queue import QueueFinder
 from ..._children import Start
 from ..._offers import EarlierNames
 from ..._publisher import Publisher
@@ -70,6 +71,8 @@ class Command(BaseCommand):
             schedules = Publisher(backend.config, worker)
         except (TypeError, ValueError, OSError) as error:
             raise CommandError(error, returncode=_reload.USAGE) from error
+        if _worker.serves_any_queue(start):
+            QueueFinder(worker, backend.config)
         try:
             _run(worker, EarlierNames(worker, offers.earlier))
         except WorkerError as error:

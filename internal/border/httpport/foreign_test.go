@@ -48,3 +48,19 @@ func TestWarnOnce_SeveralParameters_LogsTheFirstDoubtfulOne(t *testing.T) {
 		t.Errorf("the log is %q", got)
 	}
 }
+
+func TestQuery_IgnoredByAPost_IsNamedInTheAnswer(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	for _, c := range []struct{ path, want string }{
+		{"functions/chat?time_to_live=1h", "Reparto-TTL"},
+		{"tasks/c/signals/paid?id=7", "Idempotency-Key"},
+		{"tasks/c/cancel?_=1", ""},
+		{"tasks/c/retry?step=charge", "from_name"},
+	} {
+		got := p.do("POST", "/v1/"+c.path, "", async, "Idempotency-Key: c")
+		warns := strings.Contains(got.body, "this request ignores")
+		if got.code > 202 || warns != (c.want != "") || !strings.Contains(got.body, c.want) {
+			t.Errorf("%s: %d %s; want a warning with %q", c.path, got.code, got.body, c.want)
+		}
+	}
+}

@@ -28,6 +28,8 @@ const anyName = "NAME"
 type names struct {
 	headers []string // without headerPrefix
 	query   []string
+	// aliases are further query parameters. Names that resemble them are not refused.
+	aliases []string
 	// instead continues an error, if the options of the route are elsewhere.
 	instead string
 	// misplaced are further names that a sender may take for query parameters of the route.
@@ -84,7 +86,7 @@ func (n names) checkQuery(r *http.Request) error {
 			switch known := slices.Contains(n.query, name); {
 			case known && malformed != nil:
 				return badParameter("query", fmt.Sprintf("%v; write %% as %%25 and ; as %%3B", malformed))
-			case known || name == "":
+			case known || name == "" || slices.Contains(n.aliases, name):
 			case resembles(name, ours):
 				return badParameter(fmt.Sprintf("%.100q", name), "this request has no such query parameter"+n.queryAdvice(name))
 			case n.foreign != nil:

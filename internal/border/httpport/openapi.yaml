@@ -175,7 +175,7 @@ paths:
           description: The signal is stored; with `existed`, it was before.
           content:
             application/json:
-              schema: {type: object, properties: {signal_id: {type: string}, existed: {type: boolean}}}
+              schema: {type: object, properties: {signal_id: {type: string}, existed: {type: boolean}, warning: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/retry:
     parameters: [{$ref: "#/components/parameters/ID"}]
@@ -261,6 +261,7 @@ components:
       required: [done, task]
       properties:
         done: {type: boolean, description: The task has its outcome.}
+        warning: {type: string, description: Names the query parameters that a POST has ignored.}
         text: {type: string, description: The result, if it is text.}
         task: {$ref: "#/components/schemas/Task"}
     Task:

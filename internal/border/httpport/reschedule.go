@@ -10,7 +10,9 @@ import (
 
 var newTimeParameters = []option[pb.RescheduleTaskRequest]{
 	{"delay", func(req *pb.RescheduleTaskRequest, v string) error { return taskheader.SetDuration(&req.Delay, v) }},
-	{"run_at", func(req *pb.RescheduleTaskRequest, v string) error { return taskheader.SetTime(&req.RunAt, v) }},
+	{"run_at", func(req *pb.RescheduleTaskRequest, v string) error {
+		return taskheader.SetTime(&req.RunAt, withPlus(v))
+	}},
 	{"ttl", func(req *pb.RescheduleTaskRequest, v string) error { return taskheader.SetDuration(&req.TimeToLive, v) }},
 }
 
@@ -21,7 +23,9 @@ var (
 		misplaced: append(namesOf(newTimeParameters), "dry_run"),
 		instead:   "; for another time, use /reschedule, and for a dry run RescheduleTasks",
 	}
-	rescheduleNames = names{query: namesOf(newTimeParameters), misplaced: []string{"dry_run"}}
+	rescheduleNames = names{
+		query: namesOf(newTimeParameters), aliases: []string{"time_to_live"}, misplaced: []string{"dry_run"},
+	}
 )
 
 func (b *Border) runTaskNow(w http.ResponseWriter, r *http.Request) error {
@@ -31,6 +35,9 @@ func (b *Border) runTaskNow(w http.ResponseWriter, r *http.Request) error {
 // rescheduleTask needs a time. Otherwise a request that has it in another place would run the task at once.
 func (b *Border) rescheduleTask(w http.ResponseWriter, r *http.Request) error {
 	req, query := &pb.RescheduleTaskRequest{}, r.URL.Query()
+	if !query.Has("ttl") {
+		query["ttl"] = query["time_to_live"]
+	}
 	for _, p := range newTimeParameters {
 		if _, err := p.apply(req, query[p.name]); err != nil {
 			return badParameter(p.name, err.Error())

@@ -23,8 +23,10 @@ func TestReschedule_TimeInTheQuery_MovesTheTask(t *testing.T) {
 		{"a/reschedule?delay=30d", 200, "SCHEDULED"},
 		{"a/reschedule?delay=30d&ttl=1h", 200, "SCHEDULED"},
 		{"a/reschedule?delay=60d", 409, "TASK_EXPIRES_FIRST"},
+		{"a/reschedule?delay=30d2h&time_to_live=1h", 200, "SCHEDULED"},
 		{"a/run-now", 200, "QUEUED"},
 		{"a/reschedule?run_at=2001-01-01T00:00:00Z", 200, "QUEUED"},
+		{"a/reschedule?run_at=2001-01-01T00:00:00+01:00", 200, "QUEUED"},
 		{"a/reschedule?delay=1h", 409, "TASK_NOT_SCHEDULED"},
 	} {
 		if got := p.do("POST", "/v1/tasks/"+c.path, ""); got.code != c.code || !strings.Contains(got.body, c.want) {

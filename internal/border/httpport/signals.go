@@ -19,6 +19,7 @@ var signalNames = names{
 type sentSignal struct {
 	ID      string `json:"signal_id"`
 	Existed bool   `json:"existed"`
+	Warning string `json:"warning,omitempty"` // repeats warningHeader
 }
 
 // sendSignal puts the body into the inbox of a task.
@@ -41,6 +42,6 @@ func (b *Border) sendSignal(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, sentSignal{resp.GetSignalId(), resp.GetExisted()})
+	writeJSON(w, http.StatusOK, sentSignal{resp.GetSignalId(), resp.GetExisted(), w.Header().Get(warningHeader)})
 	return nil
 }

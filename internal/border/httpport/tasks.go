@@ -58,6 +58,7 @@ func (b *Border) addRoutes() {
 		b.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			err := check(r)
 			if err == nil {
+				route.warn(w, r)
 				err = route.handle(w, r)
 			}
 			if err != nil {
@@ -262,7 +263,7 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 		s.Dependents, err = protoNames.Marshal(resp.GetDependents())
 	}
 	if err == nil {
-		s.MaybeUndone = resp.GetMaybeUndone()
+		s.MaybeUndone, s.Warning = resp.GetMaybeUndone(), w.Header().Get(warningHeader)
 		writeJSON(w, http.StatusOK, s)
 	}
 	return err
@@ -306,6 +307,8 @@ type taskState struct {
 	Done bool            `json:"done"`
 	Text *string         `json:"text,omitempty"`
 	Task json.RawMessage `json:"task"`
+	// Warning repeats warningHeader.
+	Warning string `json:"warning,omitempty"`
 	// Dependents and MaybeUndone are set only by a retry.
 	Dependents  json.RawMessage `json:"dependents,omitempty"`
 	MaybeUndone []string        `json:"maybe_undone,omitempty"`
@@ -327,6 +330,7 @@ func writeTask(w http.ResponseWriter, status int, t *pb.Task) error {
 	if err != nil {
 		return err
 	}
+	s.Warning = w.Header().Get(warningHeader)
 	writeJSON(w, status, s)
 	return nil
 }
@@ -334,7 +338,7 @@ func writeTask(w http.ResponseWriter, status int, t *pb.Task) error {
 // writeResult answers with the outcome of a durable task, as runFunction does for others.
 func writeResult(w http.ResponseWriter, t *pb.Task) error {
 	if size := t.GetResultBlob().GetSizeBytes(); size > int64(len(t.GetResult())) {
-		return api.NewRefusal(codes.FailedPrecondition, reason.ResultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: client wait -o FILE -- %s", size, t.GetTaskId()))
+		return api.NewRefusal(codes.FailedPrecondition, reason.ResultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: reparto wait -o FILE -- %s", size, t.GetTaskId()))
 	}
 	if t.GetContentWithheld() && t.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
 		return api.NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "the task has succeeded, but the caller may not see its result: give its principal payloads: true")

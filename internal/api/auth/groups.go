@@ -59,14 +59,11 @@ func (r *reader) groupIssuer(n node) (issuer string, name node, _ error) {
 // ofGroups returns the principal of a JWT's groups, or nil. With several, it is the first in the file, with
 // the rights of the others that create nothing. So nothing is owned by a principal that may not create it.
 func (r *rules) ofGroups(i *issuer, claims map[string]any) *Principal {
-	names, isList := claims[i.groupsClaim].([]any)
-	if !isList { // some issuers send a list of one as a string
-		names = []any{claims[i.groupsClaim]}
-	}
+	names := i.groupsIn(claims)
 	var found *Principal
 	for _, g := range r.groups {
 		switch {
-		case g.issuer != i.name || !slices.Contains(names, any(g.name)):
+		case g.issuer != i.name || !slices.Contains(names, g.name):
 		case found == nil:
 			found = g.principal
 		case found.Name != g.principal.Name:
@@ -74,6 +71,11 @@ func (r *rules) ofGroups(i *issuer, claims map[string]any) *Principal {
 		}
 	}
 	return found
+}
+
+// needsGroup reports whether only a group can give a principal to an unknown subject of the issuer.
+func (r *rules) needsGroup(i *issuer) bool {
+	return r.anySubject[i.name] == nil && slices.ContainsFunc(r.groups, func(g group) bool { return g.issuer == i.name })
 }
 
 // with returns a copy of p that also has those rights of other that create nothing.

@@ -36,7 +36,9 @@ func TestGroups_Claims_GiveRights(t *testing.T) {
 		{map[string]any{"roles": []string{"ops"}, "groups": []string{"guests"}, "iss": other}, nobody},
 		{map[string]any{"groups": []string{"Ops", "ops2", "guests"}}, nobody},
 		{map[string]any{"groups": map[string]any{"ops": true}}, nobody},
-		{map[string]any{}, nobody},
+		{map[string]any{}, `none in the claim "groups"`},
+		{map[string]any{"groups": []string{"/ops", "staff"}}, `the claim "groups" has 2: "/ops, staff"`},
+		{map[string]any{"_claim_names": map[string]any{"groups": "src1"}}, "fewer groups"},
 		{map[string]any{"groups": "ops", "sub": "a\nb"}, "control characters"},
 	} {
 		if c.claims["sub"] == nil {
@@ -66,6 +68,16 @@ func TestGroups_WrongEntry_IsRefused(t *testing.T) {
 		_, err := Open(write(t, dir, "auth.yaml", strings.Replace(withGroups, entry, wrong, 1)), Options{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", wrong, err, want)
+		}
+	}
+}
+
+func TestClaimAt_NameOrPath_FindsTheClaim(t *testing.T) {
+	type object = map[string]any
+	claims := object{"a.b": 1, "a": object{"b": 2, "c": 3, "my.app": object{"roles": 4}}}
+	for path, want := range (object{"a.b": 1, "a.c": 3, "a.my.app.roles": 4, "a.c.d": nil, "a.": nil, "axc": nil}) {
+		if got := claimAt(claims, path); got != want {
+			t.Errorf("%s: got %v, want %v", path, got, want)
 		}
 	}
 }

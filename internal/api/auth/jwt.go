@@ -137,7 +137,7 @@ func (r *rules) verify(j *signed, i *issuer, keys []jose.JSONWebKey) (Identity, 
 	if !good {
 		return refuse(BadToken, "the token's signature is not by the key of %.200q that it names", i.name)
 	}
-	name, _ := j.all[i.claim].(string)
+	name, _ := claimAt(j.all, i.claim).(string)
 	if name == "" {
 		return refuse(BadToken, "the token has no claim %.100q, or one that is no text", i.claim)
 	}
@@ -146,6 +146,9 @@ func (r *rules) verify(j *signed, i *issuer, keys []jose.JSONWebKey) (Identity, 
 		var err error
 		if p := r.ofGroups(i, j.all); p != nil {
 			id, err = member(p, name)
+		} else if r.needsGroup(i) {
+			id, err = refuse(UnknownPrincipal, "no principal has the subject %.200q of %.200q, or one of its groups: %s",
+				name, i.name, i.describeGroups(j.all))
 		} else {
 			id, err = r.endUser(i.name, name)
 		}

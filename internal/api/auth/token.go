@@ -49,7 +49,7 @@ func parseHash(line string) (h tokenHash, err error) {
 	digits, ok := strings.CutPrefix(line, hashPrefix)
 	b, bad := hex.DecodeString(digits)
 	if !ok || bad != nil || len(b) != len(h) {
-		return h, errors.New("want sha256: and 64 hexadecimal digits, as \"client token new\" prints them; a token itself does not belong here")
+		return h, errors.New("want sha256: and 64 hexadecimal digits, as \"reparto token new\" prints them; a token itself does not belong here")
 	}
 	copy(h[:], b)
 	return h, nil

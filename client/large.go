@@ -277,7 +277,7 @@ func (c *Client) fetchResult(ctx context.Context, t *pb.Task) error {
 	case size > dial.MaxMessage:
 		return &Error{
 			Code: codes.FailedPrecondition, Reason: string(reason.ResultIsBlob), TaskID: id,
-			Message: fmt.Sprintf("the result has %d bytes, too many for memory; use WaitLarge in Go, or client wait -o FILE", size),
+			Message: fmt.Sprintf("the result has %d bytes, too many for memory; use WaitLarge in Go, or reparto wait -o FILE", size),
 		}
 	}
 	out, err := c.WaitLarge(ctx, id)

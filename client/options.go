@@ -52,7 +52,7 @@ func WithTransportCredentials(t credentials.TransportCredentials) Option {
 }
 
 // WithToken sends a token with every call, as "authorization: Bearer TOKEN": one that
-// "client token new" made, or a JWT of an issuer that the balancer trusts. Without TLS,
+// "reparto token new" made, or a JWT of an issuer that the balancer trusts. Without TLS,
 // Dial rejects a token unless the balancer is on this machine. New ignores it.
 func WithToken(token string) Option { return func(c *options) { c.token = token } }
 

@@ -1,7 +1,7 @@
 # A balancer, two workers, Prometheus and Grafana, for trying out Reparto:
 #
 #   docker compose -f deploy/compose.yaml up --build --detach
-#   docker compose -f deploy/compose.yaml exec balancer client submit sum 1,2,3
+#   docker compose -f deploy/compose.yaml exec balancer reparto submit sum 1,2,3
 #
 # Grafana is at http://localhost:3000. Import deploy/grafana/dashboard.json there.
 # Traffic is not encrypted. It stays on the private network that this file defines.

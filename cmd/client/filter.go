@@ -184,15 +184,15 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("included: %s that must run first", count(int(r.Dependencies), "dependency", "dependencies"))
 			}
 			if r.Needed > 0 {
-				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
+				c.notef("left out: %s that dependents still need, or a parent; reparto list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}
 			if r.Refused > 0 && cmd.Name() != "retry" {
 				c.noteNotMoved(cmd.Name(), r.Refused)
 			} else if r.Refused > r.WithCleanUps {
-				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; client list shows their IDs, and client retry ID retries one or says why it can't", count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
 			}
 			if r.WithCleanUps > 0 {
-				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with client retry ID --from NAME",
+				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with reparto retry ID --from NAME",
 					count(int(r.WithCleanUps), "run", "runs"))
 			}
 			if r.Ordered > 0 {

@@ -25,7 +25,8 @@ exit code 1: further tasks may match.
 
 ENQUEUED and FINISHED show how long ago that was. FAILED shows how many attempts
 have failed, and at most how many may: 1/3. If the terminal is too narrow for
-all columns, some are left out; --wide shows them.`
+all columns, some are left out; --wide shows them. For a task that is being
+retried, MESSAGE has the error of its last attempt.`
 
 func newList() *cobra.Command {
 	c := &caller{}
@@ -61,15 +62,19 @@ func newList() *cobra.Command {
 // list prints the tasks of a search, and says why it has stopped before the end.
 func (c *caller) list(ctx context.Context, s *search) error {
 	var rows [][]string
+	var retried retriedRows
 	err := s.run(ctx, c, func(t client.TaskInfo) error {
 		if c.asJSON() {
 			return c.json(t)
 		}
-		rows = append(rows, c.taskRow(t))
+		row := c.taskRow(t)
+		rows = append(rows, row)
+		retried.add(&t, &row[len(row)-1])
 		return nil
 	})
+	retried.fill(ctx, c)
 	if !c.asJSON() && (err == nil || len(rows) > 0) {
-		err = cmp.Or(err, c.table(withoutEmptyColumns(taskColumns(s.filter), rows)))
+		err = cmp.Or(err, c.table(withoutEmptyColumns(taskColumns(s.filter), rows, "KEY", "CHILD")))
 	}
 	switch {
 	case s.token == "" || c.out.failed() != nil:
@@ -85,9 +90,9 @@ func (c *caller) list(ctx context.Context, s *search) error {
 	return err
 }
 
-// withoutEmptyColumns removes the columns KEY and CHILD if no task has a value there.
-func withoutEmptyColumns(columns []column, rows [][]string) ([]column, [][]string) {
-	for _, head := range []string{"KEY", "CHILD"} {
+// withoutEmptyColumns removes the columns with these heads if no row has a value there.
+func withoutEmptyColumns(columns []column, rows [][]string, heads ...string) ([]column, [][]string) {
+	for _, head := range heads {
 		n := slices.IndexFunc(columns, func(c column) bool { return c.head == head })
 		if slices.ContainsFunc(rows, func(row []string) bool { return row[n] != "" }) {
 			continue

@@ -14,6 +14,7 @@ import (
 
 	"reparto/client/admin"
 	"reparto/internal/cli"
+	"reparto/internal/core/parse"
 )
 
 func newWorkers() *cobra.Command {
@@ -160,12 +161,31 @@ func newPause() *cobra.Command {
 		}
 		if err == nil {
 			c.noteUnshared(ctx)
+			c.noteUnknown(ctx, name)
 		}
 		if was {
 			return "was paused already", err
 		}
 		return "is paused", err
 	})
+}
+
+// noteUnknown warns of a name that may be mistyped. It stays silent unless all balancers answer.
+func (c *caller) noteUnknown(ctx context.Context, function string) {
+	var known []string
+	v := c.admin.ClusterView()
+	for f, err := range v.Functions(ctx) {
+		if err != nil {
+			return
+		}
+		if f.Workers > 0 || f.Queued > 0 || f.Scheduled > 0 || f.Running > 0 {
+			known = append(known, f.Name)
+		}
+	}
+	if of := v.Coverage(); !slices.Contains(known, function) && len(of.Silent)+len(of.Outdated)+len(of.Unasked) == 0 {
+		c.notef("no such function is known: %s has no worker and no unfinished task%s",
+			clean(function), parse.Suggestion(function, known))
+	}
 }
 
 func newResume() *cobra.Command {
@@ -176,6 +196,9 @@ func newResume() *cobra.Command {
 		}
 		if err == nil {
 			c.noteUnshared(ctx)
+		}
+		if err == nil && !was {
+			c.noteUnknown(ctx, name)
 		}
 		if !was {
 			return "was not paused", err

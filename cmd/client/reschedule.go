@@ -29,14 +29,14 @@ func newReschedule() *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if flags.Changed("delay") == (*runAt != "") {
-			return cli.Usagef("give either --delay or --run-at, or use client run-now")
+			return cli.Usagef("give either --delay or --run-at, or use reparto run-now")
 		}
 		to.RunAt, err = parseTime("--run-at", *runAt)
 		if err != nil {
 			return cli.Usagef("%v", err)
 		}
 		if *runAt != "" && time.Since(to.RunAt) > time.Minute { // as with a wrong year or time zone
-			return cli.Usagef("--run-at %s has passed: give a later time, or use client run-now", *runAt)
+			return cli.Usagef("--run-at %s has passed: give a later time, or use reparto run-now", *runAt)
 		}
 		return run(cmd, args)
 	}
@@ -70,5 +70,5 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 // noteNotMoved says how many tasks a command has left at their times.
 func (c *caller) noteNotMoved(command string, tasks int64) {
 	c.notef("left out: %s with more to wait for, with an earlier deadline (see --ttl), or that you may not submit; "+
-		"client %s ID says why", count(int(tasks), "task", "tasks"), command)
+		"reparto %s ID says why", count(int(tasks), "task", "tasks"), command)
 }

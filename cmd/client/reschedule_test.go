@@ -17,7 +17,7 @@ func TestReschedule_OneOrAll_GetTheNewTime(t *testing.T) {
 	b.want(t, cli.Failed, `.*also a new time to live.*`, "reschedule", "--delay", "60d", "t-1")
 	b.want(t, cli.OK, `t-1 QUEUED\n`, "run-now", "t-1")
 
-	const leftOut = `left out: 1 task with more.*client run-now ID says why\n`
+	const leftOut = `left out: 1 task with more.*reparto run-now ID says why\n`
 	b.want(t, cli.OK, `0 tasks queued\n`, "run-now", "--all", "--function", "unserved", "--retries-only")
 	b.want(t, cli.OK, `2 tasks would be queued\n`+leftOut, "run-now", "--all", "--function", "unserved", "--dry-run")
 	b.want(t, cli.OK, `2 tasks moved\n`, "reschedule", "--all", "--id-prefix", "t-", "--delay", "0s")

@@ -41,7 +41,7 @@ func (c *caller) noteDependents(flags *pflag.FlagSet, d *client.Dependents, dry 
 
 // continuation returns the command that retries these tasks with their dependents.
 func (c *caller) continuation(flags *pflag.FlagSet, ids []string) string {
-	command := "client retry --dependents "
+	command := "reparto retry --dependents "
 	if flags.Changed("balancer") && cli.SetByVariable(flags, "balancer") == "" {
 		command += "--balancer " + shellWord(c.balancer.Target) + " "
 	}

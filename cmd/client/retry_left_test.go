@@ -35,7 +35,7 @@ func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *test
 		_, _ = c.Wait(t.Context(), fmt.Sprint("second-", i))
 	}
 	_, _, said := b.asked(t, "", "retry", "--all", "--key", "mine")
-	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: client retry --dependents --balancer \S+ - < (\S+)\n`).FindStringSubmatch(said)
+	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: reparto retry --dependents --balancer \S+ - < (\S+)\n`).FindStringSubmatch(said)
 	if printed == nil {
 		t.Fatal(said)
 	}
@@ -54,7 +54,7 @@ func TestRetryAll_DependencyWasDeleted_SaysWhatItLeftAndHowToLearnWhy(t *testing
 	b.want(t, cli.OK, `.*`, "enqueue", "--id", "second", "--after", "first", "absent", "x")
 	b.want(t, cli.OK, `.*`, "cancel", "--all", "--function", "absent")
 	b.want(t, cli.OK, `.*`, "delete", "first")
-	const left = `left out: 1 task .*client retry ID .*`
+	const left = `left out: 1 task .*reparto retry ID .*`
 	b.want(t, cli.OK, `0 tasks would be queued again\n`+left, "retry", "--all", "--function", "absent", "--dry-run")
 	b.want(t, cli.OK, `\{"matched":1,"refused":1\}\n`+left, "retry", "--all", "--function", "absent", "--output", "json")
 	if _, _, said := b.asked(t, "", "retry", "second"); !strings.Contains(said, "first") {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -91,7 +92,7 @@ func signalFields(t *client.TaskInfo) (all [][2]string) {
 
 var signalColumns = []column{
 	{head: "SIGNAL", least: 10}, {head: "ID", rank: 2}, {head: "SENT", rank: 1},
-	{head: "TAKEN BY", least: 10}, {head: "VALUE", least: 12},
+	{head: "SENT BY", least: 10, rank: 1}, {head: "TAKEN BY", least: 10}, {head: "VALUE", least: 12},
 }
 
 // printSignals prints the latest signals of a task.
@@ -107,9 +108,11 @@ func (c *caller) printSignals(signals []client.TaskSignal) error {
 	var rows [][]string
 	for _, s := range signals {
 		takenBy := cmp.Or(clean(s.TakenBy), "(unread)")
-		rows = append(rows, []string{clean(s.Name), clean(s.ID), moment(s.Sent), takenBy, c.savedValue(s.Value, s.Size)})
+		rows = append(rows, []string{
+			clean(s.Name), clean(s.ID), moment(s.Sent), clean(s.SentBy), takenBy, c.savedValue(s.Value, s.Size),
+		})
 	}
-	return c.table(signalColumns, rows)
+	return c.table(withoutEmptyColumns(slices.Clone(signalColumns), rows, "SENT BY"))
 }
 
 // takenText describes what a receive has taken, given the names of these signals.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -84,9 +85,14 @@ func newRetry() *cobra.Command {
 	cli.OneValue(cmd.Flags(), "from")
 	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
+		byHand := c.cancelledByHand(ctx, f)
 		r, err := to.RetryTasks(ctx, f, all)
+		if err == nil && byHand > 0 {
+			c.notef("included: %s cancelled by hand; --state failed leaves such tasks out",
+				count(byHand, "task that was", "tasks that were"))
+		}
 		if status.Code(err) == codes.Unavailable && all.Dependents && !all.DryRun {
-			c.notef("if it has queued tasks, a repeat misses their dependents; client list --reason %s shows them", reason.DependencyFailed)
+			c.notef("if it has queued tasks, a repeat misses their dependents; reparto list --reason %s shows them", reason.DependencyFailed)
 		}
 		return r, err
 	}
@@ -212,6 +218,8 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 		}
 		if a.Err != nil && failureOf(a.Err).Reason == string(reason.Suspended) {
 			ended = "suspended"
+		} else if a.Err != nil && failureOf(a.Err).Reason == string(reason.Snoozed) {
+			ended = strings.TrimSuffix("put off by its handler: "+c.short(failureOf(a.Err).Message, 96), ": ")
 		} else if a.Err != nil {
 			ended = c.failure(a.Err, 120)
 		}

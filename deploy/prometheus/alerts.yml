@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Tasks wait for {{ $labels.instance }} itself ({{ $labels.kind }})"
-          description: client doctor and the console's Problems say why, and what to do.
+          description: reparto doctor and the console's Problems say why, and what to do.
 
       - alert: RepartoStoreDamaged
         expr: reparto_store_damage_total > 0
@@ -50,7 +50,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has adopted the durable tasks of another balancer"
-          description: The other balancer died, hung, or did not reach the database. A line "tasks adopted …" in the log of {{ $labels.instance }} names it. Look at its log, and check with client nodes that it runs again.
+          description: The other balancer died, hung, or did not reach the database. A line "tasks adopted …" in the log of {{ $labels.instance }} names it. Look at its log, and check with reparto nodes that it runs again.
 
       - alert: RepartoDatabaseConnectionsBusy
         expr: rate(reparto_store_connection_wait_seconds_total[5m]) > 1
@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't use RabbitMQ, and exchanges no tasks with other balancers"
-          description: It runs its tasks only at its own workers. client nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
+          description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
 
       - alert: RepartoOldestTaskTooOld
         expr: reparto_oldest_queued_seconds > 300
@@ -74,7 +74,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A task for {{ $labels.function }} has waited for {{ $value | humanizeDuration }}
-          description: Too few workers for it, none, or it is paused or limited. client functions tells which, client explain ID what a task waits for.
+          description: Too few workers for it, none, or it is paused or limited. reparto functions tells which, reparto explain ID what a task waits for.
 
       - alert: RepartoQueueGrowing
         expr: reparto_queued_tasks > 1000 and deriv(reparto_queued_tasks[10m]) > 0
@@ -90,7 +90,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} tasks wait at {{ $labels.instance }} and no worker is connected"
-          description: Workers have ended, or can't reach it. Look at their logs, and examine the way from their machine by client doctor --balancer ADDRESS.
+          description: Workers have ended, or can't reach it. Look at their logs, and examine the way from their machine by reparto doctor --balancer ADDRESS.
 
       - alert: RepartoNobodyTakesTasks
         expr: reparto_queued_tasks > 0 and reparto_running_tasks == 0 and increase(reparto_attempts_total[5m]) == 0 unless reparto_limited_tasks == reparto_queued_tasks
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} tasks for {{ $labels.function }} wait and none runs"
-          description: No connected worker offers this function, or it is paused. client functions shows which.
+          description: No connected worker offers this function, or it is paused. reparto functions shows which.
 
       - alert: RepartoWorkersLost
         expr: sum by (instance, function) (increase(reparto_attempts_lost_total[10m])) > 0
@@ -112,7 +112,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Workers of {{ $labels.instance }} stopped answering ({{ $labels.reason }})
-          description: About {{ $value | humanize }} sessions within ten minutes sent no heartbeat for three intervals, or did not read. The worker hangs, its machine is overloaded, or something on the way drops what it carries. Lines "worker left" in the balancer's log name them; examine the way by client doctor --idle 90s.
+          description: About {{ $value | humanize }} sessions within ten minutes sent no heartbeat for three intervals, or did not read. The worker hangs, its machine is overloaded, or something on the way drops what it carries. Lines "worker left" in the balancer's log name them; examine the way by reparto doctor --idle 90s.
 
       - alert: RepartoNoFreeSlots
         expr: reparto_slots > 0 and reparto_free_slots == 0
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: All slots at {{ $labels.instance }} have been in use for a quarter of an hour
-          description: Start more workers, or look for handlers that hang (client top shows what runs, and for how long in client workers --output json).
+          description: Start more workers, or look for handlers that hang (reparto top shows what runs, and for how long in reparto workers --output json).
 
       # A child whose parent answers for it does not count. Balancers up to 0.4.0 lack that counter.
       - alert: RepartoTasksFail
@@ -132,7 +132,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the tasks for {{ $labels.function }} fail or run out of time"
-          description: client list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with client retry once it is mended.
+          description: reparto list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with reparto retry once it is mended.
 
       - alert: RepartoRefusals
         expr: sum by (instance, reason) (rate(reparto_tasks_refused_total[5m])) > 1 or sum by (instance, reason) (rate(reparto_calls_refused_total{code=~"ResourceExhausted|Unauthenticated|PermissionDenied"}[5m])) > 1
@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The schedule {{ $labels.schedule }} is over five minutes late
-          description: client schedule get shows the reason, such as a full queue or a limit of the function.
+          description: reparto schedule get shows the reason, such as a full queue or a limit of the function.
 
       - alert: RepartoDraining
         expr: reparto_draining == 1

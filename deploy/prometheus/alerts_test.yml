@@ -35,7 +35,7 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: 4 tasks wait at a and no worker is connected
-              description: Workers have ended, or can't reach it. Look at their logs, and examine the way from their machine by client doctor --balancer ADDRESS.
+              description: Workers have ended, or can't reach it. Look at their logs, and examine the way from their machine by reparto doctor --balancer ADDRESS.
 
   - name: a function that nobody offers
     interval: 15s
@@ -60,7 +60,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, function: x}
             exp_annotations:
               summary: 2 tasks for x wait and none runs
-              description: No connected worker offers this function, or it is paused. client functions shows which.
+              description: No connected worker offers this function, or it is paused. reparto functions shows which.
 
   - name: a queue that grows, and one that is only long
     interval: 15s
@@ -94,11 +94,11 @@ tests:
           - exp_labels: {severity: warning, instance: b, function: mixed}
             exp_annotations:
               summary: 50% of the tasks for mixed fail or run out of time
-              description: client list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with client retry once it is mended.
+              description: reparto list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with reparto retry once it is mended.
           - exp_labels: {severity: warning, instance: a, function: bad}
             exp_annotations:
               summary: 20% of the tasks for bad fail or run out of time
-              description: client list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with client retry once it is mended.
+              description: reparto list --state failed shows enqueued ones with what the workers said; the workers' logs have all. Queue them again with reparto retry once it is mended.
 
   - name: a store that fails, one that is slow, and one that works
     interval: 15s
@@ -179,7 +179,7 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: a has adopted the durable tasks of another balancer
-              description: The other balancer died, hung, or did not reach the database. A line "tasks adopted …" in the log of a names it. Look at its log, and check with client nodes that it runs again.
+              description: The other balancer died, hung, or did not reach the database. A line "tasks adopted …" in the log of a names it. Look at its log, and check with reparto nodes that it runs again.
       - {eval_time: 25m, alertname: RepartoTasksAdopted}
       - eval_time: 25m
         alertname: RepartoDatabaseConnectionsBusy
@@ -203,7 +203,7 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: a can't use RabbitMQ, and exchanges no tasks with other balancers
-              description: It runs its tasks only at its own workers. client nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
+              description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
       - {eval_time: 14m, alertname: RepartoLinkDown}
 
   - name: a lasting stall, and a short one
@@ -218,7 +218,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: home}
             exp_annotations:
               summary: Tasks wait for a itself (home)
-              description: client doctor and the console's Problems say why, and what to do.
+              description: reparto doctor and the console's Problems say why, and what to do.
 
   - name: a schedule is blocked
     interval: 1m
@@ -234,7 +234,7 @@ tests:
           - exp_labels: {severity: warning, schedule: stuck}
             exp_annotations:
               summary: The schedule stuck is over five minutes late
-              description: client schedule get shows the reason, such as a full queue or a limit of the function.
+              description: reparto schedule get shows the reason, such as a full queue or a limit of the function.
 
   - name: the outbox is late, has refused rows, and then loses its relays
     interval: 1m

@@ -58,7 +58,7 @@ func TestAnswerTask_InAGraph_FirstAnswerWins(t *testing.T) {
 		if err != nil || len(page.Tasks) != 1 || string(page.Tasks[0].PayloadPreview) != "price" {
 			t.Errorf("the listing is %v, %v", page, err)
 		}
-		h.explained("pay", "It waits for an answer until", "client answer ask")
+		h.explained("pay", "It waits for an answer until", "reparto answer ask")
 		h.answer("ask", "yes", "")
 		h.answer("ask", "yes", "")
 		h.answer("ask", "no", "TASK_FINISHED")

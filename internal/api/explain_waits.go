@@ -41,6 +41,9 @@ func explainBackoff(r *task.Record) string {
 		return fmt.Sprintf("It waits until %s.", clock(r.Due))
 	}
 	last, why := &r.Attempts[len(r.Attempts)-1], ""
+	if f := last.Failure; f != nil && f.Reason == task.ReasonSnoozed {
+		return fmt.Sprintf("It waits until %s, as its handler has asked in attempt %d.", clock(r.Due), last.Number)
+	}
 	if f := last.Failure; f != nil && f.ErrorType != "" {
 		why = fmt.Sprintf(" with %s (%s)", f.Reason, f.ErrorType)
 	} else if f != nil && f.Reason != "" {

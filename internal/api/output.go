@@ -76,7 +76,7 @@ func (s *Tasks) outputRequest(req *pb.ReadOutputRequest) (r output.Request, err 
 	if r.Follow = req.GetFollow(); s.features()&feature.Output == 0 {
 		return r, &refusal{
 			code: codes.Unimplemented, reason: string(reason.FeatureMissing), metadata: map[string]string{"feature": feature.Output.Names()[0]},
-			message: `no output is stored while an older balancer shares the store, or its tables are older; update all balancers, and run "client store migrate"`,
+			message: `no output is stored while an older balancer shares the store, or its tables are older; update all balancers, and run "reparto store migrate"`,
 		}
 	}
 	return r, nil

@@ -103,5 +103,5 @@ func (r *Refusals) write(ctx context.Context, c *refusalCount, key Refused, err 
 		principal = r.local
 	}
 	r.log.WarnContext(ctx, "refused", "code", key.Code.String(), "reason", key.Reason, "count", c.unlogged.Swap(0),
-		"principal", principal, "remote", from, "error", err)
+		"principal", principal, "remote", from, "error", err, "member", admission.From(ctx).Member())
 }

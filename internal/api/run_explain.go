@@ -48,7 +48,7 @@ func (s *Tasks) awaited(ctx context.Context, r *task.Record) (*pb.Waiting, error
 func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
 	awaited, err := s.awaitedSignals(ctx, r)
 	if len(awaited) > 0 {
-		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with "client send %s %s VALUE". `,
+		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with "reparto send %s %s VALUE". `,
 			strings.Join(awaited, " or "), r.ID, awaited[0]) + resp.Explanation
 	}
 	if unread := r.Run().Inbox.Unread; unread > 0 {

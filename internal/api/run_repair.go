@@ -66,7 +66,7 @@ func (s *Tasks) explainBadSignal(ctx context.Context, r *task.Record) (string, e
 	for i, step := range saves.Steps {
 		if _, took := step.TakenSignal(); took && (step.Name == culprit || culprit == "" && i == len(saves.Steps)-1) {
 			return fmt.Sprintf(" A retry gets the same signal again: to go on without it, "+
-				`use "client retry %s --from %s --drop-signal".`, r.ID, step.Name), nil
+				`use "reparto retry %s --from %s --drop-signal".`, r.ID, step.Name), nil
 		}
 	}
 	return "", nil
@@ -87,7 +87,7 @@ func (s *Tasks) explainFailedCleanUps(ctx context.Context, r *task.Record) (stri
 				continue
 			}
 			if count++; count <= mostNamed {
-				text += fmt.Sprintf(` Its clean-up %q has failed with %s: run it again with "client retry %s".`,
+				text += fmt.Sprintf(` Its clean-up %q has failed with %s: run it again with "reparto retry %s".`,
 					c.Parent().Name, c.Reason(), c.ID)
 			}
 		}

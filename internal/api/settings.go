@@ -38,7 +38,7 @@ func callerToWire(who *admission.Caller) *pb.Principal {
 		return nil
 	}
 	to := principalToWire(p)
-	to.Name = who.Owner()
+	to.Name, to.Member = who.Owner(), who.Member()
 	return to
 }
 

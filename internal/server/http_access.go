@@ -31,7 +31,8 @@ func (s *Server) permit(right admission.Right, page http.Handler) http.Handler {
 		if !ok {
 			return // the caller has disconnected
 		}
-		s.o.Log.Warn("HTTP request refused", "reason", refused.Reason, "path", r.URL.Path[:min(len(r.URL.Path), 100)], "principal", admission.From(ctx).Principal(), "remote", r.RemoteAddr, "error", err)
+		s.o.Log.Warn("HTTP request refused", "reason", refused.Reason, "path", r.URL.Path[:min(len(r.URL.Path), 100)], "principal", admission.From(ctx).Principal(), "remote", r.RemoteAddr, "error", err,
+			"member", admission.From(ctx).Member())
 		if refused.Kind == admission.Unauthenticated {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="reparto"`)
 		}

@@ -1054,7 +1054,7 @@ type Function struct {
 	Running     int64 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
 	// Tasks that wait for their `run_at` or for a backoff.
 	Scheduled int64 `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
-	// Time since the oldest queued task was submitted; absent if none is queued.
+	// The longest wait in the queue, without delays, sleeps and backoffs; absent if no task is queued.
 	OldestAge *durationpb.Duration `protobuf:"bytes,8,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`
 	// Means of the last minute.
 	SubmittedPerSecond float64 `protobuf:"fixed64,9,opt,name=submitted_per_second,json=submittedPerSecond,proto3" json:"submitted_per_second,omitempty"`
@@ -3613,7 +3613,9 @@ type Principal struct {
 	// The ids of the schedules that it may manage; * stands for any characters.
 	Schedule []string `protobuf:"bytes,43,rep,name=schedule,proto3" json:"schedule,omitempty"`
 	// The functions whose manual tasks it may list, read and answer; * stands for any characters.
-	Answer        []string `protobuf:"bytes,8,rep,name=answer,proto3" json:"answer,omitempty"`
+	Answer []string `protobuf:"bytes,8,rep,name=answer,proto3" json:"answer,omitempty"`
+	// The person, if the caller has this principal by a group, such as approvers/ada@example.com.
+	Member        string `protobuf:"bytes,30,opt,name=member,proto3" json:"member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3709,6 +3711,13 @@ func (x *Principal) GetAnswer() []string {
 		return x.Answer
 	}
 	return nil
+}
+
+func (x *Principal) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
 }
 
 type ListNodesRequest struct {
@@ -4393,7 +4402,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xef\x01\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\x87\x02\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06submit\x18\x02 \x03(\tR\x06submit\x12\x12\n" +
@@ -4405,7 +4414,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\aobserve\x18\x06 \x01(\bR\aobserve\x12\x1a\n" +
 	"\bpayloads\x18\a \x01(\bR\bpayloads\x12\x1a\n" +
 	"\bschedule\x18+ \x03(\tR\bschedule\x12\x16\n" +
-	"\x06answer\x18\b \x03(\tR\x06answer\"\x12\n" +
+	"\x06answer\x18\b \x03(\tR\x06answer\x12\x16\n" +
+	"\x06member\x18\x1e \x01(\tR\x06member\"\x12\n" +
 	"\x10ListNodesRequest\"Z\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.reparto.v1.NodeR\x05nodes\x12\x1d\n" +

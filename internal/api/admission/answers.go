@@ -23,12 +23,20 @@ func (c *Caller) Answers(function, owner string) bool {
 // Sender returns the name that is recorded with the caller's answers and signals: that of the member of a
 // group, or else Owner.
 func (c *Caller) Sender() string {
+	if member := c.Member(); member != "" {
+		return member
+	}
+	return c.Owner()
+}
+
+// Member names a caller that has its principal by a group. It is empty for all others.
+func (c *Caller) Member() string {
 	if c != nil {
-		if identity := c.identity.Load(); identity != nil && identity.Member != "" {
+		if identity := c.identity.Load(); identity != nil {
 			return identity.Member
 		}
 	}
-	return c.Owner()
+	return ""
 }
 
 // AnswersOthers reports whether Answers is true for any task of another owner.

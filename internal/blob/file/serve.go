@@ -63,7 +63,7 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 	case r.Context().Err() != nil, errors.Is(err, io.ErrUnexpectedEOF):
 		http.Error(w, "the body ended early", http.StatusBadRequest)
 	default:
-		http.Error(w, "the blob store can't write: examine it with client doctor --blobs", http.StatusInternalServerError)
+		http.Error(w, "the blob store can't write: examine it with reparto doctor --blobs", http.StatusInternalServerError)
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *Store) get(w http.ResponseWriter, r *http.Request, key string, c idleLi
 		return
 	}
 	if err != nil {
-		http.Error(w, "the blob store can't read: examine it with client doctor --blobs", http.StatusInternalServerError)
+		http.Error(w, "the blob store can't read: examine it with reparto doctor --blobs", http.StatusInternalServerError)
 		return
 	}
 	content := s.content(i)

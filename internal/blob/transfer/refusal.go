@@ -47,7 +47,7 @@ func (r *refused) remedy() string {
 	case r.status == http.StatusRequestEntityTooLarge:
 		return "let the proxy in front of the store accept bodies of 64 MiB"
 	case r.status == http.StatusNotImplemented:
-		return "run client doctor --blobs"
+		return "run reparto doctor --blobs"
 	case r.status == http.StatusInsufficientStorage:
 		return "free space on the disk of the store"
 	}

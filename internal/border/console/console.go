@@ -149,6 +149,7 @@ func (c *Console) addRoutes() {
 	c.action("/console/workers/drain", (*page).drain)
 	c.action("/console/schedule/{do}", (*page).changeSchedule)
 	c.action("/console/try", (*page).submit)
+	c.addLostFormRoutes()
 }
 
 // filtered returns load for a page whose query is a filter.

@@ -191,7 +191,8 @@ func (c *Console) action(path string, do func(*page) (next string, err error)) {
 		if err == nil {
 			next, err = do(p)
 		}
-		c.o.Log.Info("console: "+short(strings.TrimPrefix(r.URL.Path, "/console/"), 200), "form", logged(r.PostForm), "principal", p.Caller.GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String())
+		c.o.Log.Info("console: "+short(strings.TrimPrefix(r.URL.Path, "/console/"), 200), "form", logged(r.PostForm), "principal", p.Caller.GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String(),
+			"member", p.Caller.GetMember())
 		if err != nil {
 			p.fail(w, err)
 			return

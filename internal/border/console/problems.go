@@ -221,6 +221,7 @@ func (p *page) queueProblems(s *situation) (all []problem) {
 	})
 	for _, f := range waiting {
 		name, queued := f.GetName(), p.number(f.GetQueued())
+		var holder survey.Holder
 		x := problem{Kind: "WaitingKind", Key: name, Path: functionPath(name), functions: []string{name}}
 		switch at := unservedAt(s.recents, name); {
 		case f.GetPaused():
@@ -235,8 +236,14 @@ func (p *page) queueProblems(s *situation) (all []problem) {
 			x.Text, x.Path = fmt.Sprintf(p.T["LimitedWaiting"], name, queued), limitsPath(name)
 		default:
 			x.Text = fmt.Sprintf(p.T["BehindWaiting"], name, queued)
+			holder = s.Workers.Holders[name]
 		}
 		x.Text += " " + fmt.Sprintf(p.T["OldestHasWaited"], p.span(f.GetOldestAge()))
+		if holder.Longest >= longWait {
+			x.Text += " " + fmt.Sprintf(p.T["SlotsHeld"], holder.Function, p.duration(holder.Longest))
+			x.Key, x.Path = name+" behind "+holder.Function, tasksPath(holder.Function, "RUNNING")
+			x.functions = append(x.functions, holder.Function)
+		}
 		before := p.info.GetTime().AsTime().Add(oldestMargin - f.GetOldestAge().AsDuration())
 		x.Oldest = withParameter(tasksPath(name, "QUEUED"), "to", before.Format(timeLayouts[1]))
 		all = append(all, x)
@@ -247,14 +254,30 @@ func (p *page) queueProblems(s *situation) (all []problem) {
 // retryProblems returns the functions whose attempts fail while their tasks have not failed yet.
 func (p *page) retryProblems(s *situation) (all []problem) {
 	for _, f := range s.functions {
-		if n := s.tallies[f.GetName()].Retried; n > 0 && f.GetScheduled() > 0 {
+		n, example := s.tallies[f.GetName()].Retried, s.Retried[f.GetName()]
+		if a := example.Attempt; a != nil && p.now().Sub(a.GetEndTime().AsTime()) < survey.Window {
+			n = max(n, 1) // the tallies are some seconds late
+		}
+		if n > 0 && f.GetScheduled() > 0 {
 			all = append(all, problem{
 				Kind: "Retried", Key: f.GetName(), Path: tasksPath(f.GetName(), "SCHEDULED"), functions: []string{f.GetName()},
-				Text: fmt.Sprintf(p.T["InLastHour"], f.GetName(), p.counted(n, "OneRetry", "SoManyRetries")),
+				Text:   fmt.Sprintf(p.T["InLastHour"], f.GetName(), p.counted(n, "OneRetry", "SoManyRetries")),
+				Errors: p.retriedError(example),
 			})
 		}
 	}
 	return all
+}
+
+func (p *page) retriedError(r survey.Retry) []lastFailure {
+	f := r.Attempt.GetFailure()
+	if f == nil {
+		return nil
+	}
+	return []lastFailure{{
+		Path: taskPath(r.TaskID), Reason: p.causeOf(f),
+		Message: cmp.Or(short(f.GetMessage(), 200), r.TaskID), Time: moment(r.Attempt.GetEndTime()),
+	}}
 }
 
 // lossWords are the keys of words for CrashLoop.reason.

@@ -41,7 +41,13 @@ func (f formConn) Invoke(ctx context.Context, method string, args, reply any, o 
 type signInData struct{ Back, Problem string }
 
 func (c *Console) signInPage(w http.ResponseWriter, r *http.Request) {
-	c.askForToken(w, r, http.StatusOK, "")
+	problem := ""
+	if bySignOn(r) {
+		if _, err := c.open(r); status.Code(err) == codes.Unauthenticated {
+			problem = "SignOnRefused"
+		}
+	}
+	c.askForToken(w, r, http.StatusOK, problem)
 }
 
 // askForToken shows the form, with a problem by its key in words.
@@ -63,7 +69,8 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	if token != "" {
 		info, err = pb.NewAdminServiceClient(c.o.Connect(r, token)).GetServerInfo(r.Context(), &pb.GetServerInfoRequest{})
 	}
-	c.o.Log.Info("console: sign in", "principal", info.GetCaller().GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String())
+	c.o.Log.Info("console: sign in", "principal", info.GetCaller().GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String(),
+		"member", info.GetCaller().GetMember())
 	if err != nil {
 		problem := "WrongToken"
 		if status.Code(err) == codes.Unavailable {

@@ -229,6 +229,9 @@ func (p *page) relatives(t *pb.Task) (all []fact) {
 	if t.CallbackTaskId != "" {
 		all = append(all, fact{p.T["Callback"], t.CallbackTaskId, taskPath(t.CallbackTaskId)})
 	}
+	if senders := signalSenders(t); senders != "" {
+		all = append(all, fact{Name: p.T["SignalsSentBy"], Value: senders})
+	}
 	if n := len(t.Attempts); n > 0 && t.FinishTime != nil && t.Attempts[n-1].AnsweredBy != "" {
 		all = append(all, fact{Name: p.T["AnsweredBy"], Value: t.Attempts[n-1].AnsweredBy})
 	}

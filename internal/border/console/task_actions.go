@@ -132,3 +132,21 @@ func (p *page) someNames(names []string) string {
 	}
 	return text
 }
+
+// signalSenders says who has sent which signals to a task, the latest first.
+func signalSenders(t *pb.Task) string {
+	const most = 10
+	var all []string
+	for _, s := range slices.Backward(t.GetSignals()) {
+		text := s.GetSentBy() + " (" + s.GetName() + ")"
+		if s.GetSentBy() == "" || slices.Contains(all, text) {
+			continue
+		}
+		if len(all) == most {
+			all = append(all, "…")
+			break
+		}
+		all = append(all, text)
+	}
+	return clean(strings.Join(all, ", "))
+}

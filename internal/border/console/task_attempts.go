@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"html/template"
+	"strings"
 	"time"
 
 	"reparto/gen/reason"
@@ -38,6 +39,8 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 			row.Class = "running"
 		case f.GetReason() == string(reason.Suspended):
 			row.Reason, row.Message = "", p.T["Suspended"]
+		case f.GetReason() == string(reason.Snoozed):
+			row.Reason, row.Message = "", strings.TrimSuffix(p.T["Snoozed"]+": "+row.Message, ": ")
 		case f != nil:
 			row.Class = "failed"
 		default:

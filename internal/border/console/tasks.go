@@ -195,7 +195,7 @@ func (p *page) notice() string {
 		}
 		return text
 	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped",
-		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected", "SignalSent", "TaskRunsNow":
+		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected", "SignalSent", "TaskRunsNow", "FormLost":
 		return p.T[key]
 	}
 	return ""

@@ -82,6 +82,8 @@ var commonWords = map[string]text{
 
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},
+	"SignOnRefused":   {"Your sign-in has expired, or gives no rights here.", "Tu sesión ha caducado, o no da permisos aquí."},
+	"FormLost":        {"Your last click had no effect. Repeat it.", "Tu último clic no ha tenido efecto. Repítelo."},
 	"SignInHow":       {"Paste the token that you use for the balancer.", "Pega el token que usas para el balanceador."},
 	"Token":           {"Token", "Token"},
 	"WrongToken":      {"The balancer does not accept this token.", "El balanceador no acepta este token."},

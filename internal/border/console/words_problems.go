@@ -37,6 +37,7 @@ var problemWords = map[string]text{
 	"PausedWaiting":      {"%s is paused. Tasks that wait: %s.", "%s está en pausa. Tareas en espera: %s."},
 	"LimitedWaiting":     {"%s is at a limit. Tasks that wait: %s.", "%s está en su límite. Tareas en espera: %s."},
 	"BehindWaiting":      {"The workers of %s are behind. Tasks that wait: %s.", "Los trabajadores de %s van con retraso. Tareas en espera: %s."},
+	"SlotsHeld":          {"%s holds their slots, one for %s.", "%s ocupa sus plazas, una desde hace %s."},
 	"OldestTasks":        {"Oldest tasks", "Tareas más antiguas"},
 	"OldestHasWaited":    {"The oldest has waited %s.", "La más antigua lleva %s."},
 

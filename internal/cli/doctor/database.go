@@ -126,9 +126,9 @@ func tables(i *postgres.Inspection) Finding {
 		f.Said += fmt.Sprintf("; a balancer of this release changes them to version %d", i.NeedsTables)
 	case i.Unindexed:
 		f.Status, f.Said = Warn, f.Said+", but the indexes are not complete"
-		f.Do = `wait for the balancer that builds them, or run "client store migrate", which says what it waits for`
+		f.Do = `wait for the balancer that builds them, or run "reparto store migrate", which says what it waits for`
 	case i.OlderIndexes:
-		f.Said += `; once no balancer is 0.4.0 or older, "client store migrate --drop-older-indexes" makes writes cheaper`
+		f.Said += `; once no balancer is 0.4.0 or older, "reparto store migrate --drop-older-indexes" makes writes cheaper`
 	}
 	return f
 }

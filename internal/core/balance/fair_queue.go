@@ -353,17 +353,6 @@ func (s *fairQueue) charge(k *keyQueue, e *entry) {
 	}
 }
 
-// oldest returns the waiting task with the lowest rank, or nil.
-func (s *fairQueue) oldest() *entry {
-	var best *entry
-	for _, k := range s.activeKeys {
-		if e := k.head(allQueues, 0); best == nil || e.before(best) {
-			best = e
-		}
-	}
-	return best
-}
-
 // sort sorts the queues of each key.
 func (s *fairQueue) sort(compare func(a, b *entry) int) {
 	for _, k := range s.activeKeys {

@@ -113,6 +113,8 @@ type Explanation struct {
 	Record                    *task.Record
 	Workers, Slots, FreeSlots int // of the sessions that accept it
 	StuckSlots                int // see SessionInfo
+	// SlotHolder is set if the task is queued, and none of these slots is free.
+	SlotHolder SlotHolder
 	// TooSmall counts the sessions that offer its function but accept only smaller
 	// payloads.
 	TooSmall int
@@ -159,6 +161,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	}
 	x.Paused = e.fn.paused
 	x.Line = s.linePlace(e)
+	var accepting []*Session
 	for _, ses := range e.fn.ring.Members {
 		switch {
 		case ses.draining:
@@ -170,11 +173,15 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 			x.Peers++
 			x.PeerSlots += ses.free()
 		default:
+			accepting = append(accepting, ses)
 			x.Workers++
 			x.Slots += ses.Slots
 			x.FreeSlots += ses.free()
 			x.StuckSlots += ses.stuckSlots(now)
 		}
+	}
+	if e.state == task.Queued && x.FreeSlots <= 0 {
+		x.SlotHolder = slotHolder(now, accepting)
 	}
 	if e.state == task.Queued {
 		for p := e.prev; p != nil && x.Position < maxPosition; p = p.prev {

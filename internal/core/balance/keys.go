@@ -67,9 +67,7 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 	}
 	for _, k := range top {
 		info := KeyInfo{Owner: k.owner.name, Key: k.name, Queued: k.len, Weight: int(k.weight), Behind: k.behindFirst()}
-		if head := k.head(allQueues, 0); head != nil {
-			info.OldestAge = now.Sub(s.mayRunSince(now, head))
-		}
+		info.OldestAge = k.longestWait(now)
 		_, info.Use = f.queue.uses(now, k)
 		infos = append(infos, info)
 	}

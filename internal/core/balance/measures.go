@@ -30,9 +30,7 @@ func (s *State) Measures(now time.Time) []measure.Measure {
 			m.Keys = f.queue.named
 			m.Limited = f.queue.limited()
 			m.Totals = m.Totals.Plus(f.totals, 1)
-			if head := f.queue.oldest(); head != nil {
-				m.OldestAge = now.Sub(s.mayRunSince(now, head))
-			}
+			m.OldestAge = f.queue.longestWait(now)
 		}
 		others.Queued -= m.Queued
 		others.Scheduled -= m.Scheduled

@@ -72,7 +72,7 @@ func (r *Record) CheckRepeat(names []string, saved []Step, failed []FailedStep) 
 		switch {
 		case indexOfStep(saved, name) >= 0:
 			return StepErrorf(reason.StepNotFound, "%q is saved, so it is no failed step: to repeat it and all "+
-				`that followed, use "client retry %s --from %s"`, name, r.ID, name)
+				`that followed, use "reparto retry %s --from %s"`, name, r.ID, name)
 		case slices.Contains(known, name) || !r.Run().ListsAllFailures():
 		case len(known) == 0:
 			return StepErrorf(reason.StepNotFound,
@@ -118,5 +118,5 @@ func (r *Record) errNotSaved(f *FailedStep, saved []Step) error {
 		advice = `, and add "--from ` + saved[f.Names].Name + `" to forget what the task has saved since`
 	}
 	return StepErrorf(reason.StepNotFound, "step %q has failed, so nothing is saved under its name: "+
-		`to call it again, use "client retry %s --repeat %s"%s`, f.Name, r.ID, f.Name, advice)
+		`to call it again, use "reparto retry %s --repeat %s"%s`, f.Name, r.ID, f.Name, advice)
 }

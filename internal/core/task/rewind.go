@@ -26,7 +26,7 @@ func (r *Record) CheckPlainRetry() error {
 		return nil
 	}
 	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
-		`name the first step to repeat, as in "client retry %s --from NAME"`, r.ID, r.ID)
+		`name the first step to repeat, as in "reparto retry %s --from NAME"`, r.ID, r.ID)
 }
 
 // MaybeUndone returns the steps and children that a retry from a name keeps, although a clean-up may have undone
@@ -50,11 +50,11 @@ func (r *Record) AdviseRetry(saves *Saves) error {
 	var choices []string
 	if f := r.Outcome.Failure; f != nil && f.Step != "" {
 		choices = append(choices,
-			fmt.Sprintf(`to go on where it has failed, use "client retry %s --from %s"`, r.ID, f.Step))
+			fmt.Sprintf(`to go on where it has failed, use "reparto retry %s --from %s"`, r.ID, f.Step))
 	}
 	if undone := saves.MaybeUndone(""); len(undone) > 0 {
 		choices = append(choices, fmt.Sprintf(`to repeat all that followed the first clean-up, `+
-			`with its effects, use "client retry %s --from %s"`, r.ID, undone[0]))
+			`with its effects, use "reparto retry %s --from %s"`, r.ID, undone[0]))
 	}
 	if len(choices) == 0 {
 		return r.CheckPlainRetry()
@@ -188,7 +188,7 @@ func (w *Rewind) DropSignal(saves *Saves, name string) error {
 	}
 	if !took || dropped >= len(saves.Signals) {
 		return StepErrorf(reason.StepNotFound,
-			`%q has taken no signal: retry from the receive that has, which "client get" shows`, name)
+			`%q has taken no signal: retry from the receive that has, which "reparto get" shows`, name)
 	}
 	w.Notes = append(w.Notes, w.Saves.Deleted.Add(&w.Run, saves.Signals[dropped:dropped+1])...)
 	w.Saves.Signals = slices.Delete(slices.Clone(saves.Signals), dropped, dropped+1)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 )
@@ -78,6 +79,8 @@ type Explanation struct {
 	// for a task with an outcome.
 	StuckSlots int
 	StuckAt    []string
+	// SlotHolder is set if the task is queued, and none of the Slots is free.
+	SlotHolder balance.SlotHolder
 	// Peers is how many sets of workers at other balancers offer the function and accept the
 	// payload's size, and PeerSlots is how many free slots they have.
 	Peers, PeerSlots int

@@ -64,7 +64,7 @@ func (x *saving) awaitsCopies(v balance.Saver) bool {
 const holdCheck = 50 * time.Millisecond
 
 var errNoSaves = task.StepErrorf(reason.FeatureMissing,
-	"steps and children need the feature steps: update the older balancers on this store, and its tables with \"client store migrate\"")
+	"steps and children need the feature steps: update the older balancers on this store, and its tables with \"reparto store migrate\"")
 
 func (s *session) Saves(all []Save) {
 	s.d.mu.Lock()

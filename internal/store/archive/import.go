@@ -101,7 +101,7 @@ func (i *importer) header() error {
 	v, err := strconv.Atoi(number)
 	switch {
 	case !ours || !whole || err != nil:
-		return errors.New("this is no archive of a store: give what \"client store export\" wrote; if it was compressed, decompress it")
+		return errors.New("this is no archive of a store: give what \"reparto store export\" wrote; if it was compressed, decompress it")
 	case v < 1 || v > version:
 		return fmt.Errorf("the archive has version %d, and this program reads up to %d: use a newer one", v, version)
 	}

@@ -102,7 +102,9 @@ function connect() {
   events.onerror = () => {
     showStale(true);
     // EventSource itself gives up on a status such as a proxy's 502.
-    if (events.readyState === EventSource.CLOSED) retry = setTimeout(connect, 3000);
+    if (events.readyState !== EventSource.CLOSED) return;
+    retry = setTimeout(connect, 3000);
+    outdated = true; // if a sign-in has expired, the page says so
   };
   events.addEventListener("end", () => { events.close(); outdated = true; });
 }

@@ -44,6 +44,8 @@ type Survey struct {
 	Failed, Expired Outcomes
 	Schedules       Schedules
 	Workers         Workers
+	// Retried has an example for some of the functions whose tasks wait for another attempt.
+	Retried map[string]Retry
 }
 
 // Outcomes counts the stored tasks of one final state, except the children whose failures were handled.
@@ -106,6 +108,8 @@ type Schedule struct {
 type Workers struct {
 	Stuck []*pb.Worker // those with stuck slots
 	Loops []*pb.CrashLoop
+	// Holders says for each function what occupies those of its workers that have no free slot.
+	Holders map[string]Holder
 	// Missing names the balancers that did not list their workers.
 	Missing []string
 	Err     error
@@ -124,6 +128,7 @@ func Take(ctx context.Context, c Clients, now time.Time, cluster bool) *Survey {
 	parts.Go(func() { expired, expiredErr = listEnded(ctx, c.Tasks, pb.TaskState_TASK_STATE_EXPIRED, nil, maxPages) })
 	parts.Go(func() { s.Schedules = schedules(ctx, c.Schedules, since) })
 	parts.Go(func() { s.Workers = workers(ctx, c.Admin, cluster) })
+	parts.Go(func() { s.Retried = retried(ctx, c, cluster) })
 	parts.Wait()
 	all := newEnded(slices.Concat(failed, expired))
 	s.Failed, s.Expired = all.outcomes(failed, failedErr, since), all.outcomes(expired, expiredErr, since)
@@ -195,9 +200,11 @@ func recentSkip(s *pb.Schedule, since time.Time) *pb.ScheduleRun {
 }
 
 func workers(ctx context.Context, c pb.AdminServiceClient, cluster bool) (all Workers) {
+	all.Holders = map[string]Holder{}
 	all.Err = pages(func(token string) (string, error) {
 		resp, err := c.ListWorkers(ctx, &pb.ListWorkersRequest{PageSize: pageSize, PageToken: token, Cluster: cluster})
 		for _, w := range resp.GetWorkers() {
+			all.noteHolder(w)
 			if w.GetStuckSlots() > 0 {
 				all.Stuck = append(all.Stuck, w)
 			}

@@ -14,7 +14,7 @@ type NewTime struct {
 	RunAt time.Time
 	// Delay is the time from the call to the new time.
 	Delay time.Duration
-	// TTL is the time from the new time to a new deadline. 0: the deadline stays.
+	// TTL is the time from the new time to a new deadline. 0: only a default one moves.
 	TTL time.Duration
 }
 

@@ -67,7 +67,8 @@ func TestBeginAgain_InTheFake_BehavesAlike(t *testing.T) {
 			t.Fatalf("%s: %v", value, err)
 		}
 	}
-	if err := errors.Join(run.DropSignal("next"), run.Send(letter("c")), run.Send(worker.Signal{Name: "end"})); err != nil {
+	err := errors.Join(run.DropSignal("next"), run.Send(letter("c")), run.Send(worker.Signal{Name: "end"}))
+	if err != nil {
 		t.Fatal(err)
 	}
 	run.MaxLives = 1
@@ -86,7 +87,7 @@ func TestBeginAgain_Misused_FailsWithTheCause(t *testing.T) {
 		"PAYLOAD_TOO_LARGE":  func(ctx context.Context) error { return worker.BeginAgain(ctx, make([]byte, 1<<20+1)) },
 		"STEP_VALUE_INVALID": func(ctx context.Context) error { return worker.BeginAgainJSON(ctx, ctx.Done()) },
 		"INVALID_STEP": func(ctx context.Context) error {
-			return errorOf(worker.Step(ctx, "s", func(ctx context.Context) (int, error) { return 0, worker.BeginAgain(ctx, nil) }))
+			return worker.Do(ctx, "s", func(ctx context.Context) error { return worker.BeginAgain(ctx, nil) })
 		},
 	} {
 		atSite(t, func(s *site) {

@@ -14,26 +14,27 @@ import (
 var closeTicket = typed.Define[string, struct{}]("tickets.close")
 
 // chat answers messages until none comes for an hour. If it fails or is cancelled, its ticket is closed.
-func chat(ctx context.Context, _ worker.Task, user string) (turns int, _ error) {
+func chat(ctx context.Context, _ worker.Task, user string) (string, error) {
 	if err := closeTicket.OnAbort(ctx, "close", user, worker.ChildTask{}); err != nil {
-		return 0, err
+		return "", err
 	}
-	for ; ; turns++ {
+	for turn := range 100 {
 		patient := worker.WithWaitTimeout(ctx, time.Hour)
-		text, err := worker.ReceiveJSON[string](patient, fmt.Sprint("message/", turns), "message")
+		text, err := worker.ReceiveJSON[string](patient, fmt.Sprint("message/", turn), "message")
 		if errors.Is(err, worker.ErrWaitTimeout) {
-			return turns, nil
+			return "idle", nil
 		} else if err != nil {
-			return 0, err
+			return "", err
 		}
 		options := worker.StepOptions{Attempts: 5, Timeout: time.Minute}
-		err = worker.DoWith(ctx, fmt.Sprint("reply/", turns), options, func(ctx context.Context) error {
+		err = worker.DoWith(ctx, fmt.Sprint("reply/", turn), options, func(ctx context.Context) error {
 			return worker.Emit(ctx, []byte("You asked: "+text))
 		})
 		if err != nil {
-			return 0, err
+			return "", err
 		}
 	}
+	return "", worker.BeginAgainJSON(ctx, user)
 }
 
 // A program would call client.Client.SendJSON where this test calls Send.
@@ -52,5 +53,5 @@ func ExampleReceiveJSON() {
 	// Output:
 	// <nil>
 	// You asked: Where is my parcel? true
-	// 1 <nil>
+	// "idle" <nil>
 }

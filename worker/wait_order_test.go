@@ -123,7 +123,8 @@ func TestWaitTimeout_PassesDuringAnOutage_WinsOnlyIfItCameFirst(t *testing.T) {
 			t.Run(fmt.Sprint(name, second), func(t *testing.T) {
 				atSite(t, func(s *site) {
 					s.outage(func(ctx context.Context, _ worker.Task) ([]byte, error) {
-						late := errors.Is(wait(worker.WithWaitTimeout(ctx, 20*time.Second), second), worker.ErrWaitTimeout)
+						err := wait(worker.WithWaitTimeout(ctx, 20*time.Second), second)
+						late := errors.Is(err, worker.ErrWaitTimeout)
 						return fmt.Append(nil, late), worker.Sleep(ctx, "replay", time.Second)
 					}, map[int]string{second: "go"})
 					s.wantResult(fmt.Sprint(second > 20))
@@ -168,7 +169,10 @@ func TestReceive_BesideALongStep_HearsWithinASecond(t *testing.T) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			writing.Go(func() {
-				_, _ = worker.Step(ctx, "write", func(ctx context.Context) (any, error) { return <-ctx.Done(), ctx.Err() })
+				_ = worker.Do(ctx, "write", func(ctx context.Context) error {
+					<-ctx.Done()
+					return ctx.Err()
+				})
 			})
 			return errorOf(worker.Receive(ctx, "stop", "stop"))
 		}), worker.Options{})
@@ -188,7 +192,8 @@ func TestReceive_AnotherTaskIsQueued_FreesTheSlot(t *testing.T) {
 		time.Sleep(time.Second)
 		s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{Function: "echo", ID: "next"})))
 		began := time.Now()
-		s.work(runs(func(ctx context.Context) error { return errorOf(worker.Receive(ctx, "a", "a")) }), worker.Options{})
+		onlyWaits := func(ctx context.Context) error { return errorOf(worker.Receive(ctx, "a", "a")) }
+		s.work(runs(onlyWaits), worker.Options{})
 		if s.ok(errorOf(s.Wait(s.Context(), "next"))); time.Since(began) > 100*time.Millisecond {
 			t.Errorf("it took %v", time.Since(began))
 		}

@@ -24,7 +24,7 @@ func newReschedule() *cobra.Command {
 	flags := cmd.Flags()
 	runAt := flags.String("run-at", "", "the new `TIME`, such as 2027-01-31T18:00:00Z")
 	flags.DurationVar(&to.Delay, "delay", 0, "the time from now to the new time")
-	flags.DurationVar(&to.TTL, "ttl", 0, "the time from the new time to a new deadline (default: the deadline stays)")
+	flags.DurationVar(&to.TTL, "ttl", 0, "the time from the new time to a new deadline (default: only a default one moves)")
 	withoutVariables(flags, "run-at", "delay", "ttl") // these are for new tasks
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

@@ -347,7 +347,7 @@ const (
 	StepNameReused Reason = "STEP_NAME_REUSED"
 	// From an SDK: a value can't be encoded, or a saved value or a child's result does not fit its type.
 	StepValueInvalid Reason = "STEP_VALUE_INVALID"
-	// FAILED_PRECONDITION: the task has 10,000 names. Start a detached child to continue.
+	// FAILED_PRECONDITION: the task has 10,000 names. Let it begin again before that.
 	TooManySteps Reason = "TOO_MANY_STEPS"
 	// FAILED_PRECONDITION: the child would be more than 16 levels below the first task. Detach it.
 	TooManyLevels Reason = "TOO_MANY_LEVELS"
@@ -355,9 +355,9 @@ const (
 	ChildBehindAncestor Reason = "CHILD_BEHIND_ANCESTOR"
 	// ABORTED: a save came from an assignment that is no longer current.
 	StaleAssignment Reason = "STALE_ASSIGNMENT"
-	// The end of an attempt, not a failure: the handler waits for children, or sleeps.
+	// The end of an attempt, not a failure: the handler waits, or has begun again.
 	Suspended Reason = "SUSPENDED"
-	// The task was cancelled because its parent has ended.
+	// The task was cancelled because its parent has ended, or has begun again.
 	ParentFinished Reason = "PARENT_FINISHED"
 	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
 	JournalFull Reason = "JOURNAL_FULL"
@@ -371,7 +371,7 @@ const (
 	WaitTimeout Reason = "WAIT_TIMEOUT"
 	// From an SDK: the timeout of a step has passed in its last try.
 	StepTimeout Reason = "STEP_TIMEOUT"
-	// A clean-up was cancelled because its parent has succeeded.
+	// A clean-up was cancelled because its parent has succeeded, or has begun again.
 	ParentSucceeded Reason = "PARENT_SUCCEEDED"
 	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
 	// retry it with `from_name`.
@@ -382,7 +382,7 @@ const (
 	FromName Reason = "FROM_NAME"
 	// FAILED_PRECONDITION, as the next two: the task's handler has closed its inbox.
 	InboxClosed Reason = "INBOX_CLOSED"
-	// The task has got 5,000 signals, or this one would make it exceed half of the bytes that it may save.
+	// The task holds 5,000 signals, or this one would make it exceed half of the bytes that it may save.
 	InboxFull Reason = "INBOX_FULL"
 	// The task is manual, so no handler could take a signal. Answer it instead.
 	TaskTakesNoSignals Reason = "TASK_TAKES_NO_SIGNALS"

@@ -142,8 +142,10 @@ func TestBeginAgain_StepOfTheSameNameEmits_ReadersKeepTheEarlierData(t *testing.
 	inSimulation(t, Options{}, func(s *outputScene) {
 		h := &handler{outputScene: s}
 		for range 2 {
-			item := &pb.OutputItem{Number: 1, Step: "reply", Begins: true, Content: &pb.OutputItem_Data{Data: []byte("x")}}
-			h.w.Frame(&pb.WorkRequest{Output: []*pb.Output{{Token: h.w.Task.GetToken(), Items: []*pb.OutputItem{item}}}})
+			item := &pb.OutputItem{Number: 1, Step: "reply", Begins: true}
+			item.Content = &pb.OutputItem_Data{Data: []byte("x")}
+			output := &pb.Output{Token: h.w.Task.GetToken(), Items: []*pb.OutputItem{item}}
+			h.w.Frame(&pb.WorkRequest{Output: []*pb.Output{output}})
 			h.nextLife("")
 		}
 		h.w.Finish(0, nil)

@@ -372,7 +372,7 @@ const (
 	Reason_STEP_NAME_REUSED Reason = 712
 	// From an SDK: a value can't be encoded, or a saved value or a child's result does not fit its type.
 	Reason_STEP_VALUE_INVALID Reason = 713
-	// FAILED_PRECONDITION: the task has 10,000 names. Start a detached child to continue.
+	// FAILED_PRECONDITION: the task has 10,000 names. Let it begin again before that.
 	Reason_TOO_MANY_STEPS Reason = 714
 	// FAILED_PRECONDITION: the child would be more than 16 levels below the first task. Detach it.
 	Reason_TOO_MANY_LEVELS Reason = 715
@@ -380,9 +380,9 @@ const (
 	Reason_CHILD_BEHIND_ANCESTOR Reason = 716
 	// ABORTED: a save came from an assignment that is no longer current.
 	Reason_STALE_ASSIGNMENT Reason = 717
-	// The end of an attempt, not a failure: the handler waits for children, or sleeps.
+	// The end of an attempt, not a failure: the handler waits, or has begun again.
 	Reason_SUSPENDED Reason = 718
-	// The task was cancelled because its parent has ended.
+	// The task was cancelled because its parent has ended, or has begun again.
 	Reason_PARENT_FINISHED Reason = 719
 	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
 	Reason_JOURNAL_FULL Reason = 720
@@ -396,7 +396,7 @@ const (
 	Reason_WAIT_TIMEOUT Reason = 723
 	// From an SDK: the timeout of a step has passed in its last try.
 	Reason_STEP_TIMEOUT Reason = 724
-	// A clean-up was cancelled because its parent has succeeded.
+	// A clean-up was cancelled because its parent has succeeded, or has begun again.
 	Reason_PARENT_SUCCEEDED Reason = 725
 	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
 	// retry it with `from_name`.
@@ -407,7 +407,7 @@ const (
 	Reason_FROM_NAME Reason = 728
 	// FAILED_PRECONDITION, as the next two: the task's handler has closed its inbox.
 	Reason_INBOX_CLOSED Reason = 730
-	// The task has got 5,000 signals, or this one would make it exceed half of the bytes that it may save.
+	// The task holds 5,000 signals, or this one would make it exceed half of the bytes that it may save.
 	Reason_INBOX_FULL Reason = 731
 	// The task is manual, so no handler could take a signal. Answer it instead.
 	Reason_TASK_TAKES_NO_SIGNALS Reason = 732

@@ -4654,7 +4654,7 @@ type RescheduleTaskRequest struct {
 	RunAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
 	// The time from this call to the new time.
 	Delay *durationpb.Duration `protobuf:"bytes,3,opt,name=delay,proto3" json:"delay,omitempty"`
-	// The time from the new time to a new deadline. Not set: the deadline stays.
+	// The time from the new time to a new deadline. Not set: only a default one moves.
 	TimeToLive    *durationpb.Duration `protobuf:"bytes,4,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -178,7 +178,7 @@ type TaskServiceClient interface {
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
 	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
 	// children, an answer or an earlier task of its key. TASK_EXPIRES_FIRST is for a new time that is
-	// not before the task's deadline.
+	// not before the task's deadline. A default time to live is extended instead, up to the balancer's limit.
 	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
 	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets
@@ -636,7 +636,7 @@ type TaskServiceServer interface {
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
 	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
 	// children, an answer or an earlier task of its key. TASK_EXPIRES_FIRST is for a new time that is
-	// not before the task's deadline.
+	// not before the task's deadline. A default time to live is extended instead, up to the balancer's limit.
 	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
 	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets

@@ -207,7 +207,7 @@ paths:
       parameters:
         - {name: delay, in: query, schema: {type: string}, description: "The time from now to the new time, such as 2h."}
         - {name: run_at, in: query, schema: {type: string, format: date-time}, description: "The new time."}
-        - {name: ttl, in: query, schema: {type: string}, description: "The time from the new time to a new deadline. Without it, the deadline stays."}
+        - {name: ttl, in: query, schema: {type: string}, description: "The time from the new time to a new deadline. Without it, only a default one moves."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}

@@ -27,7 +27,8 @@ var lifeRows = []Row{
 		"Without `receive-any` or `begin-again` in `ack`, such a call fails with FEATURE_MISSING and that name.",
 		may | announced, func(x *scene) {
 			s := x.currentWorker()
-			for name, call := range map[string]script.Action{"receive-any": decisionCall("d"), "begin-again": beginAgain} {
+			calls := map[string]script.Action{"receive-any": decisionCall("d"), "begin-again": beginAgain}
+			for name, call := range calls {
 				r := s.newRun(call)
 				f := r.fails(reason.FeatureMissing)
 				x.check(strings.Contains(f.GetMessage(), name), "want the feature %q, got {%v}", name, f)

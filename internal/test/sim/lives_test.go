@@ -55,7 +55,8 @@ func (c *carts) live(ctx context.Context, t worker.Task) ([]byte, error) {
 		if _, err := worker.Step(ctx, fmt.Sprint("key/", turn), c.checkKey(t.ID+signal.ID)); err != nil {
 			return nil, err
 		}
-		echo, err := worker.Call(ctx, fmt.Sprint("echo/", turn), worker.ChildTask{Function: "echo", Payload: signal.Value})
+		child := worker.ChildTask{Function: "echo", Payload: signal.Value}
+		echo, err := worker.Call(ctx, fmt.Sprint("echo/", turn), child)
 		if err != nil {
 			return nil, err
 		}
@@ -102,7 +103,8 @@ func (c *carts) shop(w *world, id string) {
 		})
 	}
 	c.insist(w, func(ctx context.Context) error {
-		_, err := user.Enqueue(ctx, client.DurableTask{ID: id, Function: "cart", Payload: []byte("[]"), MaxAttempts: 50})
+		cart := client.DurableTask{ID: id, Function: "cart", Payload: []byte("[]"), MaxAttempts: 50}
+		_, err := user.Enqueue(ctx, cart)
 		return err
 	})
 	var sent []client.Signal
@@ -135,8 +137,9 @@ func hasOnlyItsLastLife(ctx context.Context, user *client.Client, id string) err
 	children, _, err := user.ListPage(ctx, client.Filter{ParentID: id}, client.PageOptions{Size: 1000})
 	open := slices.DeleteFunc(children, func(t client.TaskInfo) bool { return !t.Finished.IsZero() })
 	if info.BegunAgain != cartTurns/turnsInLife || len(info.Steps)+len(info.Signals) > 0 || len(open) != 2 {
-		return errors.Join(err, fmt.Errorf("%s is %v after %d lives, with %d steps, %d signals and %d open children: %v",
-			id, info.State, info.BegunAgain, len(info.Steps), len(info.Signals), len(open), info.Err))
+		return errors.Join(err, info.Err,
+			fmt.Errorf("%s is %v after %d lives, with %d steps, %d signals and %d open children",
+				id, info.State, info.BegunAgain, len(info.Steps), len(info.Signals), len(open)))
 	}
 	return err
 }

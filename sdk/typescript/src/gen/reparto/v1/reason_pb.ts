@@ -1237,7 +1237,7 @@ export enum Reason {
   STEP_VALUE_INVALID = 713,
 
   /**
-   * FAILED_PRECONDITION: the task has 10,000 names. Start a detached child to continue.
+   * FAILED_PRECONDITION: the task has 10,000 names. Let it begin again before that.
    *
    * @generated from enum value: TOO_MANY_STEPS = 714;
    */
@@ -1265,14 +1265,14 @@ export enum Reason {
   STALE_ASSIGNMENT = 717,
 
   /**
-   * The end of an attempt, not a failure: the handler waits for children, or sleeps.
+   * The end of an attempt, not a failure: the handler waits, or has begun again.
    *
    * @generated from enum value: SUSPENDED = 718;
    */
   SUSPENDED = 718,
 
   /**
-   * The task was cancelled because its parent has ended.
+   * The task was cancelled because its parent has ended, or has begun again.
    *
    * @generated from enum value: PARENT_FINISHED = 719;
    */
@@ -1316,7 +1316,7 @@ export enum Reason {
   STEP_TIMEOUT = 724,
 
   /**
-   * A clean-up was cancelled because its parent has succeeded.
+   * A clean-up was cancelled because its parent has succeeded, or has begun again.
    *
    * @generated from enum value: PARENT_SUCCEEDED = 725;
    */
@@ -1352,7 +1352,7 @@ export enum Reason {
   INBOX_CLOSED = 730,
 
   /**
-   * The task has got 5,000 signals, or this one would make it exceed half of the bytes that it may save.
+   * The task holds 5,000 signals, or this one would make it exceed half of the bytes that it may save.
    *
    * @generated from enum value: INBOX_FULL = 731;
    */

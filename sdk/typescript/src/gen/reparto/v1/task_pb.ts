@@ -2566,7 +2566,7 @@ export type RescheduleTaskRequest = Message<"reparto.v1.RescheduleTaskRequest"> 
   delay?: Duration;
 
   /**
-   * The time from the new time to a new deadline. Not set: the deadline stays.
+   * The time from the new time to a new deadline. Not set: only a default one moves.
    *
    * @generated from field: google.protobuf.Duration time_to_live = 4;
    */
@@ -4111,7 +4111,7 @@ export const TaskService: GenService<{
    * It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
    * started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
    * children, an answer or an earlier task of its key. TASK_EXPIRES_FIRST is for a new time that is
-   * not before the task's deadline.
+   * not before the task's deadline. A default time to live is extended instead, up to the balancer's limit.
    *
    * @generated from rpc reparto.v1.TaskService.RescheduleTask
    */

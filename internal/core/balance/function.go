@@ -30,8 +30,9 @@ type function struct {
 	// handoverAt is when a task may go to a remote session. It is zero unless Handovers lists the function.
 	handoverAt time.Time
 
-	attemptBytes int  // the sum of runCharge.attempt
-	held         bool // see heldFunctions
+	attemptBytes int       // the sum of runCharge.attempt
+	held         bool      // see heldFunctions
+	heldSince    time.Time // valid while held
 
 	lines   *lineTable            // nil without a key order, a debounce or task.KeepFirst
 	rivals  *rivalTable           // nil without task.KeepLatest

@@ -116,9 +116,9 @@ func (h *heldFunctions) mustHold(f *function) bool {
 }
 
 // review is for a function whose attempts may have grown.
-func (h *heldFunctions) review(f *function) {
+func (h *heldFunctions) review(now time.Time, f *function) {
 	if !f.held && h.mustHold(f) {
-		f.held = true
+		f.held, f.heldSince = true, now
 		h.all = append(h.all, f)
 	}
 }
@@ -130,6 +130,15 @@ func (h *heldFunctions) release(now time.Time) {
 			f.held = false
 			h.all = slices.Delete(h.all, i, i+1)
 			h.core.assignWaiting(now, f)
+		}
+	}
+}
+
+// HeldForMemory yields the heldFunctions that have queued tasks, and since when each is held.
+func (s *State) HeldForMemory(yield func(function string, since time.Time) bool) {
+	for _, f := range s.held.all {
+		if f.queue.len > 0 && !yield(f.name, f.heldSince) {
+			return
 		}
 	}
 }

@@ -133,7 +133,7 @@ func (ws *Writes) Written(now time.Time) {
 		}
 		if e.inRun() && !r.State.Terminal() {
 			ws.core.Dormancy.written(now, e, r)
-			ws.core.held.review(e.fn)
+			ws.core.held.review(now, e.fn)
 		}
 		if r.State.Terminal() {
 			ws.completeStored(now, e)

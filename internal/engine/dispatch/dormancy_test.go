@@ -206,6 +206,9 @@ func TestAttempts_NamesFillTheMemory_FurtherOnesWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.wantState("next", task.Queued, "")
+		if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Memory || stalls[0].Function != "f" {
+			t.Errorf("the stalls are %+v", stalls)
+		}
 		runNode(t, w.d, "other")
 		w.suspend(task.Suspend{SleepName: "nap", Sleep: time.Minute})
 		w.wantState("next", task.Running, "")

@@ -46,6 +46,18 @@ func (r *runs) answer(ses *session, saved Saved) {
 	}, run.ID, noRoomMemory)
 }
 
+// memoryStalls reports the functions whose further attempts wait for memory. The caller holds d.mu.
+func (r *runs) memoryStalls() (stalls []stall.Stall) {
+	for function, since := range r.d.state.HeldForMemory {
+		stalls = append(stalls, stall.Stall{
+			Kind: stall.Memory, Function: function, For: r.d.now().Sub(since),
+			Problem: "tasks of function " + function + " wait, because the steps of its running ones fill the memory",
+			Remedy:  "raise --memory, or wait until these have ended",
+		})
+	}
+	return stalls
+}
+
 // lackOfRoom returns the first refusal after which the task should back off, or nil.
 func (s *Saved) lackOfRoom() error {
 	if _, memory := errors.AsType[*account.FullError](s.Err); memory || balance.LacksRoom(s.Err) {

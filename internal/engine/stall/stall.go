@@ -20,7 +20,7 @@ type Kind string
 // The kinds of stalls.
 const (
 	Adoption     Kind = "adoption"     // an adopted journal can't be loaded
-	Memory       Kind = "memory"       // a journal waits for a balancer with memory for its tasks
+	Memory       Kind = "memory"       // a journal, or the further attempts of a function, wait for memory
 	Backlog      Kind = "backlog"      // cold tasks can't be read
 	Home         Kind = "home"         // the home of a function is missing, or does not answer
 	Payloads     Kind = "payloads"     // payloads or inputs of tasks can't be read

@@ -41,7 +41,7 @@ func (h *history) noteShortages(stalls []stall.Stall) {
 	}
 }
 
-// shortagesOf returns when a journal waited for a balancer with enough memory. Promise 16 has an exception for that.
+// shortagesOf returns when a journal or a function waited for memory. Promise 16 has an exception for that.
 func (h *history) shortagesOf(function string) spans {
 	return slices.Concat(h.shortages[""], h.shortages[function])
 }

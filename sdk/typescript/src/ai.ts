@@ -1,14 +1,19 @@
 // Makes an agent of the AI SDK (`ai` on npm, 6 or 7) durable. It uses the agent's own copy of that package.
 
-import { Agent, type AgentOptions, type Settings } from "./ai/agent.js";
+import { Agent } from "./ai/agent.js";
+import { ChatOutput } from "./ai/chat-output.js";
+import { Pass } from "./ai/pass.js";
+import { refuseUnsupported, type AgentOptions, type Settings } from "./ai/settings.js";
 import { onlyNames } from "./names.js";
 import type { RunContext } from "./worker/steps/api.js";
 
-export type { AgentOptions } from "./ai/agent.js";
+export type { AgentOptions } from "./ai/settings.js";
 export { childTool } from "./ai/child-tool.js";
 
 const checkOptions = onlyNames<AgentOptions>("runAgent", {
   stream: true,
+  stallTimeout: true,
+  replyTo: true,
   modelStep: true,
   approvals: true,
   approvalTimeout: true,
@@ -35,11 +40,16 @@ export async function runAgent<Original extends { generate(call: never): Promise
   checkOptions(options);
   const { settings } = agent as { settings?: Settings };
   if (!settings?.model) throw new TypeError("invalid agent: pass a ToolLoopAgent of the AI SDK 6 or 7");
-  const durable = new Agent(context, name, options);
-  const prepareCall = async (given: Settings) =>
-    durable.adapt((await settings.prepareCall?.(given)) ?? given);
+  const chat = options.replyTo && new ChatOutput(context, name, options.replyTo);
+  const durable = new Agent(new Pass(context), name, options, chat);
+  const prepareCall = async (given: Settings) => {
+    const prepared = (await settings.prepareCall?.(given)) ?? given;
+    refuseUnsupported(prepared, call);
+    return durable.adapt(prepared);
+  };
   // The original may serve other tasks at the same time, and its class may have another constructor.
   const copy: Original = Object.create(agent, { settings: { value: { ...settings, prepareCall } } });
-  const result = await Promise.race([copy.generate(call), durable.halted]);
+  const loop = () => durable.finish(copy.generate(call));
+  const result = await (chat ? chat.around(loop) : loop());
   return result as Awaited<ReturnType<Original["generate"]>>;
 }

@@ -1,6 +1,8 @@
 // What both entry points export.
 
 export { Code } from "@connectrpc/connect";
+export type { ChatMessage } from "./chat/exchange.js";
+export { TaskChatTransport } from "./chat/transport.js";
 export type { AnswerOptions } from "./client/answer.js";
 export type { BeforeSend, OutgoingTask } from "./client/before-send.js";
 export type { BulkResult, FailureGroup, FailureReasons } from "./client/bulk.js";

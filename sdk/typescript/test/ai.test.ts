@@ -262,6 +262,17 @@ test("the types are the agent's, and other agents and options are refused", asyn
   await expect(runAgent(undefined as never, "a", other, call)).rejects.toThrow("pass a ToolLoopAgent");
 });
 
+test("a stream that counts no tokens gets a warning", async () => {
+  const finish = { type: "finish", finishReason: { unified: "stop" }, usage: { ...usage, outputTokens: {} } };
+  const agent = new ai6.ToolLoopAgent({ model: scriptedModel(() => [finish, "EOF"]) });
+  const warn = vi.fn();
+  const c = new FakeClient({ logger: { ...logger, warn } }).task("uncounted", async (_, context) => {
+    await runAgent(context, "a", agent, { prompt: "Hello" });
+  });
+  await c.wait(await c.enqueue("uncounted", ""));
+  expect(warn.mock.calls.join()).toContain("includeUsage");
+});
+
 test("the code of the guide runs", async () => {
   const [, code] = /```ts\n(.*?)```/s.exec(readFileSync("../../docs/guides/agents.md", "utf8"))!;
   const program = `import { FakeClient } from "@reparto/sdk/testing";

@@ -1,12 +1,14 @@
 // The chat is one run. Its output is the transcript, and its inbox has the messages that are not yet answered.
 
 import { runAgent } from "@reparto/sdk/ai";
-import { WaitTimeout } from "@reparto/sdk/node";
+import { json, WaitTimeout } from "@reparto/sdk/node";
 import { tool, ToolLoopAgent } from "ai";
 import { z } from "zod";
 import { model } from "./model.mjs";
 
 const approvalTimeout = process.env.APPROVAL_TIMEOUT ?? "2m";
+/** After so many messages the run begins again, and the model remembers only those. */
+const TURNS = Number(process.env.TURNS ?? 20);
 
 const refund = tool({
   description: "Refunds an amount in EUR",
@@ -18,28 +20,48 @@ const refund = tool({
     return `${amount} EUR are on their way back to you.`;
   },
 });
-const agent = new ToolLoopAgent({
-  model,
-  instructions: "You help the customers of a shop.",
-  tools: { refund },
-});
 
 export async function chat(task, context) {
   await context.onAbort("close", "tickets.close", task.id);
-  const messages = [];
-  for (let turn = 0; ; turn++) {
-    let content;
+  // The visitor enqueues the task, so a real application must not let them choose this payload.
+  const earlier = task.text() ? task.json() : [];
+  let messages = earlier;
+  for (let turn = 0; turn < TURNS; turn++) {
+    let message;
     try {
-      content = (await context.receive(`message/${turn}`, "message", { timeout: "1h" })).text();
+      message = await context.receive(`message/${turn}`, "message", { timeout: "1h" });
     } catch (error) {
       if (!(error instanceof WaitTimeout)) throw error;
       await context.call("done", "tickets.close", task.id);
       return;
     }
-    await context.step(`customer/${turn}`, () => context.emit(content.slice(0, 4000).toWellFormed()));
-    messages.push({ role: "user", content });
-    const result = await runAgent(context, `agent/${turn}`, agent, { messages }, { approvalTimeout });
-    messages.push(...result.response.messages);
+    messages = await answer(context, `agent/${turn}`, messages, message);
+  }
+  await context.beginAgain(json(messages.slice(earlier.length)));
+}
+
+/** Returns the history with the message and its reply. Of a reply that fails, it keeps what the tools have done. */
+async function answer(context, name, history, replyTo) {
+  const messages = [...history, { role: "user", content: replyTo.text().slice(0, 4000).toWellFormed() }];
+  let soFar = messages;
+  const agent = new ToolLoopAgent({
+    model,
+    instructions: "You help the customers of a shop.",
+    tools: { refund },
+    prepareStep(step) {
+      soFar = step.messages;
+    },
+  });
+  try {
+    const options = { replyTo, approvalTimeout, modelStep: { decision: true } };
+    const result = await runAgent(context, name, agent, { messages }, options);
+    // In version 7, `response` has only the last turn.
+    return [...messages, ...(result.responseMessages ?? result.response.messages)];
+  } catch (error) {
+    if (context.suspended || context.signal.aborted) throw error;
+    await context.step(`${name}/report`, () => console.error(`a reply has failed: ${error.message}`));
+    // If the model has refused the message itself, it would refuse all later ones too.
+    return soFar.length > messages.length ? soFar : history;
   }
 }
 

@@ -9,8 +9,9 @@ import { chat, closeTicket } from "./chat.mjs";
 
 const servedir = fileURLToPath(new URL(".", import.meta.url));
 const bundler = await context({
-  stdin: { contents: 'export * from "@reparto/sdk";', resolveDir: servedir },
-  outfile: join(servedir, "sdk.js"),
+  entryPoints: [join(servedir, "page.jsx")],
+  outdir: servedir,
+  jsx: "automatic",
   bundle: true,
   format: "esm",
   write: false,

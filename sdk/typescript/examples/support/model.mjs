@@ -2,9 +2,16 @@
 
 import { simulateReadableStream } from "ai";
 
-function decide({ role, content: [{ text, output }] }) {
+function decide(prompt) {
+  const { role, content } = prompt.at(-1);
+  const { text, output } = content[0];
   if (role === "tool")
     return { text: output.type === "text" ? output.value : "Sorry, that was not approved." };
+  if (text === "error") throw new Error("the model is out of order");
+  if (text === "status") {
+    const paid = prompt.filter((each) => each.role === "tool" && each.content[0].output.type === "text");
+    return { text: `Refunds paid: ${paid.length}.` };
+  }
   const amount = /refund\D*(\d+)/i.exec(text)?.[1];
   if (amount) return { text: "I will ask a colleague.", input: JSON.stringify({ amount: Number(amount) }) };
   return { text: `You wrote "${text}". I only know about refunds: try "refund 40".` };
@@ -16,8 +23,8 @@ export const model = {
   modelId: "scripted",
   supportedUrls: {},
   async doStream({ prompt }) {
-    const { text, input } = decide(prompt.at(-1));
-    const usage = { inputTokens: {}, outputTokens: {} };
+    const { text, input } = decide(prompt);
+    const usage = { inputTokens: { total: 0 }, outputTokens: { total: 0 } };
     const chunks = [
       { type: "text-start", id: "0" },
       ...text.split(/(?<= )/).map((delta) => ({ type: "text-delta", id: "0", delta })),

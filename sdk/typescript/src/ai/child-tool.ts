@@ -3,9 +3,9 @@ import type { TypedFunction } from "../content.js";
 import { json } from "../json.js";
 import type { ChildOptions, RunContext } from "../worker/steps/api.js";
 import { ChildFailed } from "../worker/steps/errors.js";
+import type { Outcome } from "./outcome.js";
 
-/** How a call of a tool has ended. The model gets an error too, so it is saved like any other outcome. */
-export type Outcome = { output?: unknown; error?: { name: string; message: string } };
+type ChildFunction = string | TypedFunction<unknown, unknown, unknown, unknown>;
 
 /** The key under which a tool has its `CallChild`. It survives a copy of the tool. */
 export const CHILD = Symbol("child");
@@ -20,13 +20,16 @@ export type CallChild = (context: RunContext, name: string, input: unknown) => P
  * const search = childTool("search", tool({ description: "Searches the manual", inputSchema }));
  * ```
  */
-export function childTool<Tool extends object>(
-  fn: string | TypedFunction<unknown, unknown, unknown, unknown>,
-  tool: Tool,
-  options?: ChildOptions,
-): Tool {
+export function childTool<Tool extends object>(fn: ChildFunction, tool: Tool, options?: ChildOptions): Tool {
+  const execute = () => {
+    throw new TypeError(`the tool ${quote(typeof fn === "string" ? fn : fn.name)} is a child: use runAgent`);
+  };
+  return { ...tool, execute, [CHILD]: callerOf(fn, options) };
+}
+
+export function callerOf(fn: ChildFunction, options?: ChildOptions): CallChild {
   const isTyped = typeof fn !== "string";
-  const callChild: CallChild = async ({ call }, name, input) => {
+  return async ({ call }, name, input) => {
     try {
       const result = await call(name, fn, isTyped ? input : json(input), options);
       return { output: isTyped ? result.json() : result.text() };
@@ -36,8 +39,4 @@ export function childTool<Tool extends object>(
       return { error: { name: error.name, message } };
     }
   };
-  const execute = () => {
-    throw new TypeError(`the tool ${quote(isTyped ? fn.name : fn)} is a child: use runAgent`);
-  };
-  return { ...tool, execute, [CHILD]: callChild };
 }

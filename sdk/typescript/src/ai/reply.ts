@@ -1,11 +1,14 @@
 // One request to a model. The types have only what is needed of the AI SDK's "language model specification".
 
-import { messageOf } from "../causes.js";
+import { abortable } from "../abort.js";
+import { after } from "../time.js";
 import { cut } from "../worker/cut.js";
 import { ITEM_BYTES } from "../worker/output.js";
+import { BrokenReply, streamFailure } from "./failures.js";
 
 export interface Request {
   abortSignal?: AbortSignal;
+  toolChoice?: { type: string };
 }
 
 export interface Model {
@@ -28,18 +31,15 @@ export interface Reply {
   content: Part[];
   warnings?: unknown;
   finishReason?: unknown;
+  usage?: { outputTokens?: { total?: number } };
+  structuredOutputText?: string;
   request?: unknown;
   response?: { id?: string; modelId?: string; timestamp?: Date | string };
 }
 
-/** The provider has accepted a request, and has not finished its reply. */
-class BrokenReply extends Error {
-  override name = "BrokenReply";
-}
-
-/** The AI SDK marks the errors of a connection, and the statuses 408, 409, 429 and 5xx. */
-export function isTemporary(error: unknown): boolean {
-  return error instanceof BrokenReply || Object(error).isRetryable === true;
+export function withSignal<Options extends Request>(options: Options, signal: AbortSignal): Options {
+  const { abortSignal } = options;
+  return { ...options, abortSignal: abortSignal ? AbortSignal.any([abortSignal, signal]) : signal };
 }
 
 /** Returns the reply that a stream adds up to, and emits its text on the way. */
@@ -50,7 +50,7 @@ export async function collect(
   const reply: Reply = { content: [], warnings: [] };
   const blocks = new Map<string, Part>();
   let unsent = "";
-  for await (const { type, ...fields } of unbroken(stream)) {
+  for await (const { type, ...fields } of stream) {
     const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
     if (kind) {
       const { id, delta = "", ...details } = fields;
@@ -64,28 +64,46 @@ export async function collect(
       if (kind === "text") unsent = await emitWhole(unsent + delta, emit);
     } else if (type === "stream-start" || type === "finish") Object.assign(reply, fields);
     else if (type === "response-metadata") reply.response = { ...reply.response, ...defined(fields) };
-    else if (!/^(raw|ping|tool-input-\w+)$/.test(type)) reply.content.push({ type, ...fields });
+    else if (!type.startsWith("tool-input-") && !fields.preliminary) reply.content.push({ type, ...fields });
   }
-  if (!reply.finishReason) throw new BrokenReply("the model's stream has ended before its reply");
+  if (isCut(reply)) throw new BrokenReply("the model's stream has ended before its reply");
   return reply;
 }
 
-async function* unbroken(stream: AsyncIterable<Part>): AsyncIterable<Part> {
+/** Some clients finish a stream that has merely ended, with a reason of their own and none of the provider. */
+function isCut({ finishReason = "unknown" }: Reply): boolean {
+  const { unified, raw } = Object(finishReason);
+  return finishReason === "unknown" || (!raw && (unified === "other" || unified === "error"));
+}
+
+/** Sends a request, and returns the parts of its reply. It throws if one is an error, or takes over `stallMs`. */
+export async function* streamOf(model: Model, request: Request, stallMs: number): AsyncIterable<Part> {
+  const stop = new AbortController();
+  const inTime = <T>(work: PromiseLike<T>) => {
+    const stall = () => stop.abort(new BrokenReply(`the model has sent nothing for ${stallMs} ms`));
+    return abortable(Promise.resolve(work), stop.signal).finally(after(stallMs, stall));
+  };
+  const { stream } = await inTime(model.doStream(withSignal(request, stop.signal)));
+  const parts = meaningful(stream);
   try {
-    for await (const part of stream) {
-      if (part.type === "error") throw part.error;
-      yield part;
-    }
-  } catch (cause) {
-    // The AI SDK reports a broken body with the status of its response, as not retryable.
-    const { isRetryable, statusCode } = Object(cause);
-    if (isRetryable === false && statusCode !== 200) throw cause;
-    throw new BrokenReply(`the model's stream has failed: ${messageOf(cause)}`, { cause });
+    for (let next; !(next = await inTime(parts.next())).done;) yield next.value;
+  } catch (error) {
+    request.abortSignal?.throwIfAborted();
+    throw streamFailure(error);
+  } finally {
+    parts.return().catch(() => {}); // not awaited, since a stalled stream may never answer
+  }
+}
+
+async function* meaningful(stream: AsyncIterable<Part>): AsyncGenerator<Part, void> {
+  for await (const part of stream) {
+    if (part.type === "error") throw part.error;
+    if (part.type !== "raw" && part.type !== "ping") yield part;
   }
 }
 
 /** Emits a text in items that fit. Returns its end, if that is only the first half of a character. */
-async function emitWhole(text: string, emit: (text: string) => Promise<void>): Promise<string> {
+export async function emitWhole(text: string, emit: (text: string) => Promise<void>): Promise<string> {
   const half = /[\ud800-\udbff]$/.exec(text)?.[0] ?? "";
   let rest = text.slice(0, text.length - half.length);
   while (rest) {

@@ -1,0 +1,41 @@
+import { JobContext } from "../worker/job.js";
+import type { RunContext } from "../worker/steps/api.js";
+import { afterTurn } from "../worker/steps/turns.js";
+
+/** What the adapter needs of a pass through the handler, beyond the calls of its context. */
+export class Pass {
+  /** Rejects with an error that must reach the handler, and not the model or the agent's callbacks. */
+  readonly halted: Promise<never>;
+  readonly step: RunContext["step"];
+  #reject!: (error: unknown) => void;
+
+  constructor(readonly context: RunContext) {
+    this.halted = new Promise((_, reject) => (this.#reject = reject));
+    this.step = context.step; // the first use of it makes the run
+  }
+
+  /** The AI SDK would catch the error and go on, so it gets a promise that never settles. */
+  readonly halt = (error: unknown): Promise<never> => {
+    this.#reject(error);
+    return new Promise(() => {});
+  };
+
+  /** Reports whether the task has a step, a checkpoint or a child with that name. */
+  has(name: string): boolean {
+    return !!JobContext.runOf(this.context)?.names.stored.has(name);
+  }
+
+  hasChild(name: string): boolean {
+    return this.has(name) && JobContext.runOf(this.context)?.names.kindOf(name) === "child";
+  }
+
+  /** Lets all code run that is ready to, and keeps the task from suspending meanwhile. */
+  async settle(): Promise<void> {
+    await JobContext.runOf(this.context)?.during(() => new Promise<void>((resolve) => afterTurn(resolve)));
+  }
+
+  /** Logs a warning once for each kind and function. */
+  warn(kind: string, message: string): void {
+    JobContext.runOf(this.context)?.warn(kind, message);
+  }
+}

@@ -1,0 +1,117 @@
+// The step for a request to the model.
+
+import { isError, ownMessage } from "../causes.js";
+import { milliseconds } from "../time.js";
+import { Retry } from "../worker/fail.js";
+import { policyOf } from "../worker/retries.js";
+import type { Try } from "../worker/steps/api.js";
+import { derivedName } from "../worker/steps/names.js";
+import type { ChatOutput } from "./chat-output.js";
+import { isTemporary, retryAfter } from "./failures.js";
+import type { Pass } from "./pass.js";
+import { collect, emitWhole, restored, savable, streamOf, withSignal } from "./reply.js";
+import type { Model, Reply, Request } from "./reply.js";
+import type { AgentOptions, Output } from "./settings.js";
+
+const MODEL_ATTEMPTS = 6;
+const UNUSABLE = "UnusableReply";
+
+export class Requests {
+  readonly #stallMs: number;
+  /** The failure of the step whose reply was unusable. */
+  #unusable?: unknown;
+
+  constructor(
+    private readonly pass: Pass,
+    private readonly options: AgentOptions,
+    private readonly chat?: ChatOutput,
+  ) {
+    this.#stallMs = milliseconds("stallTimeout", options.stallTimeout ?? "10m");
+    if (this.#stallMs === 0)
+      throw new RangeError("invalid stallTimeout 0: pass a longer time, or leave it out");
+  }
+
+  /**
+   * An unusable reply fails the step, so that a retry asks again. Until then the AI SDK gets it from a checkpoint, and
+   * throws its own error for it in each pass.
+   */
+  async reply(name: string, model: Model, request: Request, output?: Output): Promise<Reply> {
+    const { step, checkpoint, saved } = this.pass.context;
+    const passes = (error: unknown) => !request.abortSignal?.aborted && isTemporary(error);
+    const { attempts = MODEL_ATTEMPTS, retryOn = passes, ...others } = this.options.modelStep ?? {};
+    const unusable = derivedName(name, "/unusable");
+    const send = async ({ signal, attempt }: Try) => {
+      const reply = await this.#ask(model, withSignal(request, signal)).catch((cause: unknown) => {
+        const after = retryAfter(cause);
+        if (!after || attempt >= attempts || !policyOf(retryOn).retries(cause)) throw cause;
+        throw new Retry(ownMessage(cause), { after, cause });
+      });
+      const flaw = await flawOf(reply, request, output);
+      if (!flaw) return reply;
+      await checkpoint(unusable, reply);
+      throw Object.assign(new Error(flaw), { name: UNUSABLE });
+    };
+    try {
+      return restored((await step(name, send, { ...others, attempts, retryOn })) as Reply);
+    } catch (error) {
+      if (Object(error).name !== UNUSABLE) throw error;
+      this.#unusable = error;
+      return restored((await saved<Reply>(unusable))!);
+    }
+  }
+
+  /** Lets the AI SDK's error name the failed step, which a retry then repeats also if another step has followed. */
+  addCause(error: unknown): void {
+    if (this.#unusable && isError(error)) error.cause ??= this.#unusable;
+  }
+
+  async #ask(model: Model, request: Request): Promise<Reply> {
+    const { chat } = this;
+    const { stream } = this.options;
+    const emit = chat?.text ?? this.pass.context.emit;
+    await chat?.request();
+    let reply: Reply;
+    if (stream ?? !hasMiddleware(model)) {
+      reply = await collect(streamOf(model, request, this.#stallMs), emit);
+      const tokens = reply.usage?.outputTokens;
+      if (typeof tokens === "object" && tokens.total === undefined)
+        this.pass.warn(
+          "usage",
+          "a model's stream counts no tokens: set its provider's includeUsage, or stream: false",
+        );
+    } else {
+      reply = await model.doGenerate(request);
+      if (chat || stream === undefined) await emitWhole(textOf(reply), emit);
+    }
+    await chat?.calls(reply.content);
+    return savable(reply);
+  }
+}
+
+/**
+ * Recognizes a model of `wrapLanguageModel`, which has no mark but the literal that it passes to `transformParams`.
+ * The descriptor also reaches through the proxy with which the AI SDK adapts an older model.
+ */
+function hasMiddleware(model: Model): boolean {
+  return /type:\s*["'`]generate/.test(String(Object.getOwnPropertyDescriptor(model, "doGenerate")?.value));
+}
+
+/** Returns why the loop will fail with this reply, if it will. A reply on which a tool may act must stay saved. */
+async function flawOf(reply: Reply, { toolChoice }: Request, output?: Output): Promise<string | undefined> {
+  const calls = reply.content.filter(({ type }) => type === "tool-call");
+  const finishReason = Object(reply.finishReason).unified;
+  if (finishReason === "tool-calls" || calls.some((call) => !call.providerExecuted)) return undefined;
+  if (calls.length === 0 && (toolChoice?.type === "required" || toolChoice?.type === "tool"))
+    return "the model has called no tool, although toolChoice demands one";
+  try {
+    const text = reply.structuredOutputText ?? textOf(reply);
+    await output?.parseCompleteOutput({ text }, { response: reply.response, usage: {}, finishReason });
+    return undefined;
+  } catch (error) {
+    return ownMessage(error); // the same as the AI SDK's, which so names this failure
+  }
+}
+
+function textOf({ content }: Reply): string {
+  return content.map((part) => (part.type === "text" ? part.text : "")).join("");
+}

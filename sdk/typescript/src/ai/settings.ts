@@ -1,0 +1,92 @@
+// The adapter's options, and what it reads or replaces of an agent.
+
+import { quote } from "../check.js";
+import type { Duration } from "../time.js";
+import type { TryOptions } from "../worker/steps/api.js";
+import type { CHILD, CallChild } from "./child-tool.js";
+import type { Model, Part, Request } from "./reply.js";
+
+export interface AgentOptions {
+  /**
+   * Emit the model's text as the task's output, while it is written. Default: true, but a model with middleware is
+   * asked without streaming, so that `wrapGenerate` applies, and its text is emitted whole.
+   */
+  stream?: boolean;
+  /** A stream that brings nothing for so long counts as broken. Default: 10 minutes. */
+  stallTimeout?: Duration;
+  /**
+   * Changes the options of each request's step, which replace the agent's `maxRetries`. Default: 6 attempts, for a
+   * broken connection or stream and the statuses 408, 409, 429 and 5xx. `Retry-After` replaces the backoff.
+   */
+  modelStep?: TryOptions;
+  /**
+   * The function of the manual tasks for tools that need approval. The answer "yes" or true approves, and any other
+   * outcome rejects. Default: "approve".
+   */
+  approvals?: string;
+  /** The time to live of these tasks. Default: the balancer's. */
+  approvalTimeout?: Duration;
+  /** The signal of a `TaskChatTransport` that this call answers. The output is then for that transport, and no text. */
+  replyTo?: { readonly id: string; text(): string };
+}
+
+export type ToolOptions = Request & { toolCallId: string; context?: unknown; experimental_context?: unknown };
+export type Rule = (input: unknown, options: ToolOptions) => unknown;
+export type Repair = (options: {
+  toolCall: ToolCall;
+  tools: Record<string, Tool>;
+  error: unknown;
+}) => Promise<ToolCall | null>;
+
+/** The turns so far, each with its reply and the results of its tools. */
+export interface Progress {
+  steps: { content: Part[] }[];
+}
+
+type ToolCall = { toolName: string; toolCallId: string; input: string };
+type PrepareStep = (step: Progress & { model: Model }) => Promise<{ model?: Model | string } | undefined>;
+
+export interface Tool {
+  inputSchema?: unknown;
+  execute?(input: unknown, options: ToolOptions): unknown;
+  needsApproval?: boolean | Rule;
+  onInputAvailable?(options: ToolOptions): unknown;
+  toModelOutput?: unknown;
+  experimental_toolCaller?: { type: string };
+  [CHILD]?: CallChild;
+}
+
+export interface Output {
+  parseCompleteOutput(reply: { text: string }, details: object): PromiseLike<unknown>;
+}
+
+export interface Settings {
+  model?: unknown;
+  tools?: Record<string, Tool>;
+  output?: Output;
+  maxRetries?: number;
+  /** Only in version 7. It overrides the `needsApproval` of tools. */
+  toolApproval?: ((options: { toolCall: ToolCall }) => unknown) | Record<string, unknown>;
+  prepareCall?(settings: Settings): Promise<Settings | undefined>;
+  prepareStep?: PrepareStep;
+  experimental_prepareStep?: PrepareStep;
+  repairToolCall?: Repair;
+  experimental_repairToolCall?: Repair;
+  experimental_toolCallers?: unknown;
+}
+
+/** Throws for what would act again in each pass, or be missing in the next. */
+export function refuseUnsupported(settings: Settings, call: { experimental_steering?: unknown }): void {
+  if (call.experimental_steering)
+    throw new TypeError(
+      "runAgent can't keep experimental_steering, whose messages a replay would lack: send them as signals",
+    );
+  if (!settings.experimental_toolCallers) return;
+  for (const [name, { experimental_toolCaller: caller }] of Object.entries(settings.tools ?? {})) {
+    if (caller && caller.type !== "provider")
+      throw new TypeError(
+        `runAgent can't keep the tool ${quote(name)} of experimental_toolCallers, which would run again in ` +
+          "each pass: let the model call its tools directly",
+      );
+  }
+}

@@ -1,0 +1,192 @@
+// The calls of tools. Each has one outcome, whatever a later deploy makes of its tool.
+
+import { isUnexpected } from "../worker/failure.js";
+import type { StepKeys, Try } from "../worker/steps/api.js";
+import { Suspended } from "../worker/steps/errors.js";
+import { derivedName } from "../worker/steps/names.js";
+import type { Approvals } from "./approvals.js";
+import { apply, belongsTo, watch } from "./changes.js";
+import { callerOf, CHILD } from "./child-tool.js";
+import { deliver, failure, NOT_APPROVED, refusal, type Outcome } from "./outcome.js";
+import type { Pass } from "./pass.js";
+import { withSignal } from "./reply.js";
+import type { Repair, Tool, ToolOptions } from "./settings.js";
+import type { Turn } from "./turn.js";
+import { flattened, revived, type Types } from "./values.js";
+
+const NOT_RUN = refusal("This call of the tool was not run.");
+const REMOVED: Tool = { execute: () => deliver(NOT_RUN) };
+const ANY_INPUT = {
+  "~standard": { version: 1, vendor: "reparto", validate: (value: unknown) => ({ value }) },
+};
+
+export class Tools {
+  /** Each takes a stand-in out of the tools again. */
+  readonly #undo: (() => void)[] = [];
+
+  constructor(
+    private readonly pass: Pass,
+    private readonly turn: () => Turn,
+    private readonly approvals: Approvals,
+  ) {}
+
+  durable(name: string, tool: Tool): Tool {
+    if (!tool.execute) return this.#returning(name, tool);
+    const execute = async (input: unknown, options: ToolOptions) =>
+      deliver(await this.#call(name, tool, input, options).catch(this.pass.halt));
+    return { ...tool, execute, needsApproval: this.approvals.ofTool(name, tool) };
+  }
+
+  /** Call it after each reply, with the durable tools. For its saved calls, a tool has `execute` if it had then. */
+  restoreExecute(tools: Record<string, Tool>): void {
+    const turn = this.turn();
+    for (const { type, toolName = "", toolCallId = "" } of turn.parts) {
+      if (type !== "tool-call" || !Object.hasOwn(tools, toolName)) continue;
+      const tool = tools[toolName]!;
+      const { execute, needsApproval } = tool;
+      const name = turn.claim(toolName, toolCallId, "restore");
+      if (this.pass.has(derivedName(name, "/returned"))) tool.execute = undefined;
+      else if (!execute && this.pass.has(name)) Object.assign(tool, this.durable(toolName, REMOVED));
+      else continue;
+      this.#undo.push(() => Object.assign(tool, { execute, needsApproval }));
+    }
+  }
+
+  /** Returns what replaces the agent's `repairToolCall`, which gets the calls that fit no tool. */
+  repair(original: Repair | undefined): Repair {
+    return async (options) => {
+      const { pass } = this;
+      const { toolCall, tools, error } = options;
+      const name = this.turn().claim(toolCall.toolName, toolCall.toolCallId, "repair");
+      const repair = derivedName(name, "/repair");
+      const invalid = derivedName(name, "/invalid");
+      const wasReturned = pass.has(derivedName(name, "/returned"));
+      const wasValid =
+        (pass.has(name) || wasReturned) && !pass.has(repair) && !pass.has(invalid) && isJson(toolCall.input);
+      let call = wasValid ? toolCall : null;
+      if (pass.has(repair) || (original && !wasValid && !pass.has(invalid))) {
+        call = await pass
+          .step(repair, async () => (await original?.(options)) ?? null)
+          .catch((thrown) => (thrown instanceof Suspended ? pass.halt(thrown) : Promise.reject(thrown)));
+      }
+      if (!call) {
+        this.turn().invalid.add(name);
+        await pass.step(invalid, () => failure(error)).catch(pass.halt);
+      } else if (wasValid || (pass.has(name) && !tools[call.toolName]))
+        this.#standIn(tools, call.toolName, wasReturned ? {} : REMOVED);
+      return call;
+    };
+  }
+
+  /** Call it before each request, which must not offer them to the model. */
+  removeStandIns(): void {
+    for (const undo of this.#undo.splice(0).reverse()) undo();
+  }
+
+  /** Unless such a tool runs at the provider, its call ends the loop and goes to the handler. That is saved too. */
+  #returning(toolName: string, tool: Tool): Tool {
+    const onInputAvailable = async (options: ToolOptions) => {
+      const { pass } = this;
+      const turn = this.turn();
+      const name = turn.claim(toolName, options.toolCallId, "return");
+      const atProvider = turn.parts.some(
+        (part) => part.toolCallId === options.toolCallId && part.providerExecuted,
+      );
+      if (!atProvider && !pass.has(name))
+        await pass.step(derivedName(name, "/returned"), () => {}).catch(pass.halt);
+      await tool.onInputAvailable?.(options);
+    };
+    return { ...tool, onInputAvailable };
+  }
+
+  /** Lets a saved call pass although its tool is gone or has another schema, so that the model keeps its outcome. */
+  #standIn(tools: Record<string, Tool>, name: string, removed: Tool): void {
+    const present = tools[name];
+    tools[name] = { ...(present ?? this.durable(name, removed)), inputSchema: ANY_INPUT };
+    this.#undo.push(() => {
+      if (present) tools[name] = present;
+      else delete tools[name];
+    });
+  }
+
+  async #call(toolName: string, tool: Tool, input: unknown, options: ToolOptions): Promise<Outcome> {
+    const { pass } = this;
+    const turn = this.turn();
+    const id = options.toolCallId;
+    const name = turn.claim(toolName, id, "execute");
+    const invalid = derivedName(name, "/invalid");
+    if (pass.has(invalid) && !turn.invalid.has(name)) return this.#replay(invalid);
+    const state = stateOf(options);
+    const ownState = belongsTo(state, pass.context) ? state : undefined;
+    const allowing = this.approvals.allow(name, { id, tool: toolName, input });
+    if (pass.has(name) && !pass.hasChild(name)) {
+      const replay = allowing.then(() => this.#replay(name, ownState));
+      turn.replays.push(replay);
+      return replay;
+    }
+    const isAllowed = await allowing;
+    if (pass.hasChild(name)) return (tool[CHILD] ?? callerOf(toolName))(pass.context, name, input);
+    if (pass.has(turn.nextRequest)) return isAllowed ? NOT_RUN : refusal(NOT_APPROVED);
+    if (!isAllowed) return pass.step(name, () => refusal(NOT_APPROVED));
+    if (tool[CHILD]) return tool[CHILD](pass.context, name, input);
+    if (ownState) {
+      // The saved changes of the turn's other calls would overwrite this one's.
+      await pass.settle();
+      await Promise.all(turn.replays);
+    }
+    const saved = await pass.step(name, (current) => run(tool, input, options, current), { attempts: 1 });
+    return revived(saved, saved.types);
+  }
+
+  async #replay(name: string, state?: object): Promise<Outcome> {
+    const saved: Outcome = await this.pass.step(name, () => NOT_RUN);
+    const outcome = revived(saved, saved.types);
+    if (state && outcome.changes) apply(outcome.changes, state);
+    return outcome;
+  }
+}
+
+/** Calls a tool, and returns its outcome in the saved form. */
+async function run(
+  tool: Tool,
+  input: unknown,
+  options: ToolOptions,
+  { signal, stepKey }: Try & Partial<StepKeys>,
+): Promise<Outcome> {
+  const changesSoFar = watch(stateOf(options));
+  let outcome: Outcome;
+  try {
+    outcome = { output: await lastOf(tool.execute!(input, withSignal({ ...options, stepKey }, signal))) };
+  } catch (error) {
+    if (signal.aborted || !isUnexpected(error)) throw error;
+    outcome = failure(error);
+  }
+  const types: Types = [];
+  const changes = changesSoFar();
+  // Otherwise the result goes into the messages, which must be JSON.
+  if (tool.toModelOutput) outcome.output = flattened(outcome.output, types, ["output"]);
+  if (changes.length > 0) outcome.changes = flattened(changes, types, ["changes"]) as typeof changes;
+  return types.length > 0 ? { ...outcome, types } : outcome;
+}
+
+/** Returns the tool's context, which has another name in each version. */
+function stateOf(options: ToolOptions): unknown {
+  return options.context ?? options.experimental_context;
+}
+
+/** A tool may yield preliminary results. */
+async function lastOf(result: unknown): Promise<unknown> {
+  if (!(Symbol.asyncIterator in Object(result))) return result;
+  let last: unknown;
+  for await (const value of result as AsyncIterable<unknown>) last = value;
+  return last;
+}
+
+function isJson(input: string): boolean {
+  try {
+    JSON.parse(input.trim() || "{}");
+    return true;
+  } catch {
+    return false;
+  }
+}

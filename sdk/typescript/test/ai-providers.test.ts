@@ -1,0 +1,380 @@
+// Agents on the providers' real clients: beside the bare AI SDK, with providers that fail, and across deploys.
+
+import { openai } from "@ai-sdk/openai";
+import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
+import { Snooze, type TaskContext } from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
+import * as ai6 from "ai";
+import * as ai7 from "ai-7";
+import { describe, expect, test, vi } from "vitest";
+import { z } from "zod";
+import { API_KEY, APIS, provider, type Answer, type Api } from "./providers.js";
+import { all, logger } from "./setup.js";
+
+type Sdk = typeof ai6;
+type Model = Awaited<ReturnType<typeof provider>>["model"];
+type Result = Awaited<ReturnType<ai6.ToolLoopAgent["generate"]>>;
+type Effect = (what: unknown) => string;
+
+const inputSchema = z.object({ amount: z.number().optional() });
+const schema = z.object({ city: z.string() });
+const PROMPT = { prompt: "Hello" };
+const DONE = { text: "It is done." };
+const PAY: Answer = { text: "One moment. ", calls: [["pay", { amount: 40 }]] };
+
+class Cart {
+  items: { amount?: number; at: Date }[] = [];
+  tags = new Set<string>();
+  coupon? = "unused";
+}
+
+/** Returns the settings of tools that share a cart. `beforeAdding` may interrupt a call. */
+function shop(effect: Effect, beforeAdding?: (amount?: number) => void) {
+  const state = { cart: new Cart(), apiKey: API_KEY, database: { query() {} } };
+  type Options = { context?: typeof state; experimental_context?: typeof state };
+  const add = ({ amount }: { amount?: number }, options: Options) => {
+    beforeAdding?.(amount);
+    const { cart } = (options.context ?? options.experimental_context)!;
+    cart.items.push({ amount, at: new Date(5) });
+    cart.tags.add("gift");
+    delete cart.coupon;
+  };
+  const { cart } = state;
+  const { items, tags } = cart;
+  const order = () => effect([items.map(({ amount, at }) => [amount, at.getTime()]), [...tags], cart.coupon]);
+  const tools = { add: { inputSchema, execute: add }, order: { inputSchema, execute: order } };
+  return { tools, experimental_context: state, toolsContext: { add: state, order: state } };
+}
+const SHOPPING: Answer[] = [
+  { calls: [1, 2].map((amount) => ["add", { amount }]) },
+  { calls: [["order"]] },
+  DONE,
+];
+
+interface Scenario {
+  answers: Answer[];
+  /** Beside a model and the tool "pay". */
+  settings?(given: { ai: Sdk; model: Model; effect: Effect }): object;
+  only?: Api;
+}
+
+const scenarios: Record<string, Scenario> = {
+  "parallel calls, with thinking": { answers: [{ thinking: "Hm.", calls: [["pay"], ["pay"]] }, PAY, DONE] },
+  "an unknown tool and an invalid input": {
+    answers: [{ calls: [["lend"], ["pay", { amount: "all" }]] }, DONE],
+  },
+  "tools that throw": {
+    answers: [{ calls: [0, 1, 2].map((amount) => ["pay", { amount }]) }, DONE],
+    settings: () => {
+      const thrown = [new RangeError("too much"), "closed", { code: 7 }];
+      return { tools: { pay: { inputSchema, execute: ({ amount = 0 }) => Promise.reject(thrown[amount]) } } };
+    },
+  },
+  "a repaired call": {
+    answers: [{ calls: [["pay", { amount: "all" }]] }, DONE],
+    settings: ({ effect }) => ({
+      experimental_repairToolCall: ({ toolCall }: { toolCall: object }) => ({
+        ...toolCall,
+        input: effect({ amount: 9 }),
+      }),
+    }),
+  },
+  "a context that tools change": { answers: SHOPPING, settings: ({ effect }) => shop(effect) },
+  "bytes and a date for toModelOutput": {
+    answers: [PAY, DONE],
+    settings: ({ ai }) => {
+      const pay = ai.tool({
+        inputSchema,
+        execute: () => ({ receipts: [Buffer.from([0, 255])], at: new Date(5) }),
+        toModelOutput: ({ output }) => ({
+          type: "text",
+          value: output.receipts[0]!.toString("hex") + output.at.getTime(),
+        }),
+      });
+      return { tools: { pay } };
+    },
+  },
+  "structured output": {
+    answers: [PAY, { text: '{"city": "Rome"}' }],
+    settings: ({ ai }) => ({ output: ai.Output.object({ schema }) }),
+  },
+  "a tool without execute": { answers: [PAY], settings: () => ({ tools: { pay: { inputSchema } } }) },
+  "prepareStep and stopWhen": {
+    answers: [PAY, PAY],
+    settings: ({ ai }) => ({
+      stopWhen: ai.stepCountIs(2),
+      prepareStep: ({ stepNumber = 0 }) => (stepNumber ? { toolChoice: "required" } : undefined),
+    }),
+  },
+  "middleware that redacts": {
+    answers: [{ text: "The PIN is 1234." }],
+    settings: ({ model, ai }) => ({ model: redacting(ai, model) }),
+  },
+  "middleware of version 6": {
+    only: "chat",
+    answers: [{ text: "The PIN is 1234." }],
+    settings: ({ model }) => ({ model: redacting(ai6, model) }),
+  },
+  "partial images": {
+    only: "responses",
+    answers: [{ image: "BBBB", ...DONE }],
+    settings: () => ({ tools: { image_generation: openai.tools.imageGeneration({ partialImages: 1 }) } }),
+  },
+};
+
+function redacting(ai: Sdk, model: Model) {
+  const wrapGenerate: ai6.LanguageModelMiddleware["wrapGenerate"] = async ({ doGenerate }) => ({
+    ...(await doGenerate()),
+    content: [{ type: "text", text: "Redacted." }],
+  });
+  return ai.wrapLanguageModel({ model, middleware: { specificationVersion: "v3", wrapGenerate } });
+}
+
+function summaryOf({ steps, totalUsage, finishReason, text }: Result) {
+  const turns = steps.map((step) => [
+    step.content.map(({ type }) => type),
+    step.toolResults.map((r) => r.output),
+  ]);
+  return { turns, finishReason, text, tokens: totalUsage.totalTokens };
+}
+
+async function start(handler: (context: TaskContext) => Promise<string | void>, checkReplay = false) {
+  const c = new FakeClient({ logger, checkReplay }).task("main", (_, context) => handler(context));
+  const id = await c.enqueue("main", "");
+  await c.idle();
+  const answer = async () => (await c.wait(id)).text();
+  return { c, id, answer };
+}
+
+describe.each([6, 7])("with the AI SDK %i", (version) => {
+  const ai = (version === 6 ? ai6 : ai7) as Sdk;
+  const agentOf = (settings: object) => new ai.ToolLoopAgent(settings as never);
+  const ask = (context: TaskContext, settings: object, options?: AgentOptions) =>
+    runAgent(context, "a", agentOf(settings), PROMPT, { modelStep: { backoff: 0 }, ...options });
+
+  async function run(api: Api, answers: Answer[], settings?: object, options?: AgentOptions) {
+    const { model, requests } = await provider(api, answers);
+    const task = await start(async (context) => (await ask(context, { model, ...settings }, options)).text);
+    return { ...task, requests };
+  }
+
+  describe.each(APIS)("and the API %s", (api) => {
+    async function prepare(scenario: Scenario) {
+      const { model, requests } = await provider(api, scenario.answers);
+      const effect = vi.fn((what: unknown) => JSON.stringify(what));
+      const tools = { pay: { inputSchema, execute: (input: object) => effect(input) } };
+      const settings = () => ({ model, tools, ...scenario.settings?.({ ai, model, effect }) });
+      // Anthropic's client adds this field to the tools of a stream.
+      const sent = () => JSON.parse(JSON.stringify(requests).replaceAll(',"eager_input_streaming":true', ""));
+      return { settings, seen: () => ({ requests: sent(), effects: effect.mock.calls }) };
+    }
+
+    const cases = Object.entries(scenarios).filter(([, { only = api }]) => only === api);
+    test.each(cases)("%s: as without Reparto, although each step ends its pass", async (_, scenario) => {
+      const bare = await prepare(scenario);
+      const expected = await agentOf(bare.settings()).generate(PROMPT);
+      expect(bare.seen().requests).toHaveLength(scenario.answers.length);
+
+      const ours = await prepare(scenario);
+      let result: Result | undefined;
+      const { c, id, answer } = await start(async (context) => {
+        const { step, sleep } = context;
+        const sleepy = async (...args: Parameters<typeof step>) => {
+          const value = await step(...args);
+          await sleep(`after ${args[0]}`, "1m");
+          return value;
+        };
+        Object.defineProperty(context, "step", { value: sleepy });
+        result = await ask(context, ours.settings());
+      }, api === "chat");
+      expect(result).toBeUndefined();
+      await c.advance("1h");
+      await answer();
+      expect(ours.seen()).toEqual(bare.seen());
+      expect(summaryOf(result!)).toEqual(summaryOf(expected));
+      const output = await all(c.output(id, { kinds: ["data"] }));
+      expect(output.map((item) => item.text()).join("")).toBe(
+        expected.steps.map(({ text }) => text).join(""),
+      );
+      const { steps } = await c.get(id, { steps: true, payload: true });
+      expect(steps!.map(({ value }) => value?.text()).join()).not.toContain(API_KEY);
+    });
+
+    test("a stream that is cut or fails is asked for again, and its calls don't run", async () => {
+      const execute = vi.fn();
+      const answers = [{ ...PAY, cut: Promise.resolve() }, { ...PAY, error: "overloaded_error" }, DONE];
+      const { answer } = await run(api, answers, { tools: { pay: { inputSchema, execute } } });
+      expect([await answer(), execute.mock.calls]).toEqual([DONE.text, []]);
+    });
+
+    test("a stalled stream times out", async () => {
+      const options = { stallTimeout: 50, modelStep: { attempts: 1 } };
+      const { answer } = await run(api, [{ ...DONE, cut: new Promise(() => {}) }], {}, options);
+      await expect(answer()).rejects.toThrow("has sent nothing for 50 ms");
+    });
+
+    test.each([
+      [{ status: 400, error: "context_length_exceeded" }, 1],
+      [{ error: "context_length_exceeded", ...DONE }, 1],
+      [{ status: 429, error: "insufficient_quota" }, 1],
+      [{ status: 503, error: "down", headers: { "retry-after-ms": "1" } }, 6],
+    ])("%j fails the task after %i requests", async (refusal, count) => {
+      const { answer, requests } = await run(api, Array(20).fill(refusal), { maxRetries: 2 });
+      await expect(answer()).rejects.toThrow(refusal.error);
+      expect(requests).toHaveLength(count);
+    });
+  });
+
+  test.each([() => "3000", () => new Date(Date.now() + 3_000_000).toUTCString()])(
+    "Retry-After replaces the backoff: %#",
+    async (after) => {
+      const { c, requests } = await run("chat", [{ status: 429, headers: { "retry-after": after() } }, DONE]);
+      await c.advance("45m");
+      expect(requests).toHaveLength(1);
+      await c.advance("6m");
+      expect(requests).toHaveLength(2);
+    },
+  );
+
+  test.each([
+    [{ output: ai.Output.object({ schema }) }, { text: '{"city": "Rome"}' }],
+    [{ toolChoice: "required", tools: { pay: { inputSchema } } }, PAY],
+  ])("a retry gets past an unusable reply: %#", async (settings, usable) => {
+    for (const replyTo of [undefined, { id: "1", text: () => "Hello" }]) {
+      const { c, id, answer } = await run("chat", [DONE, usable], settings, { replyTo });
+      await expect(answer()).rejects.toThrow(/No object|tool/);
+      await c.retry(id);
+      expect(await answer()).toBe(usable.text);
+    }
+  });
+
+  test.each([
+    [{ text: "long".repeat(500) }, "2000 characters for 5 tokens"],
+    [{ status: 401, headers: { "set-cookie": API_KEY } }, "status 401"],
+  ])("a caught error is the AI SDK's in each pass: %#", async (reply, expected) => {
+    const { model, requests } = await provider("chat", [reply]);
+    let caught: unknown;
+    const { c, answer } = await start(async (context) => {
+      const error = await ask(context, { model, output: ai.Output.object({ schema }) }).catch((e) => e);
+      await context.sleep("later", "1m");
+      caught = error;
+      if (ai.APICallError.isInstance(error)) return `status ${error.statusCode}`;
+      if (!ai.NoObjectGeneratedError.isInstance(error)) throw error;
+      return `${error.text?.length} characters for ${error.usage?.totalTokens} tokens`;
+    }, true);
+    await c.advance("1m");
+    expect([await answer(), requests.length]).toEqual([expected, 1]);
+    expect(JSON.stringify(caught)).not.toMatch(new RegExp(`${API_KEY}|${PROMPT.prompt}`));
+  });
+
+  test("an interrupted tool adds to the changes of a saved one", async () => {
+    const { model } = await provider("chat", SHOPPING);
+    const effect = vi.fn(String);
+    const interrupt = vi.fn().mockImplementationOnce(() => {
+      throw new Snooze("1m");
+    });
+    const { c } = await start(
+      async (context) => (await ask(context, { model, ...shop(effect, interrupt) })).text,
+    );
+    await c.advance("1m");
+    expect(effect.mock.results).toMatchObject([{ value: "2,5,1,5,gift," }]);
+  });
+
+  test("a context that outlives its pass is not turned back", async () => {
+    const settings = shop(String);
+    Object.assign(settings.tools.order, { needsApproval: true });
+    const { c, answer } = await run("chat", SHOPPING, settings, { approvalTimeout: "1m" });
+    const { items } = settings.experimental_context.cart;
+    expect(items.splice(0)).toHaveLength(2);
+    await c.advance("2m");
+    expect([await answer(), items]).toEqual([DONE.text, []]);
+  });
+
+  describe("after a deploy", () => {
+    const execute = vi.fn(() => "paid");
+    const offer = (more?: object) => ({ tools: { pay: { inputSchema, execute, ...more } } });
+    const versions: Record<string, object> = {
+      free: offer(),
+      asking: offer({ needsApproval: true }),
+      threshold: offer({ needsApproval: ({ amount = 0 }) => amount > 50 }),
+      strict: offer({ inputSchema: schema }),
+      child: { tools: { pay: childTool("pay", { inputSchema }) } },
+      returning: offer({ execute: undefined }),
+      removed: {},
+      ...(version === 7 && { denying: { ...offer(), toolApproval: { pay: "denied" } } }),
+    };
+    const names = Object.keys(versions);
+
+    test.each(names)("a call keeps the outcome that it had with the tool %s", async (first) => {
+      execute.mockClear();
+      const { model } = await provider("chat", [PAY]);
+      const results: unknown[] = [];
+      let settings = versions[first];
+      const { c, id, answer } = await start(async (context) => {
+        const stopWhen = ai.stepCountIs(first === "returning" ? 2 : 1);
+        const result = await ask(context, { model, ...settings, stopWhen });
+        results.push(result.toolResults[0]?.output);
+        for (const name of names) await context.receive(name, "message");
+      });
+      c.task("pay", execute);
+      if (first === "asking") {
+        settings = versions.free; // the open question still counts
+        await c.answer(c.recorded.at(-1)!.id, "no");
+      }
+      for (const name of names) {
+        await c.idle();
+        settings = versions[name];
+        await c.send(id, "message", "");
+      }
+      await answer();
+      const pays = ["free", "threshold", "child"].includes(first);
+      expect(execute).toHaveBeenCalledTimes(Number(pays));
+      expect(results).toEqual([first, ...names].map(() => (pays ? "paid" : undefined)));
+    });
+
+    test("the model gets the result of a removed tool, and is not offered it", async () => {
+      const { model, requests } = await provider("chat", [PAY, { status: 401 }, DONE]);
+      let settings = versions.free;
+      const { c, id, answer } = await start(
+        async (context) => (await ask(context, { model, ...settings })).text,
+      );
+      settings = versions.removed;
+      await c.retry(id);
+      await answer();
+      expect(requests[2]).toEqual({ ...requests[1], tools: undefined, tool_choice: undefined });
+    });
+
+    test("a call without an outcome, as 0.5.0 left a refused one, does not run once the next reply is saved", async () => {
+      const { model } = await provider("chat", [PAY, DONE]);
+      const pay = vi.fn();
+      let isOld = true;
+      const { c, id, answer } = await start(async (context) => {
+        if (!isOld) return (await ask(context, { model, ...offer({ execute: pay }) })).text;
+        for (const turn of [0, 1])
+          await context.step(`a/${turn}/model`, () => model.doGenerate({ prompt: [] }));
+        await context.receive("next", "message");
+      });
+      isOld = false;
+      await c.send(id, "message", "");
+      expect([await answer(), pay.mock.calls]).toEqual([DONE.text, []]);
+    });
+  });
+});
+
+const code = { inputSchema, experimental_toolCaller: { type: "local", bind: () => ({ inputSchema }) } };
+test.each([
+  ["experimental_steering", {}, { experimental_steering: {} }],
+  [
+    'the tool "code"',
+    { tools: { code, pay: { inputSchema } }, experimental_toolCallers: { pay: ["code"] } },
+    {},
+  ],
+])("%s is refused before the first request", async (name, settings, call) => {
+  const { model, requests } = await provider("chat", [DONE]);
+  const agent = new ai7.ToolLoopAgent({ model, ...settings } as never);
+  const { answer } = await start(
+    async (c) => (await runAgent(c, "a", agent, { ...PROMPT, ...call } as never)).text,
+  );
+  await expect(answer()).rejects.toThrow(`runAgent can't keep ${name}`);
+  expect(requests).toEqual([]);
+});

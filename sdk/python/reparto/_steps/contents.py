@@ -31,6 +31,9 @@ class Contents:
     def add(self, name: str, digest: int) -> None:
         self._digests[name] = digest
 
+    def digest(self, name: str) -> int:
+        return self._digests.get(name, 0)
+
     def check(self, name: str, digest: int) -> None:
         """Raise Fail if one child would get the result of another."""
         own = self._digests.get(name)

@@ -6,7 +6,8 @@ parts in the format of `nested`, as the value of the class "reparto:nested".
 
 Such an object may begin with a further "$class", whose value is an object of hints. Release 0.4.0
 reads only the last of equal keys, and so ignores them. The hints are the `zones` of datetimes, and
-the `nested` form of a value whose parts that release reads as their base classes.
+the `nested` form of a value whose parts that release reads as their base classes. A `note`
+belongs to an adapter, and is no part of the value.
 
 Tasks keep their values across deployments, so this format may be extended but never changed.
 """
@@ -84,6 +85,17 @@ def decode(name: str, data: bytes, kind: Any) -> Any:
         return loads(data) if (loads := _own_decoder(kind)) else _read(data, kind)
     except Exception as error:
         raise invalid(f"the saved value of {quote(name)} does not fit its type", error) from None
+
+
+def with_note(data: bytes, note: object) -> bytes:
+    """Add plain JSON to a value that was encoded as Any. `decode` ignores it."""
+    if not nested.names_class(plain := json.loads(data)):
+        data = _json.encode({"$class": _NESTED, "value": nested.write(plain)})
+    return _with_hints(data, None, note=note)
+
+
+def note_of(data: bytes) -> Any:
+    return _hints(data).get("note")
 
 
 def invalid(what: str, why: object) -> Fail:

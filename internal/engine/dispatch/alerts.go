@@ -131,6 +131,7 @@ func (a *Alerts) recall(ctx context.Context, ids []string) (first []string, err 
 	}
 	d.mu.Unlock()
 	if len(cold) > 0 {
+		d.waits.AwaitTurn(ctx, room)
 		_, err = d.cold.recall(ctx, cold...)
 	}
 	return first, err

@@ -214,3 +214,36 @@ func TestAttempts_NamesFillTheMemory_FurtherOnesWait(t *testing.T) {
 		w.wantState("next", task.Running, "")
 	})
 }
+
+// slowNotes is a store that reads notes only once its gate is closed.
+type slowNotes struct {
+	Store
+	gate chan struct{}
+}
+
+func (s slowNotes) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	<-s.gate
+	return s.Store.Notes(ctx, q)
+}
+
+func TestDormancy_ChildrenEndFasterThanParentsAreRead_TheOthersStayCold(t *testing.T) {
+	withDormantApproval(t, func(t *testing.T, f approval) {
+		asks := []string{f.ask}
+		for i := range 4 {
+			enqueueGraph(t, f.d, ownedBy("ann", ofFunction("f", dependent(name(i)))))
+			f.take()
+			asks = append(asks, startApproval(f.stepper).ask)
+			f.wantWarm(0)
+		}
+		f.d.Close()
+		o, gate := f.d.Options(), make(chan struct{})
+		defer close(gate)
+		o.Store = slowNotes{f.store, gate}
+		f.d = open(t, o)
+		for _, id := range asks {
+			f.cancel(id)
+			f.rest()
+		}
+		f.wantWarm(2) // one is being read, and one is next
+	})
+}

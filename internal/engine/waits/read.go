@@ -54,6 +54,26 @@ func (t *Tracker) Run(ctx context.Context) {
 	}
 }
 
+// AwaitTurn is for a caller that is about to add tasks, and could add them faster than they are read. If at least so
+// many reads are queued, it blocks until the next round has begun or ctx ends.
+func (t *Tracker) AwaitTurn(ctx context.Context, queued int) {
+	t.mu.Lock()
+	if len(t.unread)+len(t.due) < queued {
+		t.mu.Unlock()
+		return
+	}
+	if t.taken == nil {
+		t.taken = make(chan struct{})
+	}
+	taken := t.taken
+	t.mu.Unlock()
+	loop.Wake(t.ready)
+	select {
+	case <-taken:
+	case <-ctx.Done():
+	}
+}
+
 // reading is the state of Run.
 type reading struct {
 	*Tracker
@@ -110,6 +130,10 @@ func (r *reading) readDue(ctx context.Context) {
 		d.due = false
 	}
 	r.due = nil
+	if r.taken != nil {
+		close(r.taken)
+		r.taken = nil
+	}
 	r.mu.Unlock()
 	for part := range slices.Chunk(due, readStep) {
 		r.missed = append(r.missed, inParts(ctx, r, part, r.readDependencies)...)

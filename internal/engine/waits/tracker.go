@@ -114,6 +114,7 @@ type Tracker struct {
 	unread       []*waiter     // their notes must be read
 	due          []*dependency // must be read soon
 	uncopied     []*dependency // see copyLater
+	taken        chan struct{} // closed when Run next takes due; nil unless a call of AwaitTurn waits
 	reads        uint64        // counts the reads of dependencies that have begun
 }
 

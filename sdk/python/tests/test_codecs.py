@@ -113,7 +113,8 @@ def test_durations():
         0.25,
         86400,
     ]
-    for invalid in -1, "5", "soon", float("nan"), float("inf"):
+    assert Retry(after=-1).after == 0.001  # now; 0 would mean the backoff
+    for invalid in "5", "soon", float("nan"), float("inf"):
         with pytest.raises(ValueError, match="invalid after"):
             Retry(after=invalid)
 

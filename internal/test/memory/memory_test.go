@@ -54,8 +54,8 @@ var things = []thing{
 	{"callbacks", (*balancer).callbacks, "--memory"},
 	{"dependents", (*balancer).dependents, "--memory"},
 	{"dependencies", (*balancer).dependencies, "--memory"},
-	{"steps", (*balancer).steps, "--memory"},
-	{"children", (*balancer).children, "--memory"},
+	{"steps", (*balancer).steps, ""},
+	{"children", (*balancer).children, ""},
 	{"signals", (*balancer).signals, "--memory"},
 	{"metadata", (*balancer).metadata, ""},
 	{"stacks", (*balancer).stacks, ""},
@@ -70,7 +70,8 @@ func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
 			if err := thing.create(b); (err == nil) != (thing.flag == "") || err != nil && !strings.Contains(err.Error(), thing.flag) {
 				t.Fatalf("it ended with %v; want a refusal that names %q", err, thing.flag)
 			}
-			full, counted := b.live(), b.counted(`\w+`)
+			counted := b.counted(`\w+`) // runs may become dormant meanwhile
+			full, counted := b.live(), max(counted, b.counted(`\w+`))
 			t.Logf("idle %.1f MiB, full %.1f MiB more, counted %.1f MiB", float64(idle)/mib, float64(full-idle)/mib, float64(counted)/mib)
 			if full > memory || full > idle+counted+caches || b.counted("other") > 0 {
 				t.Fatal("the live memory exceeds --memory, or is missing from the account")

@@ -243,7 +243,8 @@ func (b *balancer) workers() error {
 	})
 }
 
-// runs makes one task after another send a save and suspend for its child "c", until something is refused.
+// runs makes one task after another send a save and suspend for its child "c". They would exceed the account by half,
+// if they did not become dormant.
 func (b *balancer) runs(steps, children int) error {
 	stream, _ := testkit.Register(b.ctx, b.t, b.conn, &pb.Register{Functions: []string{"f"}, Slots: 1, Saves: true})
 	save := &pb.Save{Number: 1, Children: []*pb.Child{{Name: "c", Task: &pb.EnqueueTask{Function: "child"}}}}
@@ -261,7 +262,7 @@ func (b *balancer) runs(steps, children int) error {
 			}
 		}
 	}
-	return repeat(1000, func(int) error {
+	return repeat(270, func(int) error {
 		if err := b.enqueue(&pb.EnqueueTask{Function: "f"}); err != nil {
 			return err
 		}

@@ -190,10 +190,11 @@ func TestSaves_Steps_TakeOneWriteEachAndResetTheFailures(t *testing.T) {
 		before := w.store.Writes()
 		w.save(stepSave(task.PlainStep, "a", "first"))
 		w.save(stepSave(task.PlainStep, "a", "second"))
+		synctest.Wait() // a repeat writes only its number, and its answer does not wait for that
 		w.save(stepSave(task.Checkpoint, "at", "1"))
 		w.save(stepSave(task.Checkpoint, "at", "2"))
-		if n := w.store.Writes() - before; n != 3 {
-			t.Errorf("%d writes, want 3", n)
+		if n := w.store.Writes() - before; n != 4 {
+			t.Errorf("%d writes, want 4", n)
 		}
 		w.restart(Claim{TaskID: "p", Attempt: 1, Token: w.Token})
 		w.number = 2 // a repeat

@@ -282,7 +282,7 @@ func (b *balancer) runs(steps, children int) error {
 }
 
 func (b *balancer) steps() error    { return b.runs(500, 0) }
-func (b *balancer) children() error { return b.runs(0, 100) }
+func (b *balancer) children() error { return b.runs(400, 20) }
 
 // signals fills the inboxes of tasks that stay in memory.
 func (b *balancer) signals() error {

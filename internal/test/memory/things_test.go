@@ -252,7 +252,7 @@ func (b *balancer) runs(steps, children int) error {
 		save.Steps = append(save.Steps, &pb.Step{Name: name(i), Value: []byte(name(i))})
 	}
 	for i := range children {
-		save.Children = append(save.Children, &pb.Child{Name: name(i), Task: save.GetChildren()[0].GetTask()})
+		save.Children = append(save.Children, &pb.Child{Name: name(steps + i), Task: save.GetChildren()[0].GetTask()})
 	}
 	next := func() *pb.WorkResponse {
 		for {

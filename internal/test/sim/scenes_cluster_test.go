@@ -103,7 +103,7 @@ func TestCluster_AdopterIsKilled_AnotherAdopts(t *testing.T) {
 		a, b := s.balancer(0), s.balancer(1)
 		ids := s.enqueue(a, 20, "f", 0)
 		a.kill()
-		b.store.slow.Add(1) // so that loading the tasks takes long enough
+		b.store.lag.Store(int64(300 * time.Millisecond)) // loading the tasks takes long, and no beat times out
 		b.log.WaitFor(s, "adopting the tasks of another balancer")
 		if b.kill(); strings.Contains(b.log.String(), "tasks adopted") {
 			s.Fatal("the balancer had adopted the tasks already")

@@ -21,6 +21,8 @@ type storeFaults struct {
 	failNotes, failLooks, failReceive, failBeats atomic.Bool
 	// perNoteByte is how long a write takes for each byte of its notes, in nanoseconds.
 	perNoteByte atomic.Int64
+	// lag is how long each request and each answer takes while the store is not slow, in nanoseconds.
+	lag atomic.Int64
 
 	mu   sync.Mutex // guards dice
 	dice dice
@@ -38,7 +40,7 @@ func (f *storeFaults) strikes(kind *atomic.Int32) bool {
 
 func (f *storeFaults) delay() time.Duration {
 	if f.slow.Load() == 0 {
-		return 0
+		return time.Duration(f.lag.Load())
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -17,7 +17,7 @@ type Alerts struct {
 	// Dispatcher.mu guards what follows.
 
 	writes uint64 // see task.End.Write
-	unread uint64 // above that of each mark, if the relay was not told of them all; otherwise 0
+	unread uint64 // above that of each mark, until Relay.Written has covered them all; otherwise 0
 	// held has the tasks of runs that are about to be cancelled. Until heldUntil, the end of a relative must not let
 	// them go on, so they are neither alerted nor become dormant.
 	held      map[string]bool

@@ -71,16 +71,19 @@ func exceeding(now, limits map[string]allocated) (programs []string) {
 // add to that, so it is the least of some rounds. They end early once all are within the limits.
 func leastAllocations(t *testing.T, kind string, limits map[string]allocated) map[string]allocated {
 	t.Helper()
-	const warmup, tasks, rounds = 50, 500, 8
+	const tasks, rounds = 500, 8
 	h := startHouse(t, "balancer", "sdk", 1, "")
 	least := map[string]allocated{}
 	for round := 0; round < rounds && (round == 0 || len(exceeding(least, limits)) > 0); round++ {
+		// Each round has a new client, which adds a buffer of 64 KiB to gRPC's pool at some task. So the rounds
+		// measure different parts of its life.
+		warmup := 50 + round*tasks
 		balancer, worker := h.broker.allocated(), h.workers[0].allocated()
 		s := h.measure(t, config{Kind: kind, InFlight: 1, Tasks: tasks, WarmupTasks: warmup})
 		for program, a := range map[string]allocated{
 			"client":   s.Allocated.per(tasks),
-			"balancer": h.broker.allocated().since(balancer).per(warmup + tasks),
-			"worker":   h.workers[0].allocated().since(worker).per(warmup + tasks),
+			"balancer": h.broker.allocated().since(balancer).per(float64(warmup + tasks)),
+			"worker":   h.workers[0].allocated().since(worker).per(float64(warmup + tasks)),
 		} {
 			if before, ok := least[program]; ok {
 				a = allocated{min(a.Objects, before.Objects), min(a.Bytes, before.Bytes)}

@@ -63,6 +63,7 @@ func (c *capacity) checkWaitsEnd(s *story) {
 }
 
 // endOf returns from when the store surely had what ends a wait, apart from a signal; or never.
+// A wait for children begins only when all have been started, which a full quota can delay.
 func (f *findings) endOf(s *story, m move) moment {
 	saved := func(name string) moment {
 		for _, v := range f.history.versionsOf(s.id) {
@@ -81,14 +82,16 @@ func (f *findings) endOf(s *story, m move) moment {
 	case receive:
 		return saved(m.Name+"~timeout") + m.Takes
 	case timedCall:
-		return min(saved(m.Name+"~timeout")+m.Takes, ended(m.Name))
+		return max(saved(m.Name), min(saved(m.Name+"~timeout")+m.Takes, ended(m.Name)))
 	default:
-		var ends []moment
+		var starts, ends []moment
 		for i := range m.children {
-			ends = append(ends, ended(fmt.Sprintf("%s/%d", m.Name, i)))
+			name := fmt.Sprintf("%s/%d", m.Name, i)
+			starts = append(starts, saved(name))
+			ends = append(ends, ended(name))
 		}
 		if m.Kind == waitAny {
-			return slices.Min(ends)
+			return max(slices.Max(starts), slices.Min(ends))
 		}
 		return slices.Max(ends)
 	}

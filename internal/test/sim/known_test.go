@@ -28,7 +28,6 @@ var knownFaults = []knownFault{
 	{"a key gets a turn too many among linked balancers with little memory", 599328024274, []promise{turnsAreTaken}, nil},
 	{"an owner gets a turn too many while two balancers share one slot", 880448, []promise{turnsAreTaken}, nil},
 	{"a key of runs with signals gets turns too many while two balancers share one slot", 1001352, []promise{turnsAreTaken}, nil},
-	{"keep-first takes a task beside one that is repeated after a setback", 193908928310, []promise{firstIsKept}, nil},
 	{"a balancer reports trouble 12 s after its store is back; seen once", 599328023478, []promise{troubleIsReported}, nil},
 }
 

@@ -122,7 +122,9 @@ func (f *findings) checkFirstIsKept(s *story) {
 	h, slack := f.history, f.plan.tolerance()
 	if s.acked && s.task.Function == first && len(s.after) == 0 {
 		for _, o := range f.lines(first)[s.line()] {
-			if v, seen := o.lastOutcome(); seen && f.precedes(o, s) && f.judges(noSecondTask, !f.once(o)) && h.at(v.Finished) > s.sent.to+slack {
+			v, seen := o.lastOutcome()
+			excused := !f.once(o) || h.mayHaveLost(o)
+			if seen && f.precedes(o, s) && f.judges(noSecondTask, excused) && h.at(v.Finished) > s.sent.to+slack {
 				f.report(firstIsKept, []*story{o, s}, "%s was stored while %s was unfinished", s.id, o.id)
 			}
 		}

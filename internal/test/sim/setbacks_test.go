@@ -80,7 +80,7 @@ func (f *findings) checkAcrossSetbacks(s *story) (later bool) {
 	if len(h.setbacks) == 0 || s.beganAfter(h.setbacks[len(h.setbacks)-1].to) {
 		return true
 	}
-	if !s.acked || s.submitted || s.parent != nil || !f.settled || slices.ContainsFunc(h.setbacks, s.sent.overlaps) {
+	if !s.acked || s.submitted || s.parent != nil || !f.settled || h.mayHaveLost(s) {
 		return false
 	}
 	if f.plan.Retention <= time.Hour || s.firstID != "" { // it may be gone, or was never stored
@@ -92,6 +92,9 @@ func (f *findings) checkAcrossSetbacks(s *story) (later bool) {
 	}
 	return false
 }
+
+// mayHaveLost reports whether a task was sent in a lost time. Another task may then have taken its ID.
+func (h *history) mayHaveLost(s *story) bool { return slices.ContainsFunc(h.setbacks, s.sent.overlaps) }
 
 // beganAfter reports whether a task, its parents and its dependencies were all sent after a moment.
 func (s *story) beganAfter(m moment) bool {

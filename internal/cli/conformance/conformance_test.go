@@ -83,7 +83,7 @@ func TestRun_EachKindOfRow_GetsItsVerdict(t *testing.T) {
 		}
 	}
 	output := exam.Text() + Markdown([]Report{exam})
-	for _, want := range []string{"waited 1ms for a Work stream", `"ev":"hello"`, "| `waits` | must |  | FAIL |", "- X, `enqueue/batch`: one per call"} {
+	for _, want := range []string{"waited 1ms for a Work stream", `"ev":"hello"`, "| `waits` | must |", "- `waits`: FAIL", "- `enqueue/batch`: not offered: one per call"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("%q is not in\n%s", want, output)
 		}

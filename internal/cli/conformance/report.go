@@ -64,28 +64,26 @@ Every SDK takes the same exam: a scripted balancer plays each row below against 
 
 `
 
-// Markdown returns the page with a column for each report. There must be at least one
-// report, and all must have the same rows.
+// Markdown returns the page with the rules, and with the rows that an SDK does not pass. There must be at
+// least one report, and all must have the same rows.
 func Markdown(reports []Report) string {
-	var page, notes strings.Builder
-	page.WriteString(introduction + "| row | level | rule |")
+	var page strings.Builder
+	page.WriteString(introduction + "## Results\n\n")
 	for _, r := range reports {
-		fmt.Fprintf(&page, " %s |", r.SDK)
-	}
-	fmt.Fprintf(&page, "\n|%s\n", strings.Repeat("---|", 3+len(reports)))
-	for i, row := range reports[0].Results {
-		fmt.Fprintf(&page, "| `%s` | %s | %s |", row.Name, row.Level, row.Rule)
-		for _, r := range reports {
-			result := r.Results[i]
-			fmt.Fprintf(&page, " %s |", result.Verdict)
-			if result.Verdict == Skipped {
-				fmt.Fprintf(&notes, "- %s, `%s`: %s\n", r.SDK, row.Name, result.Detail)
+		fmt.Fprintf(&page, "- %s passes %d of %d rows.\n", r.SDK, r.Count(Passed), len(r.Results))
+		for _, row := range r.Results {
+			switch row.Verdict {
+			case Skipped:
+				fmt.Fprintf(&page, "  - `%s`: %s: %s\n", row.Name, row.Verdict, row.Detail)
+			case Failed, Known:
+				fmt.Fprintf(&page, "  - `%s`: %s\n", row.Name, row.Verdict)
+			case Passed:
 			}
 		}
-		page.WriteString("\n")
 	}
-	if notes.Len() > 0 {
-		fmt.Fprintf(&page, "\n## Not offered\n\n%s", &notes)
+	page.WriteString("\n## Rules\n\n| row | level | rule |\n|---|---|---|\n")
+	for _, row := range reports[0].Results {
+		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", row.Name, row.Level, row.Rule)
 	}
 	return page.String()
 }

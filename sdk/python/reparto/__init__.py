@@ -18,12 +18,45 @@ A client calls them::
 The SDK logs to the logger "reparto".
 """
 
-from ._after import After
+from . import _stored_names
 from ._backoff import Backoff
-from ._client import Client
+from ._client.after import After
+from ._client.client import Client
+from ._client.filters import TaskFilter
+from ._client.graphs import Step
+from ._client.info import (
+    Attempt,
+    FailedStep,
+    NoRetry,
+    Progress,
+    RetriedDependents,
+    RunningStep,
+    SignalInfo,
+    State,
+    StepInfo,
+    TaskInfo,
+)
+from ._client.options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._client.outbox import (
+    OUTBOX_SQL,
+    OUTBOX_SQL_NAMED,
+    OUTBOX_SQL_NUMBERED,
+    OutboxRow,
+    outbox_chain,
+    outbox_map_join,
+    outbox_row,
+    outbox_schema,
+    outbox_signal,
+)
+from ._client.outgoing import OutgoingTask
+from ._client.output_items import OutputItem
+from ._client.reports import BulkResult, Change, Explanation, FailureGroup, FailureReasons
+from ._client.results import Outcome
+from ._client.schedule_info import ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
+from ._client.schedules import Schedules
+from ._client.sync import SyncClient
+from ._client.sync_schedules import SyncSchedules
 from ._codecs import Codec
-from ._context import Context, current_context
-from ._endpoint import TLS
 from ._errors import (
     BatchRefused,
     Code,
@@ -41,50 +74,18 @@ from ._errors import (
     WaitTimeout,
     WorkerError,
 )
-from ._filters import TaskFilter
 from ._function import Function, TaskId
 from ._function_limits import Limits, Rate
-from ._graphs import Step
-from ._hooks import Next, PlainNext
-from ._info import (
-    Attempt,
-    FailedStep,
-    NoRetry,
-    Progress,
-    RetriedDependents,
-    RunningStep,
-    SignalInfo,
-    State,
-    StepInfo,
-    TaskInfo,
-)
-from ._inputs import Input
-from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
-from ._outbox import (
-    OUTBOX_SQL,
-    OUTBOX_SQL_NAMED,
-    OUTBOX_SQL_NUMBERED,
-    OutboxRow,
-    outbox_chain,
-    outbox_map_join,
-    outbox_row,
-    outbox_schema,
-    outbox_signal,
-)
-from ._outgoing import OutgoingTask
-from ._output_items import OutputItem
-from ._reports import BulkResult, Change, Explanation, FailureGroup, FailureReasons
-from ._results import Outcome
-from ._schedule_info import ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
-from ._schedules import Schedules
-from ._services import Services
 from ._steps.children import Child, ChildFailed, ChildOptions
 from ._steps.inbox import Signal
 from ._steps.retries import StepOptions
-from ._sync import SyncClient
-from ._sync_schedules import SyncSchedules
 from ._time import Duration
-from ._worker import Worker
+from ._transport.endpoint import TLS
+from ._worker.context import Context, current_context
+from ._worker.hooks import Next, PlainNext
+from ._worker.inputs import Input
+from ._worker.services import Services
+from ._worker.worker import Worker
 
 __version__ = "0.6.0.dev0"
 
@@ -168,3 +169,5 @@ __all__ = [
     "outbox_schema",
     "outbox_signal",
 ]
+
+_stored_names.install()

@@ -6,10 +6,12 @@ import logging
 import sys
 from typing import NoReturn
 
-from . import _loading, _reload, _source
 from ._errors import WorkerError
 from ._processes import limits
-from ._worker import Worker
+from ._worker import loading as _loading
+from ._worker import reload as _reload
+from ._worker import source as _source
+from ._worker.worker import Worker
 
 
 def _parser() -> argparse.ArgumentParser:

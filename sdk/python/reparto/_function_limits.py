@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from . import _keywords
-from . import _limits_pb2 as pb
-from ._options import duration
+from ._client.options import duration
+from ._proto import limits_pb2 as pb
 from ._text import quote
 from ._time import Duration
 

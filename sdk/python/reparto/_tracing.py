@@ -3,8 +3,8 @@
 import contextlib
 from typing import Any, ContextManager, Iterator, Mapping, Protocol
 
+from ._client.options import TaskOptions
 from ._errors import Snooze, Suspended
-from ._options import TaskOptions
 from ._raised import attribute, text_of
 
 

@@ -18,11 +18,11 @@ from ._agents.requests import Settings
 from ._agents.run import AgentRun
 from ._agents.tools import ChildTool
 from ._agents.turns import Turns
-from ._context import Context
 from ._errors import Fail, Retry, Snooze
 from ._steps.children import ChildFailed, ChildOptions
 from ._steps.retries import StepOptions
 from ._time import Duration, seconds
+from ._worker.context import Context
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack

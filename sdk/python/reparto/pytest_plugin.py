@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ._worker import Worker
+from ._worker.worker import Worker
 from .testing import FakeClient, FakeSyncClient
 
 __all__ = ["reparto_client", "reparto_sync_client", "reparto_worker"]

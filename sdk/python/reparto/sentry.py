@@ -17,11 +17,11 @@ import sentry_sdk
 from sentry_sdk.scope import add_global_event_processor
 from sentry_sdk.utils import event_from_exception
 
-from ._context import Context, current_context
-from ._failure import FAILED, ends_task, failure_of
-from ._hooks import Next
 from ._processes.relay import RelayedOutputs
-from ._worker import Worker
+from ._worker.context import Context, current_context
+from ._worker.failure import FAILED, ends_task, failure_of
+from ._worker.hooks import Next
+from ._worker.worker import Worker
 
 __all__ = ["install"]
 

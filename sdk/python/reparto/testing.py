@@ -15,18 +15,18 @@ from pathlib import Path
 from typing import Any, Callable, Collection, Iterator, Mapping, Sequence
 
 from . import _codecs, _keywords
-from ._base import _Base
-from ._context import Context, current
+from ._client.base import _Base
 from ._errors import Fail
 from ._fake.attempts import LentClients
 from ._fake.clients import FakeClient, FakeSyncClient, RecordedTask
 from ._fake.outbox import TAKE_OUTBOX_SIGNALS_SQL, TAKE_OUTBOX_SQL
 from ._function import declared_for
-from ._handler import Handler
-from ._handler_clients import HandlerClients
 from ._steps import values
 from ._steps.host import FEATURES
 from ._steps.saves import Answer, answered
+from ._worker.context import Context, current
+from ._worker.handler import Handler
+from ._worker.handler_clients import HandlerClients
 from .v1 import task_pb2, worker_pb2
 
 __all__ = [

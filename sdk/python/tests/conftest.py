@@ -14,7 +14,7 @@ import grpc
 import pytest
 
 from reparto import Client, Worker, testing
-from reparto._status_pb2 import ErrorInfo, Status
+from reparto._proto.status_pb2 import ErrorInfo, Status
 
 SDK = Path(__file__).resolve().parent.parent
 PATIENCE = 60

@@ -8,17 +8,10 @@ import subprocess
 import pytest
 from conftest import PATIENCE, Proxy, echo, refuse, until
 
-from reparto import (
-    TLS,
-    Client,
-    NoVerdict,
-    Worker,
-    WorkerError,
-    _lookup,
-    _runners,
-    _store_refusals,
-    testing,
-)
+from reparto import TLS, Client, NoVerdict, Worker, WorkerError, testing
+from reparto._transport import lookup as _lookup
+from reparto._transport import store_refusals as _store_refusals
+from reparto._worker import runners as _runners
 
 
 class Name:

@@ -11,7 +11,8 @@ from typing import BinaryIO
 import pytest
 from conftest import until
 
-from reparto import Backoff, Client, NoVerdict, TaskFailed, _blobs
+from reparto import Backoff, Client, NoVerdict, TaskFailed
+from reparto._transport import blobs as _blobs
 from reparto.v1.payload_pb2 import (
     Download,
     PrepareDownloadResponse,

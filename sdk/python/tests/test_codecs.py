@@ -14,7 +14,8 @@ from uuid import UUID
 import pytest
 from conftest import identity
 
-from reparto import Code, Context, Fail, NoVerdict, Retry, TaskFailed, _wire, testing
+from reparto import Code, Context, Fail, NoVerdict, Retry, TaskFailed, testing
+from reparto._transport import wire as _wire
 from reparto.v1 import task_pb2, worker_pb2
 
 

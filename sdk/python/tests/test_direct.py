@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from conftest import PATIENCE, output, refuse
 
-from reparto import Client, NoVerdict, _channels, testing
+from reparto import Client, NoVerdict, testing
+from reparto._transport import channels as _channels
 from reparto.v1 import task_pb2 as pb
 
 STORED = pb.EnqueueResponse(results=[{}])
@@ -107,7 +108,7 @@ def test_hung_balancer_is_left_for_the_next_address(balancer, monkeypatch):
 
 INTERRUPTED = """
 import sys, reparto
-reparto._channels.PATIENCE = 600
+reparto._transport.channels.PATIENCE = 600
 with reparto.Client.sync(sys.argv[1]) as client:
     client.enqueue("connect")
     try:

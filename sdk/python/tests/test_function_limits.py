@@ -7,7 +7,7 @@ import pytest
 from conftest import SDK
 
 from reparto import Client, Limits, NoVerdict, Rate, testing
-from reparto._server_info_pb2 import ServerInfo
+from reparto._proto.server_info_pb2 import ServerInfo
 
 MINUTE = timedelta(minutes=1)
 RATE = Rate(50, MINUTE, burst=5)
@@ -60,5 +60,5 @@ def test_copied_messages_have_all_fields_of_the_contract():
         messages = re.findall(r"^message (\w+) {\n(.*?)^}", path.read_text(), re.M | re.S)
         return {name: re.findall(r"(\w+) = (\d+);", body) for name, body in messages}
 
-    copied = fields(SDK / "reparto/_limits.proto")
+    copied = fields(SDK / "reparto/_proto/limits.proto")
     assert copied and copied.items() <= fields(SDK / "../../proto/reparto/v1/admin.proto").items()

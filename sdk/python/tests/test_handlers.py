@@ -12,7 +12,7 @@ import pytest
 from conftest import output, until
 
 from reparto import Context, Fail, Retry, TaskFailed, current_context, testing
-from reparto._failure import failure_of
+from reparto._worker.failure import failure_of
 from reparto.v1.worker_pb2 import AssignTask
 
 user = contextvars.ContextVar("user", default=0)

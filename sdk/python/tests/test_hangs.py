@@ -10,7 +10,9 @@ from typing import BinaryIO
 import pytest
 from conftest import PATIENCE, refuse, until
 
-from reparto import Client, Code, NoVerdict, _channels, _runner, _time, testing
+from reparto import Client, Code, NoVerdict, _time, testing
+from reparto._transport import channels as _channels
+from reparto._worker import runner as _runner
 from reparto.v1 import task_pb2 as pb
 
 

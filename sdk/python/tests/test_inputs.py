@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from reparto import TLS, Backoff, Callback, Client, Fail, Retry, Services, Worker, testing
-from reparto._endpoint import Endpoint
+from reparto._transport.endpoint import Endpoint
 
 
 @pytest.mark.parametrize(

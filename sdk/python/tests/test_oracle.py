@@ -16,7 +16,7 @@ from oracle.clock import Stalled, VirtualLoop
 from oracle.world import World
 
 from reparto import Context
-from reparto._context import current
+from reparto._worker.context import current
 
 
 def seeds(count):

@@ -9,7 +9,7 @@ import pytest
 from conftest import PATIENCE, until
 
 from reparto import Context, Worker
-from reparto._pool import Pool
+from reparto._worker.pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
 
@@ -202,6 +202,6 @@ async def test_stack_has_the_frames_and_causes_within_8_kib():
 
     async with running(handler) as wire:
         stack = (await wire.answer()).failure.stack
-    assert len(stack.encode()) <= 8192 and "_pool.py" not in stack
+    assert len(stack.encode()) <= 8192 and "pool.py" not in stack
     for part in "down(200)", "KeyError: 'the cause'", "RuntimeError: the effect":
         assert part in stack

@@ -7,7 +7,7 @@ import pytest
 from conftest import echo
 
 from reparto import Backoff, Context, Fail, Retry, Snooze, TaskFailed, Worker
-from reparto._failure import failure_of
+from reparto._worker.failure import failure_of
 from reparto.testing import FakeClient
 from reparto.v1 import worker_pb2 as pb
 

@@ -8,9 +8,10 @@ import weakref
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Worker, _pool
-from reparto._handler import Handler
-from reparto._pool import Pool
+from reparto import Worker
+from reparto._worker import pool as _pool
+from reparto._worker.handler import Handler
+from reparto._worker.pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
 inherited = contextvars.ContextVar("inherited")

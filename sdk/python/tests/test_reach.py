@@ -9,8 +9,9 @@ from datetime import datetime, timedelta, timezone
 import pytest
 from conftest import PATIENCE, refuse, until
 
-from reparto import Client, Function, NoVerdict, Step, Worker, _queries, testing
-from reparto._server_info_pb2 import ServerInfo
+from reparto import Client, Function, NoVerdict, Step, Worker, testing
+from reparto._client import queries as _queries
+from reparto._proto.server_info_pb2 import ServerInfo
 from reparto.v1 import task_pb2 as pb
 
 

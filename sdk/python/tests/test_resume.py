@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from reparto._submit import Call, Session
+from reparto._client.submit import Call, Session
 
 user = contextvars.ContextVar("user")
 

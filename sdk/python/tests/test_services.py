@@ -16,7 +16,7 @@ from google.protobuf.wrappers_pb2 import StringValue
 from grpc import StatusCode
 
 from reparto import Services, Worker
-from reparto._status_pb2 import Status
+from reparto._proto.status_pb2 import Status
 
 METADATA = [("x-a-bin", b"\0\xff"), ("x-a-bin", b""), *(("x-b", str(n)) for n in range(12))]
 RICH = Status(code=5, message="gone", details=[{"type_url": "a/b", "value": b"c"}])

@@ -8,8 +8,9 @@ import threading
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Backoff, Context, TaskFailed, Worker, WorkerError, _standing, testing
-from reparto._pool import Pool
+from reparto import Backoff, Context, TaskFailed, Worker, WorkerError, testing
+from reparto._transport import standing as _standing
+from reparto._worker.pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
 

@@ -5,8 +5,9 @@ from typing import BinaryIO
 
 import pytest
 
-from reparto import Callback, Client, Code, NoVerdict, _unary
-from reparto._server_info_pb2 import ServerInfo
+from reparto import Callback, Client, Code, NoVerdict
+from reparto._proto.server_info_pb2 import ServerInfo
+from reparto._transport import unary as _unary
 from reparto.v1 import task_pb2 as pb
 
 

@@ -6,7 +6,10 @@ import threading
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Client, NoVerdict, TaskFailed, _channels, _waits, _watches
+from reparto import Client, NoVerdict, TaskFailed
+from reparto._client import waits as _waits
+from reparto._client import watches as _watches
+from reparto._transport import channels as _channels
 from reparto.v1 import task_pb2 as pb
 
 

@@ -3,7 +3,7 @@
 import functools
 from typing import Any
 
-from .._context import Context
+from .._worker.context import Context
 
 _ITEM_CHARACTERS = 4096  # they fit into an item of output
 

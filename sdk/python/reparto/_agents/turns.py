@@ -5,10 +5,10 @@ import json
 from typing import Any
 
 from .. import _codecs
-from .._context import Context
 from .._steps.contents import digest_of
 from .._steps.names import derived
 from .._steps.run import Run
+from .._worker.context import Context
 
 _TOOL_NAME_CHARACTERS = 64
 

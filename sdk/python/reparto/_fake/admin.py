@@ -2,7 +2,7 @@
 
 from google.protobuf.empty_pb2 import Empty
 
-from .. import _limits_pb2 as pb
+from .._proto import limits_pb2 as pb
 
 
 class AdminService:

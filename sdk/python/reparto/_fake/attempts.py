@@ -9,21 +9,21 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Any, cast
 
-from .. import _capture
-from .._answers import Answers, too_large
-from .._client import Client
-from .._context import Context, current
+from .._client.client import Client
+from .._client.outgoing import ClientMiddleware
+from .._client.sync import SyncClient
+from .._client.transport import Transport
 from .._errors import Fail
-from .._executor import Executor, current_executor
-from .._exits import from_signal
-from .._failure import cancellation, failure_of, is_snooze
-from .._handler_clients import HandlerClients
-from .._outgoing import ClientMiddleware
 from .._steps.host import FEATURES
 from .._steps.saves import Answer, answered
-from .._sync import SyncClient
-from .._transport import Transport
-from .._worker import Worker
+from .._worker import capture as _capture
+from .._worker.answers import Answers, too_large
+from .._worker.context import Context, current
+from .._worker.executor import Executor, current_executor
+from .._worker.exits import from_signal
+from .._worker.failure import cancellation, failure_of, is_snooze
+from .._worker.handler_clients import HandlerClients
+from .._worker.worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import saves

@@ -5,8 +5,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from .._client.info import State
 from .._errors import NoVerdict
-from .._info import State
 from ..v1 import task_pb2 as pb
 from . import signals
 from .new_time import NewTime

@@ -9,16 +9,16 @@ from datetime import datetime
 from typing import Any, TypeVar, overload
 
 from .. import _codecs
-from .._base import _Base
-from .._client import Client
+from .._client.base import _Base
+from .._client.client import Client
+from .._client.info import State, time_of
+from .._client.sync import SyncClient
+from .._client.sync_queries import _SyncQueries
 from .._codecs import Codec
 from .._function import Plain, target_of
-from .._info import State, time_of
-from .._sync import SyncClient
-from .._sync_queries import _SyncQueries
 from .._text import quote
 from .._time import Duration, milliseconds, seconds
-from .._worker import Worker
+from .._worker.worker import Worker
 from ..v1.task_pb2 import SendSignalRequest
 from . import outbox, signals
 from .transport import FakeTransport

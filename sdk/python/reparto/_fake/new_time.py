@@ -2,7 +2,7 @@
 
 import time
 
-from .._info import State
+from .._client.info import State
 from ..v1 import task_pb2 as pb
 from . import limits
 from .tasks import Record, Tasks

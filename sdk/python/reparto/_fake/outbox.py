@@ -8,7 +8,7 @@ from typing import Any
 
 from google.protobuf.json_format import Parse
 
-from .._outbox import OutboxRow
+from .._client.outbox import OutboxRow
 from ..v1 import task_pb2 as pb
 
 #: Removes the rows from the outbox of a test's database, and returns them for a fake's `relay`.

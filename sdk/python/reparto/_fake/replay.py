@@ -12,8 +12,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import NamedTuple
 
-from .._context import Context, current
-from .._handler_clients import HandlerClients
 from .._steps.blocking import done_within, either, promise
 from .._steps.checkpoints import COUNTS_TWICE
 from .._steps.host import FEATURES
@@ -21,6 +19,8 @@ from .._steps.records import Kind
 from .._steps.saves import Answer, answered
 from .._steps.waits import name_of
 from .._text import quote
+from .._worker.context import Context, current
+from .._worker.handler_clients import HandlerClients
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import OutputItem
 

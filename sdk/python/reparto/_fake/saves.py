@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterable
 
-from .. import _options
+from .._client import options as _options
 from .._errors import Code, NoVerdict
 from .._steps import records
 from .._steps.contents import digest_of

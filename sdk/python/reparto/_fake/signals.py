@@ -2,7 +2,7 @@
 
 import re
 
-from .. import _options
+from .._client import options as _options
 from .._errors import Code, NoVerdict
 from .._text import quote
 from ..v1 import task_pb2 as pb

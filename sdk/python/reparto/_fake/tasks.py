@@ -10,11 +10,11 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from .. import _options
-from .._context import Context
+from .._client import options as _options
 from .._errors import Code, NoVerdict
 from .._text import quote
 from .._threads import post, resolve
+from .._worker.context import Context
 from ..v1 import task_pb2 as pb
 from ..v1.worker_pb2 import AssignTask, Suspend
 from . import limits

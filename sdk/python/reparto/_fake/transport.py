@@ -12,13 +12,14 @@ from typing import Any, TypeVar, cast
 
 from google.protobuf.message import Message
 
-from .. import _options, _status
+from .._client import options as _options
+from .._client.graphs import Graph
+from .._client.info import result_of
 from .._codecs import Content
 from .._errors import Code, NoVerdict
-from .._graphs import Graph
-from .._info import result_of
 from .._text import quote
-from .._worker import Worker
+from .._transport import status as _status
+from .._worker.worker import Worker
 from ..v1 import task_pb2 as pb
 from . import limits
 from .admin import AdminService

@@ -17,11 +17,13 @@ import threading
 import traceback
 from typing import Any, NoReturn
 
-from .. import _green, _loading, _source
-from .._pool import Pool
-from .._stack import stack_of
 from .._threads import OwnThread, post, resolve
-from .._worker import Worker
+from .._transport import green as _green
+from .._worker import loading as _loading
+from .._worker import source as _source
+from .._worker.pool import Pool
+from .._worker.stack import stack_of
+from .._worker.worker import Worker
 from ..v1 import worker_pb2 as pb
 from .pipe import CRASH_FD, ChildEnd
 from .relay import RelayedOutputs, RelayedRecords

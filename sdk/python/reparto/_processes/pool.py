@@ -7,15 +7,15 @@ import logging
 import sys
 from collections.abc import Mapping
 
-from .. import _capture
-from .._answers import Answers
-from .._context import Context
-from .._failure import STOPPING
-from .._handler import Handler
-from .._method import Method
-from .._settings import Settings
 from .._threads import resolve
 from .._time import backoff
+from .._worker import capture as _capture
+from .._worker.answers import Answers
+from .._worker.context import Context
+from .._worker.failure import STOPPING
+from .._worker.handler import Handler
+from .._worker.method import Method
+from .._worker.settings import Settings
 from .process import Process
 
 log = logging.getLogger("reparto")

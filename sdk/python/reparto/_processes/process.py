@@ -14,13 +14,13 @@ import tempfile
 import threading
 from typing import Any
 
-from .._answers import Answers
-from .._context import Context
 from .._errors import ProcessDied
-from .._executor import inputs_prefix
-from .._stack import crash_stack, handler_stack
 from .._steps.saves import answered
 from .._threads import post, resolve
+from .._worker.answers import Answers
+from .._worker.context import Context
+from .._worker.executor import inputs_prefix
+from .._worker.stack import crash_stack, handler_stack
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import OutputItem
 from .pipe import ParentEnd

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from concurrent.futures import Future
 from typing import Any
 
-from .._context import Context
-from .._output import Outputs
 from .._steps.saves import Answer, Saves, answered
+from .._worker.context import Context
+from .._worker.output import Outputs
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import OutputItem
 from .pipe import ChildEnd

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 
-from .._inputs import Input
+from .._worker.inputs import Input
 from ..v1 import task_pb2
 from ..v1 import worker_pb2 as pb
 from .call import Call

@@ -5,7 +5,7 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from .._errors import Fail, Retry, Snooze, Suspended
 from .._raised import attribute, is_a, leaves_of, text_of
-from .._retry_policy import RetryPolicy
+from .._worker.retry_policy import RetryPolicy
 from .call import Call
 from .failures import Failures
 

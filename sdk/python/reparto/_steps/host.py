@@ -5,9 +5,9 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol
 
-from .._retry_policy import RetryPolicy
 from .._text import quote
 from .._tracing import Tracing
+from .._worker.retry_policy import RetryPolicy
 from ..v1 import worker_pb2 as pb
 from .branches import Branches
 from .saves import Answer, refusal, too_old_for

@@ -10,10 +10,10 @@ from .. import _keywords
 from .._backoff import Backoff
 from .._errors import Fail, Retry, Snooze, StepTimeout
 from .._raised import attribute, is_a, text_of
-from .._retry_policy import RetryOn, RetryPolicy
 from .._switches import is_on
 from .._text import clip, quote
 from .._time import Duration, seconds
+from .._worker.retry_policy import RetryOn, RetryPolicy
 from .call import Call
 from .journal import Journal
 from .names import derived

@@ -6,8 +6,8 @@ from concurrent.futures import Future
 from typing import TypeAlias
 
 from .._errors import Fail, Retry
-from .._stream import Alone
 from .._text import quote
+from .._transport.stream import Alone
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import Error
 from .blocking import promise

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeVar, overload
 
+from .._client.graphs import Step
+from .._client.options import EnqueueOptions
 from .._function import Async, Function, Plain, Returns
-from .._graphs import Step
-from .._options import EnqueueOptions
 from .._time import Duration
 from .children import ChildOptions
 from .inbox import Signal, SignalNames

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._errors import StepTimeout
-from .._retry_policy import RetryPolicy
 from .._text import quote
+from .._worker.retry_policy import RetryPolicy
 from .blocking import promise
 from .shield import Shield
 

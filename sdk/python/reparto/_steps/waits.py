@@ -4,8 +4,8 @@ import logging
 from collections.abc import Callable, Sequence
 
 from .._errors import Fail
-from .._inputs import Input
 from .._time import Duration, milliseconds, seconds_left
+from .._worker.inputs import Input
 from ..v1 import worker_pb2 as pb
 from . import pages
 from .blocking import done_within, either, promise, result_of

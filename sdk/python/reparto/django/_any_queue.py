@@ -8,13 +8,13 @@ from typing import Any
 from django.tasks import DEFAULT_TASK_QUEUE_NAME
 from google.protobuf.empty_pb2 import Empty
 
-from .._client import Client
+from .._client.client import Client
+from .._client.info import State
+from .._client.transport import pages
 from .._errors import NoVerdict
-from .._handler import Handler
-from .._info import State
-from .._server_info_pb2 import Queues, QueuesRequest, ServerInfo
-from .._transport import pages
-from .._worker import Worker
+from .._proto.server_info_pb2 import Queues, QueuesRequest, ServerInfo
+from .._worker.handler import Handler
+from .._worker.worker import Worker
 from . import _functions, _upkeep
 from ._call import PATH
 from ._config import Config

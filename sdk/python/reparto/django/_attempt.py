@@ -22,17 +22,17 @@ from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 
-from .._context import Context, current
+from .._client.info import TaskInfo
 from .._errors import Fail, NoVerdict, Retry, Snooze, TaskFailed
-from .._executor import current_executor
-from .._failure import cancellation, ends_task, failure_of
-from .._handler import Handler
-from .._hooks import PlainNext
-from .._info import TaskInfo
 from .._raised import is_a
-from .._retry_policy import RetryPolicy
-from .._stack import stack_of
 from .._threads import post
+from .._worker.context import Context, current
+from .._worker.executor import current_executor
+from .._worker.failure import cancellation, ends_task, failure_of
+from .._worker.handler import Handler
+from .._worker.hooks import PlainNext
+from .._worker.retry_policy import RetryPolicy
+from .._worker.stack import stack_of
 from . import _functions, _overlap, _result
 from ._call import PATH, Call
 from ._configured import Configured

@@ -18,10 +18,10 @@ from django.db import connections, transaction
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 
-from .. import _options
-from .._background import outcome_of
+from .._client import options as _options
+from .._client.background import outcome_of
+from .._client.graphs import Step
 from .._errors import Code, NoVerdict
-from .._graphs import Step
 from . import _checks, _commit, _functions, _result
 from ._call import PATH, Call, step_of
 from ._caller import Found, Stored

@@ -13,9 +13,9 @@ from django.tasks import Task, TaskResult
 from django.utils import timezone
 from django.utils.json import normalize_json
 
-from .._after import After
-from .._graphs import Step
-from .._inputs import Input
+from .._client.after import After
+from .._client.graphs import Step
+from .._worker.inputs import Input
 from . import _functions
 from ._config import Config
 from ._task import OF_WORKER

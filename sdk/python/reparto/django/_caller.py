@@ -9,11 +9,11 @@ from concurrent.futures import Future
 from datetime import datetime
 from typing import NamedTuple, TypeVar
 
-from .. import _status
+from .._client.graphs import Step
+from .._client.info import State, TaskInfo
+from .._client.sync import SyncClient
 from .._errors import Code, NoVerdict
-from .._graphs import Step
-from .._info import State, TaskInfo
-from .._sync import SyncClient
+from .._transport import status as _status
 from ._outbox import Row
 
 T = TypeVar("T")

@@ -12,8 +12,8 @@ from django.tasks.exceptions import InvalidTaskBackend
 from django.utils.module_loading import import_string
 
 from .. import _keywords
-from .._address import _SCHEMES
-from .._sync import SyncClient
+from .._client.sync import SyncClient
+from .._transport.address import _SCHEMES
 from . import _functions, _offers, _schedules, _worker
 from ._configured import Configured
 from ._functions import Catalog, NameClash

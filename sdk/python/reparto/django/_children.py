@@ -13,7 +13,7 @@ from typing import Any
 import django
 from django.core import checks
 
-from .. import _source
+from .._worker import source as _source
 
 #: The variable that passes a `Start` to the children.
 _VARIABLE = "_REPARTO_DJANGO_WORKER"

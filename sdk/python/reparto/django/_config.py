@@ -11,8 +11,8 @@ from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, Task
 
 from .. import _keywords
 from .._backoff import Backoff
-from .._environment import DEFAULT_ADDRESS
-from .._options import ClientOptions
+from .._client.environment import DEFAULT_ADDRESS
+from .._client.options import ClientOptions
 from .._text import quote
 from .._time import seconds
 from ._task import check_defaults

@@ -6,9 +6,9 @@ from django.core.signals import setting_changed
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.exceptions import InvalidTaskBackend
 
-from .._context import current_context
-from .._sync import SyncClient
+from .._client.sync import SyncClient
 from .._time import seconds
+from .._worker.context import current_context
 from . import _config
 from ._caller import Caller
 from ._outbox import Outbox

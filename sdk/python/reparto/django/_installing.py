@@ -11,7 +11,7 @@ from django.db import DatabaseError, connections, transaction
 from django.db.migrations.loader import MigrationLoader
 from django.tasks import task_backends
 
-from .._outbox import outbox_schema
+from .._client.outbox import outbox_schema
 from ._configured import Configured
 
 log = logging.getLogger("reparto")

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 from django.tasks import DEFAULT_TASK_QUEUE_NAME
 
-from .._client import Client
+from .._client.client import Client
+from .._client.info import State
 from .._errors import Code, NoVerdict, WorkerError
-from .._info import State
-from .._worker import Worker, check_function
+from .._worker.worker import Worker, check_function
 from . import _functions, _upkeep
 from ._configured import Configured
 from ._functions import Catalog, NameClash

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from django.db import connections
 
+from .._client.graphs import Step
+from .._client.outbox import OUTBOX_SQL, OutboxRow, outbox_row
 from .._errors import Code, NoVerdict
-from .._graphs import Step
-from .._outbox import OUTBOX_SQL, OutboxRow, outbox_row
 from ._call import PATH
 
 _FIND = """

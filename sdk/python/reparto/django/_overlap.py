@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import contextlib
 
+from .._client.info import State, TaskInfo
+from .._client.sync import SyncClient
 from .._errors import NoVerdict, Snooze
-from .._info import State, TaskInfo
-from .._sync import SyncClient
 
 #: Seconds after a timeout from which the balancer reports a handler that has not returned.
 _REPORTED_AFTER = 1.1

@@ -14,10 +14,10 @@ import hashlib
 import logging
 import time
 
-from .._client import Client
+from .._client.client import Client
+from .._client.schedule_info import ScheduleInfo, info_of, put_request
 from .._errors import Code, NoVerdict
-from .._schedule_info import ScheduleInfo, info_of, put_request
-from .._worker import Worker
+from .._worker.worker import Worker
 from ..v1 import schedule_pb2 as pb
 from . import _schedules, _upkeep
 from ._config import Config

@@ -17,10 +17,10 @@ from django.tasks import TaskResultStatus as Status
 from django.utils import timezone
 from django.utils.json import normalize_json
 
+from .._client.info import Attempt, State, TaskInfo
+from .._client.outbox import outbox_signal
+from .._client.output_items import OutputItem
 from .._errors import RepartoError
-from .._info import Attempt, State, TaskInfo
-from .._outbox import outbox_signal
-from .._output_items import OutputItem
 from .._time import Duration, seconds_left
 from ._call import Call
 

@@ -10,8 +10,8 @@ from django.conf import settings
 from django.tasks.exceptions import InvalidTask
 
 from .. import _keywords
-from .._graphs import Step
-from .._schedule_info import ScheduleOptions, put_request
+from .._client.graphs import Step
+from .._client.schedule_info import ScheduleOptions, put_request
 from . import _functions
 from ._call import Call, step_of
 from ._config import Config

@@ -8,13 +8,14 @@ from typing import Any
 
 from django import tasks
 
-from .. import _keywords, _options
-from .._after import After
+from .. import _keywords
+from .._client import options as _options
+from .._client.after import After
+from .._client.graphs import Step
 from .._function import Function
-from .._graphs import Step
-from .._retry_policy import RetryPolicy
 from .._text import quote
-from .._worker import check_function
+from .._worker.retry_policy import RetryPolicy
+from .._worker.worker import check_function
 
 _COMMON = (
     "max_attempts",

@@ -4,8 +4,8 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from .._client import Client
-from .._worker import Worker
+from .._client.client import Client
+from .._worker.worker import Worker
 
 log = logging.getLogger("reparto")
 

@@ -14,12 +14,12 @@ from django.db import Error, connections, reset_queries
 from django.tasks import task_backends
 from django.utils.module_loading import import_string
 
-from .. import _environment
-from .._context import Context
-from .._handler import Handler
-from .._hooks import PlainNext
-from .._source import Source
-from .._worker import Worker
+from .._client import environment as _environment
+from .._worker.context import Context
+from .._worker.handler import Handler
+from .._worker.hooks import PlainNext
+from .._worker.source import Source
+from .._worker.worker import Worker
 from . import _any_queue, _functions, _offers, _pools
 from ._attempt import Attempts, is_no_repeat
 from ._children import Start

@@ -14,12 +14,12 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.tasks import Task
 from django.tasks.exceptions import TaskResultDoesNotExist
 
-from .._context import Context
+from .._client.graphs import Step
+from .._client.outgoing import checked
 from .._errors import RepartoError
 from .._fake.attempts import WORKER_ID
-from .._graphs import Step
-from .._outgoing import checked
-from .._worker import Worker
+from .._worker.context import Context
+from .._worker.worker import Worker
 from ..testing import FakeSyncClient
 from . import _backend, _configured, _functions, _offers, _worker
 from ._attempt import Attempts

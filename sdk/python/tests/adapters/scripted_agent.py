@@ -12,7 +12,8 @@ from pathlib import Path
 import agents
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseTextDeltaEvent
 
-from reparto import Context, Worker, _runner
+from reparto import Context, Worker
+from reparto._worker import runner as _runner
 from reparto.openai_agents import run_agent
 
 agents.set_tracing_disabled(True)

@@ -8,12 +8,13 @@ import time
 from collections import Counter
 from types import SimpleNamespace
 
-from reparto import Context, Worker, _answers
-from reparto._context import current
-from reparto._executor import Executor
-from reparto._failure import failure_of
+from reparto import Context, Worker
 from reparto._steps.blocking import promise
 from reparto._steps.host import FEATURES
+from reparto._worker import answers as _answers
+from reparto._worker.context import current
+from reparto._worker.executor import Executor
+from reparto._worker.failure import failure_of
 from reparto.v1 import task_pb2
 from reparto.v1 import worker_pb2 as pb
 

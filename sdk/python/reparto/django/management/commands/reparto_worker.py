@@ -12,10 +12,11 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
-from .... import _reload, _source
 from ...._errors import WorkerError
-from ...._settings import random_id
-from ...._worker import Worker
+from ...._worker import reload as _reload
+from ...._worker import source as _source
+from ...._worker.settings import random_id
+from ...._worker.worker import Worker
 from ... import Backend, _functions, _worker, testing
 from ..._any_queue import QueueFinder
 from ..._children import Start

@@ -1,0 +1,44 @@
+"""The public Client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .calls import _Calls
+from .environment import DEFAULT_ADDRESS
+from .options import ClientOptions
+from .sync import SyncClient
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class Client(_Calls):
+    """Submits tasks to a balancer, from asyncio. `Client.sync` makes one for other code.
+
+    Make one client and share it: any number of coroutines may call it at once, and their tasks
+    travel together. It connects at its first call, belongs to the event loop of that call until
+    that is closed, and reconnects by itself. End it with `async with` or `close`.
+
+    Args:
+        address: Host and port of the balancer, as "host:9090", ":9090" or "http://host:9090".
+            "https://" selects TLS. Without an address, REPARTO_BALANCER and the command line's
+            variables for the token and for TLS apply.
+        **options: tls, token, token_file, insecure, connect_timeout, tracer_provider,
+            middleware; see `ClientOptions`.
+
+    Raises:
+        ValueError: An argument is invalid.
+        OSError: A file can't be read.
+    """
+
+    @staticmethod
+    def sync(address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> SyncClient:
+        """Return a client whose methods block, and which any number of threads may share."""
+        return SyncClient(address, **options)
+
+    async def __aenter__(self) -> Client:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()

@@ -1,0 +1,107 @@
+"""The conditions by which calls select enqueued tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any, Literal, TypedDict
+
+from .. import _keywords
+from .._function import AnyFunction, target_of
+from .._text import quote
+from ..v1 import task_pb2 as pb
+from . import options as _options
+from .info import State
+
+Order = Literal["id", "enqueued", "finished"]
+
+_FLAGS = "waiting", "no_parent", "manual"
+_ORDERS = {
+    "id": pb.TASK_ORDER_UNSPECIFIED,
+    "enqueued": pb.TASK_ORDER_ENQUEUED,
+    "finished": pb.TASK_ORDER_FINISHED,
+}
+
+
+class TaskFilter(TypedDict, total=False):
+    """The keyword arguments that select tasks. A task must match all; None matches any task."""
+
+    state: State | str | None
+    """A `State`, or its name."""
+    function: AnyFunction | None
+    key: str | None
+    owner: str | None
+    """The principal that has enqueued the task."""
+    worker_id: str | None
+    """The worker of the last attempt."""
+    reason: str | None
+    """The reason of the failure."""
+    error_type: str | None
+    """The class of the exception, such as "KeyError"; "-" for a failure without one."""
+    id_prefix: str | None
+    enqueued_from: datetime | None
+    """At this time or later."""
+    enqueued_before: datetime | None
+    metadata: Mapping[str, str] | None
+    """Pairs that the task has. This is the slowest condition: combine it with others."""
+    after: str | None
+    """Only the dependents of the task with this ID."""
+    waiting: Literal[True] | None
+    """Only tasks that wait for dependencies, children or an answer."""
+    parent_id: str | None
+    """Only the children of the task with this ID."""
+    no_parent: Literal[True] | None
+    """Only tasks that are not children."""
+    manual: Literal[True] | None
+    """Only manual tasks."""
+
+
+def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
+    """Convert the conditions. `others` are the further keyword arguments of the call."""
+    _keywords.check(filter, TaskFilter.__annotations__, others)
+    fields: dict[str, Any] = {name: value for name, value in filter.items() if value is not None}
+    for name, value in fields.items():
+        if value == "":  # the balancer would take it for no condition, also to delete tasks
+            raise ValueError(f"the condition {name} is empty: give a value, or leave it out")
+        if name in _FLAGS and value is not True:  # the same holds for False
+            raise ValueError(f"invalid {name} {quote(value)}: give True, or leave it out")
+        if name == "state":
+            fields[name] = _state(value).value
+        elif name == "function":
+            fields[name] = target_of(value).name
+        elif name.startswith("enqueued_"):
+            fields[name] = _options.timestamp(name, value)
+        elif name == "metadata":
+            fields[name] = dict(value)
+        elif name not in _FLAGS and not isinstance(value, str):
+            raise TypeError(f"invalid {name} {quote(value)}: give a string")
+    return pb.TaskFilter(**fields)
+
+
+def to_change(filter: TaskFilter, *others: str) -> pb.TaskFilter:
+    """Like `message`, for a call that changes the tasks."""
+    conditions = message(filter, *others)
+    if filter.get("metadata") is not None and not conditions.metadata:
+        raise ValueError("the condition metadata is empty: give a pair, or leave it out")
+    return conditions
+
+
+def list_request(filter: TaskFilter, order: Order, page_size: int) -> pb.ListTasksRequest:
+    if order not in _ORDERS:
+        raise ValueError(f'invalid order {quote(order)}: give "id", "enqueued" or "finished"')
+    conditions = message(filter, "order", "limit", "previews")
+    request = pb.ListTasksRequest(order=_ORDERS[order], page_size=page_size)
+    # Every balancer reads these two beside the filter.
+    request.state, request.function = conditions.state, conditions.function
+    conditions.ClearField("state")
+    conditions.ClearField("function")
+    if conditions.ByteSize():
+        request.filter.CopyFrom(conditions)
+    return request
+
+
+def _state(value: object) -> State:
+    state = State.__members__.get(value.upper()) if isinstance(value, str) else value
+    if not isinstance(state, State) or state is State.UNKNOWN:
+        raise ValueError(f"invalid state {quote(value)}: give a State such as State.FAILED")
+    return state

@@ -1,0 +1,1 @@
+"""Messages that only the SDK needs, and the code that is generated from them."""

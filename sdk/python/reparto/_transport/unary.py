@@ -1,0 +1,214 @@
+"""Unary calls, repeated while no balancer accepts them and copied while one hangs."""
+
+import asyncio
+import logging
+import time
+from typing import Any, Callable, Collection, Coroutine, Iterator, TypeVar
+
+import grpc
+from google.protobuf.empty_pb2 import Empty
+from google.protobuf.message import Message
+
+from .._errors import Code, NoVerdict
+from .._proto.server_info_pb2 import ServerInfo
+from .._time import ConnectTimeout, backoff
+from . import features as _features
+from . import status as _status
+from . import store_refusals as _store_refusals
+from .channels import Channels, patiences
+from .endpoint import Endpoint
+
+log = logging.getLogger("reparto")
+
+M = TypeVar("M", bound=Message)
+_Send = Callable[[], Coroutine[Any, Any, bytes]]
+
+ANSWER_TIMEOUT = 60.0
+_WARN_EVERY = 60.0
+_FEATURES_FOR = 5.0
+_TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
+#: The calls that may be at two balancers at the same time.
+_COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload", "SendSignal"}
+#: Likewise, with the field that says how long the balancer may wait.
+_WAITING = {"RunTask": "wait", "WaitTask": "timeout"}
+
+
+class Unary:
+    """Makes calls on one connection, which it opens for the first of them."""
+
+    def __init__(self, endpoint: Endpoint, connect_timeout: ConnectTimeout) -> None:
+        self.endpoint = endpoint
+        self.connect_timeout = connect_timeout
+        self.channels = Channels(endpoint)
+        self._warn_at = 0.0
+        self._features: Collection[str] = ()
+        self._features_epoch, self._features_until = -1, 0.0
+        self._asking: asyncio.Task[NoVerdict | None] | None = None
+
+    async def call(
+        self, method: str, request: Message, response: type[M], *, forever: bool = False
+    ) -> M:
+        """Make a call that is safe to repeat, until the connect timeout passes, or `forever`."""
+        began, waits, expired = time.monotonic(), backoff(2), False
+        needs = _features.needed_by_request(request)
+        store = _store_refusals.StoreRefusals(self.connect_timeout.seconds)
+        while True:
+            try:
+                return await self.once(method, request, response, needs=needs)
+            except NoVerdict as error:
+                # A token may expire during a call. The next call reads it again.
+                expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
+                if expired and not expired_before:
+                    continue
+                store_fails = error.reason == _store_refusals.REASON
+                if store_fails and (pause := store.next_wait()):
+                    await asyncio.sleep(pause)
+                    continue
+                if not (is_temporary(error) or store_fails and forever):
+                    raise
+                wait = self.next_wait(waits, error)
+                if not forever and time.monotonic() + wait > self.connect_timeout.end(began):
+                    raise _status.no_connection(self.endpoint.address, error) from None
+                self.log_retry(method, error, began, wait)
+            await asyncio.sleep(wait)
+
+    async def once(
+        self,
+        method: str,
+        request: Message,
+        response: type[M],
+        timeout: float | None = ANSWER_TIMEOUT,
+        *,
+        needs: Collection[str] = (),
+        before_copy: Callable[[], None] = lambda: None,
+    ) -> M:
+        """Try a call once. `method` is like "TaskService/GetTask".
+
+        Args:
+            needs: The features without which the request is not sent.
+            before_copy: May change the request before it goes to a second balancer.
+        """
+        path = f"/reparto.v1.{method}"
+
+        async def send() -> bytes:
+            return await self.channels.call(path, request.SerializeToString(), timeout)
+
+        async def send_copy() -> bytes:
+            await self.require(needs)
+            before_copy()
+            return await send()
+
+        await self.channels.move()
+        try:
+            if (name := method.partition("/")[2]) in _COPIED or name in _WAITING:
+                await self.require(needs)
+                field = _WAITING.get(name)
+                asked_wait = getattr(request, field).ToNanoseconds() / 1e9 if field else 0
+                waits = (each + asked_wait for each in patiences(request.ByteSize()))
+                encoded = await self._first_answer(send, send_copy, waits)
+            else:
+                await _within(timeout, self.channels.ensure_answers())
+                await _within(timeout, self.require(needs))
+                encoded = await send()
+        except NoVerdict as error:
+            raise _status.for_task(error, getattr(request, "task_id", "")) from None
+        answer: M = response.FromString(encoded)
+        return answer
+
+    def ready_channel(self, needs: Collection[str]) -> grpc.Channel | None:
+        """Return `Channels.ready` if its balancer is known to have these features."""
+        channel = self.channels.ready()
+        if not needs or self._knows_features() and set(needs).issubset(self._features):
+            return channel
+        return None
+
+    def next_wait(self, waits: Iterator[float], error: NoVerdict) -> float:
+        """Return how long to wait before repeating a call after a temporary error."""
+        self.connect_timeout.note(error.reason)
+        return max(next(waits), min(error.retry_after or 0, 2))
+
+    def log_retry(self, method: str, error: NoVerdict, since: float, wait: float) -> None:
+        """Warn now and then after the connect timeout, or a wrong address looks like a hang."""
+        level, now = logging.INFO, time.monotonic()
+        if now > max(since + self.connect_timeout.seconds, self._warn_at):
+            level, self._warn_at = logging.WARNING, now + _WARN_EVERY
+        log.log(level, "%s: %s; trying again in %.1f s", method, error, wait)
+
+    def close(self) -> None:
+        self.channels.close()
+
+    async def _first_answer(self, send: _Send, send_copy: _Send, waits: Iterator[float]) -> bytes:
+        """Keep the first call open beside its copies, since its balancer may only be slow."""
+        calls = [asyncio.create_task(send())]
+        try:
+            if not (await asyncio.wait(calls, timeout=next(waits)))[0]:
+                calls.append(asyncio.create_task(self._copy(send_copy, waits)))
+                await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED)
+            return next(call for call in calls if call.done()).result()
+        finally:
+            for call in calls:
+                _discard(call)
+
+    async def _copy(self, send: _Send, waits: Iterator[float]) -> bytes:
+        while True:
+            await self.channels.check()
+            replace_at = time.monotonic() + (wait := next(waits))
+            try:
+                return await asyncio.wait_for(send(), wait)
+            except asyncio.TimeoutError:
+                pass
+            except NoVerdict as error:
+                refused = error.code in (Code.UNAVAILABLE, Code.RESOURCE_EXHAUSTED)
+                if not (refused or _status.is_break(error) or error.reason == "FEATURE_MISSING"):
+                    raise
+                await asyncio.sleep(replace_at - time.monotonic())
+
+    async def require(self, needs: Collection[str]) -> None:
+        """Raise NoVerdict unless the balancer that the next call reaches has these features."""
+        if not needs:
+            return
+        for _ in range(3):  # the connection may change while the balancer is asked
+            self.channels.notice_reconnect()
+            if self._knows_features():
+                break
+            if not self._asking or self._asking.done():
+                self._asking = asyncio.create_task(self._ask_features())
+            if error := await asyncio.shield(self._asking):
+                raise _status.for_task(error, "")
+        if absent := set(needs).difference(self._features):
+            raise _features.missing(self.endpoint.address, min(absent))
+
+    def _knows_features(self) -> bool:
+        current = self._features_epoch == self.channels.epoch
+        return current and time.monotonic() < self._features_until
+
+    async def _ask_features(self) -> NoVerdict | None:
+        """Return the error instead of raising it, since all callers may have left."""
+        epoch = self.channels.epoch
+        try:
+            info = await self.once("AdminService/GetServerInfo", Empty(), ServerInfo)
+            self._features = _features.of_server(info)
+        except NoVerdict as error:
+            if error.code not in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED):
+                return _status.Unsent.of(error.message) if _status.is_break(error) else error
+            self._features = _features.UNANNOUNCED  # a proxy may hide the service
+        self._features_epoch, self._features_until = epoch, time.monotonic() + _FEATURES_FOR
+        return None
+
+
+async def _within(timeout: float | None, preparation: Coroutine[Any, Any, None]) -> None:
+    try:
+        await asyncio.wait_for(preparation, timeout)
+    except asyncio.TimeoutError:
+        raise _status.Unsent.of("the balancer does not answer") from None
+
+
+def _discard(task: asyncio.Task[Any]) -> None:
+    """Cancel a task, and keep asyncio from logging an error that it may end with."""
+    task.cancel()
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())
+
+
+def is_temporary(error: NoVerdict) -> bool:
+    """Report whether a call should be repeated without troubling its caller."""
+    return _status.is_break(error) or error.reason in _TEMPORARY

@@ -1,0 +1,107 @@
+"""Keeps a worker's answers until the balancer has acknowledged them."""
+
+from typing import Any, Callable, Iterable, Iterator
+
+from .._text import warn_once
+from .._transport.wire import result_frame
+from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import Failure
+from .context import Context
+
+
+def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, **fields: Any) -> bytes:
+    """Encode a frame with any answer. `fields` are further fields of TaskResult."""
+    answer = pb.TaskResult(
+        task_id=task.task_id, attempt=task.attempt, token=task.token, failure=failure, **fields
+    )
+    return bytes(pb.WorkRequest(task_results=[answer]).SerializeToString())
+
+
+def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
+    """Encode a frame with a handler's result, the reference to its upload, or its failure."""
+    task, metadata = ctx._assignment, ctx._result_metadata
+    last = ctx._last_record()
+    fields = {field.name: value for field, value in last.ListFields()} if last else {}
+    if metadata:
+        fields["result_metadata"] = metadata
+    if isinstance(outcome, str):
+        return encode(task, None, result_ref=outcome, **fields)
+    if not isinstance(outcome, bytes):
+        return encode(task, outcome, suspend=ctx._suspension(), **fields)
+    if fields:
+        return encode(task, None, result=outcome, **fields)
+    return result_frame(task.task_id, task.attempt, task.token, outcome)
+
+
+def too_large(size: int, most: int) -> str:
+    return f"the result has {size} bytes; at most {most} are allowed"
+
+
+class Answers:
+    """Encoded answers by token, across the sessions of a worker."""
+
+    def __init__(self) -> None:
+        self._frames: dict[int, bytes] = {}
+        self._send: Callable[[bytes], None] | None = None
+        self._keep = True
+        # The limits of the last session, in bytes.
+        self.max_result = 3 << 20
+        self.max_message = 4 << 20
+        self.min_blob = 0
+        self.snoozes = True
+
+    def __len__(self) -> int:
+        return len(self._frames)
+
+    def __contains__(self, token: object) -> bool:
+        return token in self._frames
+
+    def add(self, token: int, frame: bytes) -> None:
+        """Send an answer now, or in the next session."""
+        if self._send:
+            if len(frame) > self.max_result:
+                frame = self._fit(frame)
+            self._send(frame)
+        if self._keep:
+            self._frames[token] = frame
+
+    def note_snooze(self) -> None:
+        if not self.snoozes:
+            warn_once("the balancer is too old for a snooze, and runs the task again within 10 s")
+
+    def acknowledge(self, tokens: Iterable[int]) -> None:
+        for token in tokens:
+            self._frames.pop(token, None)
+
+    def attach(self, send: Callable[[bytes], None], ack: pb.Ack) -> None:
+        """Begin a session, and send all answers that are not acknowledged."""
+        self.max_message = ack.limits.max_message_bytes or 4 << 20
+        self.max_result = min(ack.limits.max_payload_bytes or 3 << 20, self.max_message)
+        self.min_blob, self.snoozes = ack.limits.min_blob_bytes, ack.snoozes
+        self._send, self._keep = send, ack.acknowledges_results
+        frames, self._frames = self._frames, {}
+        for token, frame in frames.items():
+            self.add(token, frame)
+
+    def detach(self) -> None:
+        self._send, self._keep = None, True
+
+    def claims(self) -> Iterator[pb.RunningTask]:
+        for token, frame in self._frames.items():
+            task = pb.WorkRequest.FromString(frame).task_results[0]
+            yield pb.RunningTask(
+                task_id=task.task_id, attempt=task.attempt, token=token, finished=True
+            )
+
+    def _fit(self, frame: bytes) -> bytes:
+        """Replace a result that is too large for this balancer with a failure."""
+        answer = pb.WorkRequest.FromString(frame).task_results[0]
+        if len(frame) > self.max_message:  # these are only for people to see
+            del answer.failed_steps[:], answer.repeated_steps[:]
+            frame = pb.WorkRequest(task_results=[answer]).SerializeToString()
+        size = len(answer.result)
+        most = max(0, min(self.max_result, self.max_message - (len(frame) - size)))
+        if size <= most:
+            return frame
+        failure = Failure(reason="RESULT_TOO_LARGE", message=too_large(size, most))
+        return encode(answer, failure, output_items=answer.output_items)

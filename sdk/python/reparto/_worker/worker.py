@@ -1,0 +1,490 @@
+"""The public Worker."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import logging
+import os
+import re
+from typing import Any, Callable, Mapping, Sequence, TypeVar, overload
+
+from .. import _keywords
+from .._backoff import Backoff
+from .._client import environment as _environment
+from .._client import outgoing as _outgoing
+from .._client.environment import DEFAULT_ADDRESS
+from .._client.options import ClientOptions
+from .._codecs import Codec
+from .._errors import WorkerError
+from .._function import Function, Target, register
+from .._processes import limits
+from .._switches import is_on
+from .._text import quote
+from .._threads import post
+from .._time import Duration, seconds
+from .._tracing import Tracing
+from .._transport import green as _green
+from .._transport import lookup as _lookup
+from .._transport.endpoint import TLS
+from .._transport.forks import refuse_fork
+from . import reload as _reload
+from . import signals as _signals
+from . import source as _source
+from .handler import Handler
+from .hooks import ErrorHook, Hooks, LifeHook, Middleware
+from .implements import Implements
+from .method import Method
+from .retry_policy import RetryOn, RetryPolicy
+from .runner import Runner
+from .runners import Runners
+from .settings import MAX_SLOTS, Settings, check_range, random_id
+
+F = TypeVar("F", bound=Callable[..., Any])
+P = TypeVar("P")
+R = TypeVar("R")
+M = TypeVar("M", bound=Middleware)
+H = TypeVar("H", bound=ErrorHook)
+L = TypeVar("L", bound=LifeHook)
+
+log = logging.getLogger("reparto")
+
+_SLOTS = 64
+
+
+class Worker:
+    """Runs tasks for a balancer.
+
+    Add handlers with `task`. Then call `run` if the worker is the whole program, or use
+    `async with worker:` next to other work. The worker reconnects by itself, and keeps its tasks
+    and results meanwhile. A task may still run more than once, if its worker is lost.
+
+    Args:
+        address: As for `Client`.
+        all_addresses: Serve a balancer at each address of the host, with `slots` for each. The
+            host is looked up every 5 s. If it has addresses of IPv4, those of IPv6 are ignored.
+        id: A unique name; a second worker with this name replaces the first. By default, the
+            host's name with a random suffix that is new for each run.
+        slots: How many handlers run at once, 1 to 65,536.
+        prefetch: How many further tasks wait in this worker. No other worker can run them, so use
+            it only for very short tasks. Together with `slots` at most 65,536.
+        processes: Run handlers in this many child processes, 1 to 1,024, with one task in each; the
+            slots are then as many. A crash, or a handler that ignores its cancellation, ends only
+            that process, and a new one replaces it. Each imports the program again, so the worker
+            and its handlers must be at the top level of modules.
+        max_tasks: Replace a process after this many tasks.
+        max_memory: End a process, and fail its attempt with MEMORY_EXCEEDED, when it has more
+            resident memory than this: bytes, or a text such as "500MiB". Only on Linux.
+        cleanup_timeout: How long a cancelled handler may take to return, before its process is
+            killed or a stopping worker ends without it.
+        start_timeout: How long a process may take for the import and its start hooks, before it is
+            killed. By default, any time.
+        drain_timeout: How long a stopping worker continues with its tasks. Then it cancels them,
+            gives them back to the balancer, and ends about a second later. None: no limit.
+        stall_timeout: How long the worker keeps its tasks while the event loop is blocked. Then
+            its heartbeats stop. The log names the blocking code after one second.
+        max_payload: The largest payload in bytes; larger ones go to other workers. By default,
+            64 MiB from the blob store, and any size for a handler that takes a file.
+        labels: Shown to operators; at most 64 entries and 16 KiB.
+        build: The program's version, shown to operators.
+        capture_logs: Also add to a task's log what its handler logs with `logging`. If the program
+            has not configured `logging`, the worker calls `basicConfig` with the level INFO.
+            A thread of your own needs `contextvars.copy_context()`, as in `asyncio.to_thread`.
+        client_middleware: The `middleware` of `Context.client`, `sync_client` and children.
+        tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
+
+    Raises:
+        ValueError: An argument is invalid.
+        OSError: A file can't be read.
+    """
+
+    @_keywords.checked
+    def __init__(
+        self,
+        address: str = DEFAULT_ADDRESS,
+        *,
+        all_addresses: bool = False,
+        id: str | None = None,
+        slots: int = _SLOTS,
+        prefetch: int = 0,
+        processes: int | None = None,
+        max_tasks: int | None = None,
+        max_memory: int | str | None = None,
+        cleanup_timeout: Duration = 0.5,
+        start_timeout: Duration | None = None,
+        drain_timeout: Duration | None = 25,
+        stall_timeout: Duration = 60,
+        max_payload: int | None = None,
+        labels: Mapping[str, str] | None = None,
+        build: str = "",
+        capture_logs: bool = False,
+        tls: TLS | bool = False,
+        token: str | Callable[[], str] | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        insecure: bool = False,
+        tracer_provider: object = None,
+        client_middleware: Sequence[_outgoing.ClientMiddleware] = (),
+    ) -> None:
+        drain = None if drain_timeout is None else seconds("drain_timeout", drain_timeout)
+        given = ClientOptions(tls=tls, token=token, token_file=token_file, insecure=insecure)
+        address, access = _environment.complete(address, given)
+        endpoint = _environment.endpoint(address, access)
+        access["tracer_provider"] = tracer_provider
+        access["middleware"] = _outgoing.checked(client_middleware)
+        process_limits = limits.checked(processes, max_tasks, max_memory)
+        if processes and slots not in (_SLOTS, processes):
+            raise ValueError(f"slots is {quote(slots)}, but each process is one slot: leave it out")
+        self._settings = Settings(
+            endpoint,
+            id=id or "",
+            slots=processes or slots,
+            prefetch=prefetch,
+            labels=dict(labels or {}),
+            build=build,
+            max_payload=max_payload or 0,
+            drain_timeout=drain,
+            stall_timeout=seconds("stall_timeout", stall_timeout),
+            tracing=Tracing(tracer_provider, "reparto/worker") if tracer_provider else None,
+            client_address=address,
+            client_options=access,
+            capture_logs=is_on("capture_logs", capture_logs),
+            hooks=Hooks(),
+            limits=process_limits,
+            cleanup_timeout=seconds("cleanup_timeout", cleanup_timeout),
+            start_timeout=seconds("start_timeout", start_timeout or 0),
+        )
+        self._handlers: dict[str, Handler] = {}
+        self._all_addresses = is_on("all_addresses", all_addresses)
+        if self._all_addresses:
+            _lookup.split(self._settings.endpoint.address)
+        self._runner: Runner | Runners | None = None
+        self._stop_early = False
+        self._lives: contextlib.AsyncExitStack | None = None  # set from the first hook to the last
+        self._start_over: asyncio.Event | None = None  # the start hooks have returned or raised
+
+    @overload
+    def task(
+        self,
+        function: str,
+        *,
+        threads: int | None = None,
+        codec: Codec[Any] | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
+    ) -> Callable[[F], F]:
+        ...
+
+    @overload
+    def task(
+        self,
+        function: Function[P, R],
+        *,
+        threads: int | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
+    ) -> Implements[P, R]:
+        ...
+
+    @_keywords.checked
+    def task(
+        self,
+        function: str | Function[Any, Any],
+        *,
+        threads: int | None = None,
+        codec: Codec[Any] | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
+    ) -> Any:
+        """Return a decorator that adds the handler for `function` and leaves it unchanged.
+
+        A handler takes `(payload)` or `(ctx: Context, payload)`; it may omit the payload. An
+        `async def` runs on the worker's event loop, a plain `def` in a thread pool of its own.
+
+        Annotations select the formats of payload and result: `bytes` (the default), `str` for
+        UTF-8, `BinaryIO` for a file of any size, a protobuf message, and JSON for other types. A
+        payload that does not match fails the task with reason INVALID_PAYLOAD.
+
+        A handler may raise `Fail` or `Retry`. Any other exception is logged with its traceback,
+        and fails the task with reason PANIC, unless `retry_on` names it. The message includes the
+        causes, and an enqueued task keeps 8 KiB of each traceback. In an exception group, `Fail`
+        wins over `Retry`, and any other exception over both. A `CalledProcessError` gives the task
+        back if the signal that stops the worker has also ended the program.
+
+        A decorator should use `functools.wraps`, or name its parameters. A handler that shows only
+        `*args` gets a payload that is not empty if the SDK finds the wrapped function. If it finds
+        none, it warns; if several may take the payload, the task fails with INVALID_PAYLOAD. A
+        plain decorator of an `async def` may block: its first call runs in a thread, and is
+        repeated on the event loop if it asks for that.
+
+        Args:
+            function: 1 to 128 letters, digits and ._/- that don't begin with _; or a `Function`,
+                whose types replace the annotations. Clients take the handler in place of either.
+            threads: How many calls of a plain `def` run at once; by default `slots`. A task that
+                waits for a thread occupies a slot.
+            codec: The format of payload and result, instead of the annotations.
+            retry_on: The exceptions that count as `Retry`: a class, a tuple of classes, or a
+                function that takes the exception. A `Fail` never does. The task's `max_attempts`
+                still applies.
+            backoff: The waits after these, and after a `Retry` without `after`. By default, the
+                task's own.
+
+        Raises:
+            TypeError: The handler has other parameters, or a type that can't be decoded.
+            ValueError: The name is invalid or has a handler already.
+            RuntimeError: The worker is running.
+        """
+        if isinstance(function, Function):
+            if codec:
+                raise TypeError(f"{function} sets the format: pass codec= there")
+            name, codec, declared = function.name, function.codec, function._types()
+        elif isinstance(function, str):
+            name, declared = function, ()
+        else:
+            raise TypeError('task needs the name of the function: write @worker.task("name")')
+        check_function(name)
+        if threads is not None:
+            check_range("threads", threads, 1, MAX_SLOTS)
+        policy = RetryPolicy(retry_on, backoff)
+        defaults = function._defaults if isinstance(function, Function) else {}
+
+        def add(handler: F) -> F:
+            self._add(name, added := Handler(handler, codec, threads, policy, declared))
+            formats = added.returns, added.payload_codec, added.takes
+            register(handler, Target(name, *formats, defined=bool(declared), defaults=defaults))
+            return handler
+
+        return add
+
+    def middleware(self, middleware: M) -> M:
+        """Add an `async def` around every handler, plain ones too; the first is the outermost::
+
+            @worker.middleware
+            async def as_tenant(ctx: Context, payload: object, call_next: Next) -> object:
+                tenant.set(ctx.key)  # the handler sees context variables
+                return await call_next(ctx, payload)
+
+        It gets the decoded payload, and the result before that is encoded. What it raises counts
+        like an exception of the handler. A handler that waits raises `Suspended`, which is no error.
+
+        A plain `def` surrounds only plain handlers. It runs in the handler's own thread, inside
+        all async middleware, and calls `call_next` without `await`.
+
+        Raises:
+            TypeError: It has other parameters.
+            RuntimeError: The worker is running.
+        """
+        self._refuse_running()
+        self._settings.hooks.add_middleware(middleware)
+        return middleware
+
+    def on_error(self, hook: H) -> H:
+        """Add a function of `(ctx, error)`, plain or async, for exceptions that end an attempt.
+
+        That includes `Fail` and `Retry`, but no cancellation or suspension. The hook runs on the
+        event loop, before the failure is sent, and can't change it. Its own exceptions are logged.
+
+        Raises:
+            TypeError: It has other parameters.
+            RuntimeError: The worker is running.
+        """
+        self._refuse_running()
+        self._settings.hooks.add_error_hook(hook)
+        return hook
+
+    def on_start(self, hook: L) -> L:
+        """Add a function without arguments, plain or async, to call before the worker connects.
+
+        It runs on the event loop, and never in a child process. Its exception ends the start.
+        """
+        self._refuse_running()
+        self._settings.hooks.worker.add(hook)
+        return hook
+
+    def on_stop(self, hook: L) -> L:
+        """Like `on_start`, for when the worker has ended. The last runs first; errors are logged."""
+        self._refuse_running()
+        self._settings.hooks.worker.add(hook, stop=True)
+        return hook
+
+    def on_process_start(self, hook: L) -> L:
+        """Like `on_start`, for each process that runs handlers, before it gets a task.
+
+        Without `processes` that is the worker's own. In a child, a plain hook runs in the thread
+        of the plain handlers.
+        """
+        self._refuse_running()
+        self._settings.hooks.process.add(hook)
+        return hook
+
+    def on_process_stop(self, hook: L) -> L:
+        """Like `on_process_start`, for when a process exits. It has 5 s; a killed one has none."""
+        self._refuse_running()
+        self._settings.hooks.process.add(hook, stop=True)
+        return hook
+
+    def run(self, *, reload: bool = False) -> None:
+        """Work on a new event loop, and block until the worker has stopped.
+
+        In the main thread, SIGINT or SIGTERM drains the worker, and a further signal ends the
+        process at once, unless it comes within 0.5 s of the first. Errors are those of `serve`.
+
+        Args:
+            reload: For development, in the main thread. Run this program's command in a second
+                process, and drain and restart that whenever a Python file changes: in the current
+                directory, or in a package that has handlers.
+        """
+        if _source.intercept_run:
+            _source.intercept_run(self)
+        if is_on("reload", reload) and not _reload.is_supervised():
+            modules = ["__main__", *map(_source.module_of, self._functions())]
+            if status := _reload.supervise(_reload.directories(modules)):
+                raise SystemExit(status)
+            return
+        refuse_fork()
+        _green.prepare()
+        if asyncio._get_running_loop():
+            raise RuntimeError("run would block the running event loop: use `await worker.serve()`")
+        # Not asyncio.run, which would wait for ever for a handler that ignores cancellation.
+        with contextlib.closing(asyncio.new_event_loop()) as loop, _signals.handled(self.stop):
+            try:
+                loop.run_until_complete(self.serve())
+            finally:
+                if left := asyncio.all_tasks(loop):
+                    for task in left:
+                        task.cancel()
+                    loop.run_until_complete(asyncio.wait(left, timeout=1))
+                loop.run_until_complete(loop.shutdown_asyncgens())
+
+    async def serve(self) -> None:
+        """Work until `stop` is called or an operator drains the worker. Signals are not handled.
+
+        Cancelling this call drains the worker; cancelling it again ends the drain.
+
+        Raises:
+            WorkerError: The balancer refused the worker, for its credentials for example; or
+                tasks were left unanswered after the drain timeout; or its processes don't start.
+            RuntimeError: The worker has no handlers or is running, or the process was forked; or
+                the worker has processes, and they could not import it.
+        """
+        async with self:
+            await asyncio.wait([self._started().task])
+
+    async def __aenter__(self) -> Worker:
+        """Start to work in the background, without waiting for a connection; see `ready`."""
+        refuse_fork()
+        if self._running():
+            raise RuntimeError("the worker is running already: make one for each event loop")
+        if not self._handlers:
+            raise RuntimeError('the worker has no handlers: add one with @worker.task("name")')
+        if _source.intercept_run:
+            raise RuntimeError('the import starts a worker: use `if __name__ == "__main__":`')
+        settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
+        if settings.limits and not settings.source:
+            settings = dataclasses.replace(settings, source=_source.find(self, self._functions()))
+        self._warn_of_unwrapped()
+        hooks = settings.hooks
+        self._runner, self._lives = None, contextlib.AsyncExitStack()
+        self._start_over = start_over = asyncio.Event()
+        try:
+            for life in [hooks.worker] if settings.limits else [hooks.worker, hooks.process]:
+                await life.start()
+                self._lives.push_async_callback(life.stop)
+            if self._all_addresses:
+                self._runner = Runners(settings, self._handlers)
+            else:
+                self._runner = Runner(settings, self._handlers)
+        except BaseException:
+            await self._end_lives()
+            raise
+        finally:
+            start_over.set()
+        if self._stop_early:
+            self._stop_early = False
+            self._started().stop()
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        """Drain the worker and wait for it. Errors are those of `serve`."""
+        runner = self._started()
+        runner.stop()
+        try:
+            await runner.task
+        finally:
+            await self._end_lives()
+
+    async def ready(self) -> None:
+        """Wait, without a time limit, until a balancer has accepted the started worker once.
+
+        Raises:
+            WorkerError: The worker has ended first.
+        """
+        if self._start_over:
+            await self._start_over.wait()
+            if not self._runner:
+                raise WorkerError("the worker has not started: a start hook has failed")
+        runner = self._started()
+        await asyncio.wait([runner.registered, runner.task], return_when=asyncio.FIRST_COMPLETED)
+        if not runner.registered.done():
+            await runner.task
+            raise WorkerError("the worker has stopped before a balancer accepted it")
+
+    @property
+    def connected(self) -> bool:
+        """Whether the worker is registered at this moment; for health checks."""
+        return bool(self._runner and self._runner.connected)
+
+    def stop(self) -> None:
+        """Begin to drain: accept no new tasks, and finish the others within the drain timeout.
+
+        It does not block, and any thread may call it. If the worker has never started, its first
+        run ends at once.
+        """
+        refuse_fork()
+        self._stop_early = True  # first, since another thread may be starting the worker
+        if runner := self._runner:
+            self._stop_early = False
+            post(runner.loop, runner.stop)
+
+    def _add(self, function: str, handler: Handler) -> None:
+        self._refuse_running()
+        if function in self._handlers:
+            raise ValueError(f"the function {function!r} has a handler already")
+        self._handlers[function] = handler
+
+    def _functions(self) -> list[object]:
+        hooks, handlers = self._settings.hooks, self._handlers.values()
+        return [*(handler.function for handler in handlers), *sum(hooks.in_processes(), [])]
+
+    async def _end_lives(self) -> None:
+        lives, self._lives = self._lives, None
+        if lives:
+            await lives.aclose()
+
+    def _warn_of_unwrapped(self) -> None:
+        handlers = self._handlers.items()
+        names = [n for n, h in handlers if h.is_async or isinstance(h, Method) or h.wraps_async]
+        if names and self._settings.hooks.plain_middleware:
+            message = "plain middleware surrounds only plain handlers, and not those of %s"
+            log.warning(message, ", ".join(names))
+
+    def _refuse_running(self) -> None:
+        if self._running():
+            raise RuntimeError("the worker is running: add all handlers before it starts")
+
+    def _running(self) -> bool:
+        return not self._runner.task.done() if self._runner else self._lives is not None
+
+    def _started(self) -> Runner | Runners:
+        if not self._runner:
+            raise RuntimeError("the worker has not started: use `async with worker:`")
+        return self._runner
+
+
+def check_function(function: str) -> None:
+    if not re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", function):
+        valid = re.sub(r"[^A-Za-z0-9._/-]", ".", function).lstrip("_")[:128] or "mail.send"
+        raise ValueError(
+            f"invalid function {quote(function)}: give 1 to 128 letters, digits and ._/- "
+            f"that don't begin with _, as in {valid!r}"
+        )

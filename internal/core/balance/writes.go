@@ -97,6 +97,9 @@ func (ws *Writes) Changes(changes []task.Change) []task.Change {
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
+		if f := ws.core.functions[r.Function]; f != nil { // a finished task has no e.fn
+			c.Limited = f.queue.limits != nil
+		}
 		c.Callback = ws.callbackOf(r)
 		c.Notes = ws.core.Dependencies.take(e)
 		if q := e.queuedRunNotes(); q != nil {

@@ -45,6 +45,9 @@ type Change struct {
 	// store may have one.
 	Cold    *Cold
 	WasCold bool
+	// Limited says that the function of Record has limits, for which its tasks without a key count as one key. It is
+	// not stored.
+	Limited bool
 
 	// Forget is the ID of a task to delete; see also Was. It is no error if the task
 	// does not exist. For a cold task, see Forgets.

@@ -47,8 +47,13 @@ func ChildDigest(function string, payload []byte) uint64 {
 
 // ChildPrefix returns what the IDs of a task's children begin with. Those of their callbacks may too.
 func ChildPrefix(parentID string) string {
-	head, _, _ := strings.Cut(parentID, "@")
-	return head[:min(len(head), MaxIDLen-childSuffixLen)] + childMark + hashDigits([]byte(parentID), parentDigits) + "-"
+	return Family(parentID) + childMark + hashDigits([]byte(parentID), parentDigits) + "-"
+}
+
+// Family returns the beginning that a task's ID shares with those of its ancestors, its descendants and their callbacks.
+func Family(id string) string {
+	head, _, _ := strings.Cut(id, "@")
+	return head[:min(len(head), MaxIDLen-childSuffixLen)]
 }
 
 // IsChildID reports whether id has the form of a result of ChildID.

@@ -26,7 +26,8 @@ type Store interface {
 	//
 	// After an error, each change may or may not have been stored. The caller must repeat
 	// changes of the same tasks in a later Write. It must remove tasks that were New (see
-	// Change.Unfinished) before it writes another task of the same ID.
+	// Change.Unfinished) before it writes another task of the same ID. Readers may see a part
+	// of a Write; package lanes says which changes stay together.
 	Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error)
 
 	// Settings returns all settings except marks, in any order.

@@ -96,6 +96,7 @@ func (b *balancer) reopen(l *life, o *server.Options) error {
 // shareStore gives o a connection to the shared store. The server closes it.
 func (b *balancer) shareStore(l *life, o *server.Options) (closeStore func(), _ error) {
 	s := &sharedStore{Store: b.w.store.Share(), life: l, faults: &b.store, latency: b.w.plan.StoreLatency}
+	s.lanes = &laneWriter{b: b, dice: diceOf(b.w.plan.Seed, "lanes of "+l.name)}
 	report := func(format string, args ...any) { b.w.findings.report(callsAreBounded, nil, format, args...) }
 	s.Rename(b.name)
 	o.Cluster.Store = observedSharedStore{boundedStore{s, report}, b}

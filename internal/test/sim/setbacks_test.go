@@ -36,7 +36,8 @@ func (w *world) setStoreBack(ctx context.Context) {
 func (w *world) loseWrites(lag, downtime time.Duration) {
 	h := w.history
 	var promote func()
-	copied := h.during(func() { promote = w.store.Standby() })
+	var copied span
+	w.amidWrite(func() { copied = h.during(func() { promote = w.store.Standby() }) })
 	sleep(w.ctx, lag)
 	h.count("fault: " + string(storeGoesBack))
 	_, stop := w.storeFaultOf(stopStore, w.balancers[0])

@@ -54,6 +54,7 @@ type sharedStore struct {
 	faults  *storeFaults
 	latency time.Duration
 	closed  atomic.Bool
+	lanes   *laneWriter // nil: each write is stored as a whole
 }
 
 // travel takes a request to the store, or its answer back.
@@ -101,6 +102,13 @@ func (s *sharedStore) mail(ctx context.Context, f func() error) error {
 }
 
 func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	if s.lanes != nil {
+		return s.lanes.write(ctx, s, changes)
+	}
+	return s.writeWhole(ctx, changes)
+}
+
+func (s *sharedStore) writeWhole(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
 	if s.faults.strikes(&s.faults.failWrites) {
 		return nil, errStore
 	}

@@ -17,7 +17,7 @@ dump, names them, and continues after an interruption.
 An administrator may run it: all tables go to the user that owns the present
 ones. The first tables go to the owner of the database, or to --owner.
 
-Three indexes serve only balancers up to 0.4.0, and slow down all others. Once
+Five indexes serve only balancers up to 0.5.0, and slow down all others. Once
 these are replaced, give --drop-older-indexes. Without that flag, migrate builds
 the indexes again, for a return to an older release.
 
@@ -57,6 +57,6 @@ func newMigrate() *cobra.Command {
 	cluster = clusterFlag(c)
 	c.Flags().StringVar(&o.Owner, "owner", "", "give all tables to this `user`, as which the balancers connect")
 	cli.NoVariable(c.Flags(), "owner") // REPARTO_OWNER is a principal
-	c.Flags().BoolVar(&o.DropOlderIndexes, "drop-older-indexes", false, "drop the indexes that only balancers up to 0.4.0 need")
+	c.Flags().BoolVar(&o.DropOlderIndexes, "drop-older-indexes", false, "drop the indexes that only balancers up to 0.5.0 need")
 	return c
 }

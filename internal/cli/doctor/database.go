@@ -128,7 +128,7 @@ func tables(i *postgres.Inspection) Finding {
 		f.Status, f.Said = Warn, f.Said+", but the indexes are not complete"
 		f.Do = `wait for the balancer that builds them, or run "reparto store migrate", which says what it waits for`
 	case i.OlderIndexes:
-		f.Said += `; once no balancer is 0.4.0 or older, "reparto store migrate --drop-older-indexes" makes writes cheaper`
+		f.Said += `; once no balancer is 0.5.0 or older, "reparto store migrate --drop-older-indexes" makes writes cheaper`
 	}
 	return f
 }

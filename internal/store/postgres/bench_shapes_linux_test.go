@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"reparto/client"
 	"reparto/internal/test/testkit"
@@ -25,6 +27,14 @@ func BenchmarkShapes(b *testing.B) {
 	}{
 		{"busy", 1, 30720, func(c *cluster, n int) { awaitAll(b, c.clients[0], enqueueRandom(b, c.clients[0], 1024, n/1024, 100)) }},
 		{"backlog", 1, 30000, (*cluster).runBacklog},
+		{"bulk", 1, 30000, func(c *cluster, n int) { c.runBulk(smallTask, n, 0) }},
+		{"keys", 1, 30000, func(c *cluster, n int) { c.runBulk(smallTask, n, 1000) }},
+		{"runs", 1, 5000, func(c *cluster, n int) {
+			c.runBulk(client.DurableTask{Function: "steps", Payload: []byte("123")}, n, 0)
+		}},
+		{"json", 1, 2000, func(c *cluster, n int) {
+			c.runBulk(client.DurableTask{Function: "echo", Payload: orders(10_000)}, n, 0)
+		}},
 		{"steps", 1, 2400, func(c *cluster, n int) { c.runTogether("steps", n) }},
 		{"plain", 3, 2400, func(c *cluster, n int) { c.runTogether("echo", n) }},
 		{"home", 3, 2400, func(c *cluster, n int) { c.runTogether(homeFunction, n) }},
@@ -42,6 +52,7 @@ func BenchmarkShapes(b *testing.B) {
 					for _, p := range c.balancers[1:] {
 						totals["balancer-µs"] += float64(familyTime(strconv.Itoa(p.Cmd.Process.Pid)).Microseconds())
 					}
+					totals["busiest-µs"] = float64(c.busiestSession().Microseconds())
 					return totals
 				}
 				before, tasks := measure(), 0
@@ -61,6 +72,38 @@ func BenchmarkShapes(b *testing.B) {
 			})
 		}
 	}
+}
+
+// busiestSession returns the most processor time that one session of the database has used.
+func (c *cluster) busiestSession() (most time.Duration) {
+	pids, err := selectStrings(c.t.Context(), c.observer,
+		"SELECT pid::text FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+	c.must(err)
+	for _, pid := range pids {
+		most = max(most, familyTime(pid))
+	}
+	return most
+}
+
+// orders returns lines of JSON of about that size.
+func orders(bytes int) (text []byte) {
+	for rng := rand.New(rand.NewPCG(1, 2)); len(text) < bytes; {
+		text = fmt.Appendf(text, `{"id":"%x","customer":"customer-%d","status":"shipped","cents":%d}`+"\n",
+			rng.Uint32(), rng.IntN(1000), rng.IntN(100_000))
+	}
+	return text
+}
+
+// runBulk enqueues copies of a task in one call while the worker runs them. With keys, they get these in turn.
+func (c *cluster) runBulk(t client.DurableTask, tasks, keys int) {
+	all := slices.Repeat([]client.DurableTask{t}, tasks)
+	for i := 0; keys > 0 && i < tasks; i++ {
+		all[i].Key = strconv.Itoa(i % keys)
+	}
+	for _, e := range c.clients[0].EnqueueAll(c.t.Context(), all) {
+		c.must(e.Err)
+	}
+	c.awaitOutcomes()
 }
 
 // runTogether has 24 callers, spread over the balancers. Each waits for an outcome before its next task.

@@ -55,14 +55,18 @@ func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]tas
 
 // queueUpdate stores later changes of unfinished tasks; see updateTasks.
 func (t *transaction) queueUpdate(c *columns, returning string) *pgx.QueuedQuery {
+	update := &updatesWithoutPhase
+	if t.s.hasPhases.Load() {
+		update = &updatesWithPhase
+	}
 	if c.marks.Used {
-		return t.batch.Queue(updateMarked+returning, c.marks.Args(&c.ids, &c.journals, &c.states, &c.records, &c.messages)...)
+		return t.batch.Queue(update.marked+returning, c.marks.Args(&c.ids, &c.journals, &c.states, &c.records, &c.messages)...)
 	}
 	// Only the holder changes a warm task, once its columns are filled. The statement that returns IDs decides.
 	if returning == "" && t.s.plain.Load() && slices.ContainsFunc(c.entries, func(e *entry) bool { return e.change.Record.HasNotes() }) {
-		return t.batch.Queue(updateNewest, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
+		return t.batch.Queue(update.newest, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
 	}
-	return t.batch.Queue(updateTasks+returning, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
+	return t.batch.Queue(update.tasks+returning, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
 }
 
 // queueSwappedMarks gives their index entries to the cold tasks that swaps have inserted.

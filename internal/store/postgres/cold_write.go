@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -135,11 +136,17 @@ func (n *shelfCounts) Repeat() {
 // settlePause is the least time between two transactions that settle the changes of counts.
 const settlePause = 5 * time.Second
 
+// mustSettle reports whether a Write is to settle the changes of counts, for which it must not be divided.
+func (s *Store) mustSettle(changes []task.Change) bool {
+	return time.Since(s.settled) >= settlePause &&
+		slices.ContainsFunc(changes, func(c task.Change) bool { return c.WasCold || c.Cold != nil })
+}
+
 // planCounts decides how the transaction keeps the counts. It must follow the calls of counts.Add.
 func (t *transaction) planCounts() {
 	n, s := &t.counts, t.s
 	n.defers = s.settles.Load()
-	if n.defers && len(n.before)+len(n.after) > 0 && time.Since(s.settled) >= settlePause {
+	if n.defers && !t.beside && len(n.before)+len(n.after) > 0 && time.Since(s.settled) >= settlePause {
 		n.settles, s.settled = true, time.Now()
 	}
 }

@@ -108,6 +108,17 @@ func broken(err error) bool {
 	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer) && !errors.Is(err, task.ErrUnindexed)
 }
 
+// mayTakeEffect reports whether a transaction that has returned err may have been committed, or may yet be.
+func mayTakeEffect(err error) bool {
+	return err != nil && !refuses(err) && !mayRefuse(err) && !errors.Is(err, task.ErrFenced)
+}
+
+// mayRepeat reports whether a transaction has failed with its connection, and there is time for another.
+func mayRepeat(ctx context.Context, err error) bool {
+	pg, answered := errors.AsType[*pgconn.PgError](err)
+	return ctx.Err() == nil && (broken(err) || answered && pg.SeverityUnlocalized == "FATAL")
+}
+
 // retryBroken calls f, which must be repeatable, and repeats it if its connection has failed: the
 // pool may have connections from before the server's restart.
 func retryBroken(ctx context.Context, p *pgxpool.Pool, f func() error) error {

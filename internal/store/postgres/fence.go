@@ -29,21 +29,21 @@ type storedJournal struct {
 }
 
 // verify compares the database with what this Store believes of it, and fences the Store if they
-// differ. It returns the number of its writes that the database has. The error is that of a query.
-func (s *Store) verify(ctx context.Context, db querier) (written uint64, err error) {
+// differ. It returns the number of each lane's writes that the database has. The error is that of a query.
+func (s *Store) verify(ctx context.Context, db querier) (written []uint64, err error) {
 	s.mu.Lock()
 	held, counting := maps.Clone(s.held), s.counting
 	s.mu.Unlock()
 	if !counting {
-		return 0, nil
+		return nil, nil
 	}
-	written, whole, err := s.count.read(ctx, db)
+	written, whole, err := s.lanes.readCounts(ctx, db)
 	var stored map[uint32]storedJournal
 	if err == nil {
 		stored, err = s.storedJournals(ctx, db)
 	}
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	s.mu.Lock()
 	maps.DeleteFunc(held, func(id, _ uint32) bool { return s.held[id] == 0 }) // dropEmpty has deleted it meanwhile

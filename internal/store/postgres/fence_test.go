@@ -53,8 +53,8 @@ func TestWrite_DatabaseLacksEarlierWrites_StoresNothing(t *testing.T) {
 			if page, _, err := next.Load(t.Context(), task.Page{Limit: 10}); err != nil || len(page) != 1 || page[0].ID != "kept" {
 				t.Errorf("the next store of the name has %v, %v", page, err)
 			}
-			if n := count(t, next, "setting"); n != 1 {
-				t.Errorf("there are %d counts of writes, want that of the running store", n)
+			if n := count(t, next, "setting"); n != maxLanes {
+				t.Errorf("there are %d counts of writes, want those of the running store", n)
 			}
 		})
 	}

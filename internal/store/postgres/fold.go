@@ -23,6 +23,7 @@ type entry struct {
 	metadata map[string]string
 	record   []byte // its encoded record, if the task has notes
 	verdict  task.Verdict
+	lane     uint8 // see writeInLanes
 }
 
 type forgetting uint8

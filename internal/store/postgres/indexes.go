@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -20,12 +21,16 @@ var neededIndexes = []index{
 	{"task_warm", `reparto.task ((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL`},
 	{"task_by_shelf", `reparto.task ((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL`},
 	{"task_by_wake", `reparto.task ((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL`},
-	{"task_by_state", `reparto.task (state, function COLLATE "C", (id || ''))`},
-	{"task_by_state_enqueued", `reparto.task ((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
 	{"task_by_owner", `reparto.task (owner, (enqueued - 0), id COLLATE "POSIX") WHERE owner <> ''`},
 	{"task_with_key", `reparto.task (key, (enqueued - 0), id COLLATE "POSIX") WHERE key IS NOT NULL`},
 	{"task_if_manual", `reparto.task ((enqueued * 1), id COLLATE "POSIX") WHERE manual`},
 	{"mail_by_sender", `reparto.mail ((journal + 0), sent_by, id)`},
+}
+
+// stateIndexes are needed too, until phaseIndexes replace them.
+var stateIndexes = []index{
+	{"task_by_state", `reparto.task (state, function COLLATE "C", (id || ''))`},
+	{"task_by_state_enqueued", `reparto.task ((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
 }
 
 // isManual is the condition of those indexes of manual tasks that read the record.
@@ -46,12 +51,20 @@ AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.in
 type tables struct {
 	version                                       int
 	indexed, grouped, manualIndexed, plainIndexed bool
+	phased                                        bool // they have phaseIndexes, and all of neededIndexes
 }
 
+// complete reports whether the tables have all indexes that this balancer needs.
+func (t tables) complete() bool { return t.plainIndexed || t.phased }
+
 func readTables(ctx context.Context, db querier) (t tables, err error) {
+	// Logical replication may have copied the flag phased without the indexes.
 	const meta = `SELECT version, flags @> '{"indexed": true}', flags @> '{"grouped": true}', flags @> '{"manual_indexed": true}',
-	flags @> '{"plain_indexed": true}' FROM reparto.meta m, to_jsonb(m) flags`
-	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed, &t.plainIndexed)
+	flags @> '{"plain_indexed": true}',
+	flags @> '{"phased": true}' AND EXISTS (
+		SELECT FROM pg_index WHERE indexrelid = to_regclass('reparto.task_by_phase_enqueued') AND indisvalid)
+FROM reparto.meta m, to_jsonb(m) flags`
+	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed, &t.plainIndexed, &t.phased)
 	return t, err
 }
 
@@ -67,7 +80,7 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, check
 		return err
 	}
 	settled, err := older.settled(ctx, conn, t)
-	if err != nil || t.plainIndexed && settled {
+	if err != nil || t.complete() && settled {
 		return err
 	}
 	if err := checkSession(); err != nil {
@@ -78,7 +91,7 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, check
 		if _, err := conn.Exec(ctx, "SET enable_seqscan = off; SET jit = off"); err != nil {
 			return err
 		}
-		if t, err = readTables(ctx, conn); err == nil && !t.plainIndexed {
+		if t, err = readTables(ctx, conn); err == nil && !t.complete() {
 			err = addIndexes(ctx, conn)
 		}
 		if err != nil {
@@ -89,10 +102,10 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, check
 }
 
 func addIndexes(ctx context.Context, conn *pgx.Conn) error {
-	if err := fillColumns(ctx, conn); err != nil {
+	if err := recordColumns.fill(ctx, conn); err != nil {
 		return err
 	}
-	for _, x := range neededIndexes {
+	for _, x := range slices.Concat(neededIndexes, stateIndexes) {
 		if err := createIndex(ctx, conn, x); err != nil {
 			return err
 		}
@@ -135,18 +148,22 @@ func createIndex(ctx context.Context, conn *pgx.Conn, x index) error {
 	return err
 }
 
-const (
-	// unfilled selects the tasks after the ID $1, up to $2, that were stored before one of their columns.
-	unfilled = `SELECT id FROM reparto.task WHERE id > $1 AND id <= $2 AND (enqueued IS NULL
-	OR key IS NULL AND reparto.key_of(record) IS NOT NULL OR manual IS NULL AND reparto.manual_of(record))`
-	fill = `UPDATE reparto.task
-SET enqueued = coalesce(enqueued, reparto.record_time(record, false)), key = reparto.key_of(record), manual = reparto.manual_of(record)
-WHERE id = ANY(ARRAY(` + unfilled + ` FOR UPDATE SKIP LOCKED))`
-)
+// derived describes columns of the tasks that triggers derive from others: the assignments that set them, and the
+// condition that a row needs these.
+type derived struct{ set, wrong string }
 
-// fillColumns sets the columns that triggers derive from the record, for the tasks that were there before
-// them. It waits for no row while it has locked another, so it can't deadlock with a write.
-func fillColumns(ctx context.Context, conn *pgx.Conn) error {
+var recordColumns = derived{
+	set: `enqueued = coalesce(enqueued, reparto.record_time(record, false)),
+	key = reparto.key_of(record), manual = reparto.manual_of(record)`,
+	wrong: `enqueued IS NULL
+	OR key IS NULL AND reparto.key_of(record) IS NOT NULL OR manual IS NULL AND reparto.manual_of(record)`,
+}
+
+// fill sets the columns for the tasks that were there before the triggers. It waits for no row while it has
+// locked another, so it can't deadlock with a write.
+func (d derived) fill(ctx context.Context, conn *pgx.Conn) error {
+	unfilled := "SELECT id FROM reparto.task WHERE id > $1 AND id <= $2 AND (" + d.wrong + ")"
+	fill := "UPDATE reparto.task SET " + d.set + " WHERE id = ANY(ARRAY(" + unfilled + " FOR UPDATE SKIP LOCKED))"
 	return eachRange(ctx, conn, "reparto.task WHERE true", func(after, last string) error {
 		for {
 			if _, err := conn.Exec(ctx, fill, after, last); err != nil {

@@ -9,8 +9,8 @@ import (
 // olderIndexes says what an upgrade does about the indexes that only older balancers need. With them, each
 // task has one more index entry, and each change of a record is written to all indexes.
 //
-// Without them, meta.grouped and meta.manual_indexed are false. 0.4.0 then lists tasks without the two on the
-// record, or builds them if it may change the tables.
+// Without them, meta.grouped, meta.manual_indexed and meta.plain_indexed are false. 0.4.0 and 0.5.0 then list
+// tasks without them, or build what they need if they may change the tables.
 type olderIndexes int
 
 const (
@@ -19,14 +19,14 @@ const (
 	dropOlder
 )
 
-var indexesForOlder = []index{
+var indexesForOlder = append([]index{
 	{"task_journal", `reparto.task (journal, id COLLATE "POSIX")`},
 	{"task_by_key", `reparto.task (reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX")
 		WHERE record >= '\x06'`},
 	{"task_manual", `reparto.task ((enqueued * 1), id COLLATE "POSIX") WHERE ` + isManual},
-}
+}, stateIndexes...)
 
-const setOlderFlags = "UPDATE reparto.meta SET grouped = $1, manual_indexed = $1"
+const setOlderFlags = "UPDATE reparto.meta SET grouped = $1, manual_indexed = $1, plain_indexed = $1"
 
 // countOlder returns how many of indexesForOlder exist, and how many of these are complete.
 func countOlder(ctx context.Context, db querier) (exist, valid int, err error) {
@@ -46,9 +46,9 @@ func (o olderIndexes) settled(ctx context.Context, db querier, t tables) (bool, 
 	}
 	exist, valid, err := countOlder(ctx, db)
 	if o == dropOlder {
-		return exist == 0, err
+		return exist == 0 && t.phased, err
 	}
-	return valid == len(indexesForOlder) && t.grouped && t.manualIndexed, err
+	return valid == len(indexesForOlder) && t.grouped && t.manualIndexed && t.plainIndexed, err
 }
 
 // settle builds or drops the indexes beside the writes. All other indexes must be complete.
@@ -64,6 +64,9 @@ func (o olderIndexes) settle(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, setOlderFlags, true)
 		return err
 	case dropOlder:
+		if err := addPhases(ctx, conn); err != nil {
+			return err
+		}
 		if _, err := conn.Exec(ctx, setOlderFlags, false); err != nil {
 			return err
 		}
@@ -78,7 +81,7 @@ func (o olderIndexes) settle(ctx context.Context, conn *pgx.Conn) error {
 
 // dropOlderAtOnce returns the statements for tables that their transaction has just created.
 func dropOlderAtOnce() string {
-	sql := "UPDATE reparto.meta SET grouped = false, manual_indexed = false;"
+	sql := addPhasesAtOnce() + "UPDATE reparto.meta SET grouped = false, manual_indexed = false, plain_indexed = false;"
 	for _, x := range indexesForOlder {
 		sql += "DROP INDEX reparto." + x.name + ";"
 	}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -102,32 +103,39 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which
 // another process may have added.
 func (s *Store) noticeUpgrade(ctx context.Context) error {
-	if s.plain.Load() {
+	if s.phased.Load() {
 		return nil
 	}
 	t, err := readTables(ctx, s.reads)
 	s.upgraded.CompareAndSwap(false, t.version >= 3)
 	s.indexed.CompareAndSwap(false, t.indexed)
 	s.keepsNotes.CompareAndSwap(false, t.version >= 5)
-	s.grouped.CompareAndSwap(false, t.grouped || t.plainIndexed)
-	s.manualIndexed.CompareAndSwap(false, t.manualIndexed || t.plainIndexed)
+	s.grouped.CompareAndSwap(false, t.grouped || t.complete())
+	s.manualIndexed.CompareAndSwap(false, t.manualIndexed || t.complete())
 	s.settles.CompareAndSwap(false, t.version >= 7)
-	s.plain.CompareAndSwap(false, t.plainIndexed) // last, since it ends these calls
+	s.plain.CompareAndSwap(false, t.complete())
+	s.hasPhases.CompareAndSwap(false, t.version >= 8)
+	s.phased.CompareAndSwap(false, t.phased) // last, since it ends these calls
 	return err
 }
 
-// selectFunctions takes one step in the index for each function with tasks in the state $1.
+// selectFunctions takes one step in the index for each function with tasks that meet a stateIndex.condition.
 const selectFunctions = `WITH RECURSIVE found (name) AS (SELECT '' COLLATE "C" UNION ALL SELECT t.* FROM found, LATERAL (
-	SELECT function COLLATE "C" FROM reparto.task WHERE state = $1 AND function COLLATE "C" > name ORDER BY 1 LIMIT 1) t)
-SELECT ARRAY(SELECT name FROM found OFFSET 1 LIMIT $2)`
+	SELECT function COLLATE "C" FROM reparto.task WHERE %s AND function COLLATE "C" > name ORDER BY 1 LIMIT 1) t)
+SELECT ARRAY(SELECT name FROM found OFFSET 1 LIMIT $1)`
 
 // functions returns the argument for listing.Plan.
-func (s *Store) functions(ctx context.Context) listing.Functions {
+func (s *Store) functions(ctx context.Context, x stateIndex) listing.Functions {
 	if !s.grouped.Load() {
 		return nil
 	}
 	return func(state task.State) (names []string, err error) {
-		err = s.reads.QueryRow(ctx, selectFunctions, int16(state), listing.MaxFunctions+1).Scan(&names)
-		return names, err
+		var lists []string
+		for _, section := range x.sections(state) {
+			lists = append(lists, "("+fmt.Sprintf(selectFunctions, x.condition(state, section, ""))+")")
+		}
+		err = s.reads.QueryRow(ctx, "SELECT "+strings.Join(lists, " || "), listing.MaxFunctions+1).Scan(&names)
+		slices.Sort(names)
+		return slices.Compact(names), err
 	}
 }

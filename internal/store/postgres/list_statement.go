@@ -30,7 +30,8 @@ type listStatement struct {
 	SQL  string // empty if no task can match
 	Args []any
 	// plain means that the unfinished tasks are indexed by their columns key and manual.
-	plain bool
+	plain  bool
+	states stateIndex
 }
 
 // arg adds an argument and returns its placeholder.
@@ -43,12 +44,13 @@ func (s *listStatement) arg(value any, sqlType string) string {
 func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, error) {
 	indexed, planned := s.indexed.Load(), *q
 	planned.Manual = q.Manual && s.manualIndexed.Load()
-	sources, err := listing.Plan(&planned, indexed, s.functions(ctx))
+	states := s.stateIndex(q.States())
+	sources, err := listing.Plan(&planned, indexed, s.functions(ctx, states))
 	if err != nil {
 		return nil, err
 	}
-	list := &listStatement{plain: s.plain.Load()}
-	narrow, err := chooseNarrow(ctx, s.reads, sources, list.plain)
+	list := &listStatement{plain: s.plain.Load(), states: states}
+	narrow, err := chooseNarrow(ctx, s.reads, sources, *list)
 	if err != nil {
 		return nil, err
 	}
@@ -58,28 +60,29 @@ func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, er
 			share := *q
 			share.Limit = q.Limit * maxPages / max(len(source.Ordered), maxPages)
 			for _, r := range source.Ordered {
-				parts = append(parts, list.candidates(&share, r, list.from(r), indexed))
+				for _, section := range list.states.sections(r.State) {
+					parts = append(parts, list.candidates(&share, r, list.from(r, section), indexed))
+				}
 			}
 			continue
 		}
 		r := source.Narrow[narrow[i]]
 		page := listing.Range{Finished: r.Finished, Order: q.Order, Before: q.Before}
 		// OFFSET keeps the server from reading the index of the order instead.
-		from := fmt.Sprintf("(SELECT * FROM %s OFFSET 0) narrow WHERE %s", list.from(r), list.bounds(page))
+		from := fmt.Sprintf("(SELECT * FROM %s OFFSET 0) narrow WHERE %s", list.from(r, task.None), list.bounds(page))
 		parts = append(parts, list.candidates(q, page, from, indexed))
 	}
 	list.SQL = strings.Join(parts, "\nUNION ALL ")
 	return list, nil
 }
 
-// chooseNarrow returns for each source the number of its first small range, or -1.
-func chooseNarrow(ctx context.Context, db querier, sources []listing.Source, plain bool) (chosen []int32, err error) {
-	s := listStatement{plain: plain}
+// chooseNarrow returns for each source the number of its first small range, or -1. s has no arguments yet.
+func chooseNarrow(ctx context.Context, db querier, sources []listing.Source, s listStatement) (chosen []int32, err error) {
 	var choices []string
 	for _, source := range sources {
 		choice := "-1"
 		for i := len(source.Narrow) - 1; i >= 0; i-- {
-			choice = fmt.Sprintf("CASE WHEN EXISTS (SELECT FROM %s OFFSET %d) THEN %s ELSE %d END", s.from(source.Narrow[i]), listing.MaxNarrow, choice, i)
+			choice = fmt.Sprintf("CASE WHEN EXISTS (SELECT FROM %s OFFSET %d) THEN %s ELSE %d END", s.from(source.Narrow[i], task.None), listing.MaxNarrow, choice, i)
 		}
 		chosen, choices = append(chosen, -1), append(choices, choice)
 	}
@@ -158,12 +161,13 @@ func (s *listStatement) matches(q *task.Query, finished, timed bool) string {
 	return all
 }
 
-// from returns the table and the conditions of a range, in the words of its index.
-func (s *listStatement) from(r listing.Range) string {
+// from returns the table and the conditions of a range, in the words of its index. For section, see
+// stateIndex.condition.
+func (s *listStatement) from(r listing.Range, section task.State) string {
 	table := "reparto.outcome WHERE "
 	switch {
 	case !r.Finished:
-		table = "reparto.task WHERE " + s.group(r)
+		table = "reparto.task WHERE " + s.group(r, section)
 	case r.State != task.None: // no parameter, since the index is partial
 		table += fmt.Sprintf("state = %d AND ", r.State)
 	case r.Function != "":
@@ -180,14 +184,16 @@ func (s *listStatement) from(r listing.Range) string {
 }
 
 // group returns the conditions of a range of unfinished tasks, each followed by AND.
-func (s *listStatement) group(r listing.Range) string {
+func (s *listStatement) group(r listing.Range, section task.State) string {
 	switch {
 	case r.Function != "" && r.Order == task.ByID:
-		return fmt.Sprintf(`state = %d AND function COLLATE "C" = %s AND `, r.State, s.arg(r.Function, "text"))
+		return s.states.condition(r.State, section, "") +
+			` AND function COLLATE "C" = ` + s.arg(r.Function, "text") + " AND "
 	case r.Function != "":
-		return fmt.Sprintf(`state + 0 = %d AND function COLLATE "POSIX" = %s AND `, r.State, s.arg(r.Function, "text"))
+		return s.states.condition(r.State, section, " + 0") +
+			` AND function COLLATE "POSIX" = ` + s.arg(r.Function, "text") + " AND "
 	case r.State != task.None:
-		return fmt.Sprintf("state + 0 = %d AND ", r.State)
+		return s.states.condition(r.State, section, " + 0") + " AND "
 	case r.Key != "" && s.plain:
 		return "key = " + s.arg([]byte(r.Key), "bytea") + " AND "
 	case r.Key != "":

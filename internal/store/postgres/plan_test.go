@@ -28,6 +28,8 @@ func plans(t *testing.T, url string, s *Store, f func()) (all []string) {
 	}
 	s.reads.Reset()
 	s.writes.Reset()
+	s.spare.pool.Reset()
+	openLanes(t, s)
 	path := filepath.Join(servers.SharedPostgres(t).Dir, "log")
 	before, err := os.Stat(path)
 	if err != nil {
@@ -186,6 +188,8 @@ func TestList_TenTimesTheBacklog_ReadsTheSameRows(t *testing.T) {
 		s := open(t, url, "a")
 		execute(t, url, "VACUUM (ANALYZE) reparto.task")
 		queries := storetest.LongBacklog(t, s, n)
+		// A search for running tasks reads the warm ones, whose number does not grow with a backlog.
+		execute(t, url, "UPDATE reparto.task SET wake = 1 WHERE id > 'id-00100'")
 		for order := task.ByID; order <= task.ByEnqueued; order++ {
 			queries = append(queries, task.Query{State: task.Queued, Order: order, Limit: 5}, task.Query{Function: "f", Order: order, Limit: 5})
 		}

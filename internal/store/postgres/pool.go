@@ -25,15 +25,28 @@ func newServer(location string) (server, error) {
 // idle is how long an unused connection is believed to work.
 const idle = 100 * time.Millisecond
 
+func pingIfIdle(c *pgxpool.Config) {
+	c.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool { return p.IdleDuration > idle }
+}
+
+// neverPing saves a Write that round trip. It repeats a transaction instead; see whileHeld.
+func neverPing(c *pgxpool.Config) {
+	c.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+}
+
+func closeIfIdle(c *pgxpool.Config) { c.MaxConnIdleTime, c.HealthCheckPeriod = spareIdle, roomPause }
+
 // newPool returns a pool that calls ready with each new connection.
-func (s *Store) newPool(ctx context.Context, size int, ready func(context.Context, *pgx.Conn) error) (*pgxpool.Pool, error) {
+func (s *Store) newPool(
+	ctx context.Context, size int, ready func(context.Context, *pgx.Conn) error, adjust func(*pgxpool.Config),
+) (*pgxpool.Pool, error) {
 	c, err := s.PoolConfig()
 	if err != nil {
 		return nil, err
 	}
 	c.MaxConns, c.MinConns, c.MinIdleConns = int32(size), 0, 0
 	c.MaxConnLifetime, c.MaxConnIdleTime = 100*365*24*time.Hour, time.Hour
-	c.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool { return p.IdleDuration > idle }
+	adjust(c)
 	c.BeforeConnect = s.configure
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		registerArrays(conn.TypeMap())
@@ -84,7 +97,7 @@ func (s *Store) reconnect() {
 }
 
 func (s *Store) pools() []*pgxpool.Pool {
-	return []*pgxpool.Pool{s.reads, s.writes, s.session, s.notifications}
+	return []*pgxpool.Pool{s.reads, s.writes, s.spare.pool, s.session, s.notifications}
 }
 
 // settings returns the statements that prepare each connection. They are no parameters of

@@ -34,6 +34,7 @@ var steps = []step{
 	{file("5.sql"), 1},
 	{file("6.sql"), 1},
 	{file("7.sql"), 1},
+	{file("8.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -102,7 +103,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 func hasIndexes(ctx context.Context, db querier) bool {
 	tables, err := readTables(ctx, db)
 	linked, _ := edgesReady(ctx, db)
-	return tables.plainIndexed && linked && err == nil
+	return tables.complete() && linked && err == nil
 }
 
 func tooNew(version int) error {

@@ -14,6 +14,8 @@ import (
 // transaction collects the statements for some entries.
 type transaction struct {
 	s        *Store
+	lane     *lane
+	beside   bool // it runs beside those of other lanes
 	batch    pgx.Batch
 	journals []int32
 	epochs   []int64
@@ -28,6 +30,9 @@ type transaction struct {
 	swaps               []*entry
 	*sortedTasks
 }
+
+// alone returns a transaction that runs while no other of the Store does.
+func (s *Store) alone() *transaction { return &transaction{s: s, lane: &s.lanes[0]} }
 
 // sort adds the entries to the columns.
 func (t *transaction) sort(entries []*entry) error {
@@ -101,7 +106,10 @@ func (t *transaction) journalOf(c *task.Change) (id int32, held bool) {
 }
 
 func (t *transaction) begin() {
-	t.s.count.queueFence(&t.batch, t.journals, t.epochs)
+	t.lane.count.queueFence(&t.batch, t.journals, t.epochs)
+	if t.s.divided {
+		t.s.lanes.queueCheck(&t.batch, t.journals)
+	}
 	t.counts.QueueBefore(&t.batch, t.journals)
 }
 

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"sync"
 
@@ -22,9 +21,9 @@ const (
 // accepts less than 1 GiB in an array.
 const maxTransaction = 64 << 20
 
-// Write stores all changes in one transaction, and returns once it is committed. If the
-// server refuses the data of a change, the others are stored without it, in several
-// transactions. The verdict on a change of a task that another balancer has revived or
+// Write stores the changes in one transaction, or in one for each lane if they are many, and returns once
+// all are committed. If the server refuses the data of a change, the others are stored without it, in
+// several transactions. The verdict on a change of a task that another balancer has revived or
 // deleted is Conflict.
 //
 // If a task has finished, a change to an unfinished state moves it to the journal of this
@@ -42,7 +41,12 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) ([]task.Verdic
 		return nil, s.explain(ctx, "write", ctx.Err())
 	}
 	f := fold(changes)
-	if err := s.write(ctx, f.entries, sync.OnceValue(func() bool { return probe(ctx, s.writes) == nil })); err != nil {
+	left, err := s.writeInLanes(ctx, changes, f)
+	works := sync.OnceValue(func() bool { return probe(ctx, s.writes) == nil })
+	for i := 0; err == nil && i < len(left); i++ {
+		err = s.write(ctx, left[i], works)
+	}
+	if err != nil {
 		return nil, s.explain(ctx, "write", err)
 	}
 	return f.verdicts(changes), nil
@@ -88,9 +92,9 @@ func bytesOf(entries []*entry) (n int) {
 // journal of this one.
 func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
 	return s.whileHeld(ctx, func(conn *pgxpool.Conn) error {
-		err := s.transact(ctx, conn, entries, false)
+		err := s.alone().run(ctx, conn, entries, false)
 		if isCode(err, duplicateKey) { // a new task has the ID of another; find out which
-			err = s.transact(ctx, conn, entries, true)
+			err = s.alone().run(ctx, conn, entries, true)
 		}
 		return err
 	})
@@ -98,27 +102,61 @@ func (s *Store) writeFenced(ctx context.Context, entries []*entry) error {
 
 // whileHeld calls transact, whose transactions begin with the fence. Before that, it settles what an earlier
 // failure has left open. The caller holds s.writing.
+//
+// The connection may have broken while it was idle. So transact is repeated on another if it has had no effect.
 func (s *Store) whileHeld(ctx context.Context, transact func(*pgxpool.Conn) error) error {
-	conn, err := s.writes.Acquire(ctx)
-	if err != nil {
+	if err := s.becomeSure(ctx); err != nil {
 		return err
 	}
-	defer conn.Release()
-	if s.unsure {
-		if err := s.renew(ctx, conn); err != nil {
-			_ = conn.Conn().Close(ctx) // it may have failed too
+	count := &s.lanes[0].count
+	for attempt := 1; ; attempt++ {
+		conn, err := s.writes.Acquire(ctx)
+		if err != nil {
+			return err
+		}
+		before := count.stored
+		err = transact(conn)
+		if isCode(err, fenced) { // perhaps only by an earlier renewal that arrived late
+			if err = s.renew(ctx, conn); err == nil {
+				before = count.stored
+				err = transact(conn)
+			}
+		}
+		conn.Release()
+		if !mayTakeEffect(err) {
+			return err
+		}
+		s.becomeUnsure()
+		if attempt > 1 || !mayRepeat(ctx, err) {
+			return err
+		}
+		if err := s.becomeSure(ctx); err != nil {
+			return err
+		}
+		if count.stored > before { // its verdicts are lost
 			return err
 		}
 	}
-	err = transact(conn)
-	if isCode(err, fenced) { // perhaps only by an earlier renewal that arrived late
-		if err = s.renew(ctx, conn); err == nil {
-			err = transact(conn)
-		}
+}
+
+// becomeUnsure is for a transaction that may still take effect. It closes the connections, which may have failed too.
+func (s *Store) becomeUnsure() {
+	s.unsure = true
+	s.writes.Reset()
+	s.spare.pool.Reset()
+}
+
+// becomeSure returns nil once no earlier transaction can take effect, and the counts show which ones have.
+func (s *Store) becomeSure(ctx context.Context) error {
+	if !s.unsure {
+		return nil
 	}
-	if s.unsure = err != nil && !refuses(err) && !mayRefuse(err) && !errors.Is(err, task.ErrFenced); s.unsure {
-		_ = conn.Conn().Close(ctx) // it may have failed too
+	if err := s.writes.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.renew(ctx, conn) }); err != nil {
+		s.becomeUnsure()
+		return err
 	}
+	s.unsure = false
+	_, _, err := s.journals() // the counts mean nothing if renew has fenced the Store
 	return err
 }
 
@@ -157,16 +195,18 @@ func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 	maps.Copy(s.held, epochs)
 	s.mu.Unlock()
 	written, err := s.verify(ctx, conn)
-	if err == nil {
-		s.count.stored = written
+	for i, n := range written {
+		s.lanes[i].count.stored = n
 	}
+	s.divided = true // the count of the first lane may have gone back behind those of the others
 	return err
 }
 
-// transact stores the entries in one transaction and one round trip. It fails if the ID of
+// run stores the entries in one transaction and one round trip. It fails if the ID of
 // a new task is in use, unless conflicts is set; that takes longer.
-func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*entry, conflicts bool) error {
-	t := &transaction{s: s, sortedTasks: &s.sorted}
+func (t *transaction) run(ctx context.Context, conn *pgxpool.Conn, entries []*entry, conflicts bool) error {
+	s := t.s
+	t.sortedTasks = &t.lane.sorted
 	defer t.reset()
 	var err error
 	if t.journals, t.epochs, err = s.journals(); err != nil {
@@ -218,11 +258,14 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 
 // commit sends the statements since begin.
 func (t *transaction) commit(ctx context.Context, conn *pgxpool.Conn, hasChanges bool) error {
-	err := conn.SendBatch(ctx, &t.batch).Close()
-	if err == nil {
-		t.s.count.committed(hasChanges)
+	if err := conn.SendBatch(ctx, &t.batch).Close(); err != nil {
+		return err
 	}
-	return err
+	t.lane.count.committed(hasChanges)
+	if !t.beside {
+		t.s.divided = false
+	}
+	return nil
 }
 
 // probe takes a task through the tables, and rolls that back. It tells a fault that affects

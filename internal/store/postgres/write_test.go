@@ -124,7 +124,7 @@ func TestWrite_EarlierOneStillUnderWay_TakesEffectFirstOrNever(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer old.Release()
-	f := &transaction{s: s, sortedTasks: &sortedTasks{}}
+	f := &transaction{s: s, lane: &s.lanes[0], sortedTasks: &sortedTasks{}}
 	if f.journals, f.epochs, err = s.journals(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,17 @@ import (
 // nor the unsettled counts of cold tasks, and has statements for indexes that today's balancer does not need.
 func TestTables_SharedWithTheFourthRelease_BothFindAllTasks(t *testing.T) {
 	testkit.Long(t)
+	shareTables(t, "57b4b32f")
+}
+
+// TestTables_SharedWithTheFifthRelease_BothFindAllTasks: that release does not keep the column phase, and has
+// statements for the indexes by state.
+func TestTables_SharedWithTheFifthRelease_BothFindAllTasks(t *testing.T) {
+	testkit.Long(t)
+	shareTables(t, "c1290973")
+}
+
+func shareTables(t *testing.T, release string) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		migrate []string // flags; nil: today's balancer upgrades the tables
@@ -28,7 +39,7 @@ func TestTables_SharedWithTheFourthRelease_BothFindAllTasks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			old, next, url := released(t, "57b4b32f"), today(t), servers.SharedPostgres(t).Database(t)
+			old, next, url := released(t, release), today(t), servers.SharedPostgres(t).Database(t)
 			start := func(version programs, node string, more ...string) *balancer {
 				flags := []string{"--http", "", "--store", url, "--node", node, "--max-warm-tasks", "200"}
 				return version.startBalancer(t, anyPort, append(flags, more...)...)
@@ -79,10 +90,15 @@ func (b *balancer) enqueueKinds(prefix string) (ids []string) {
 	return append(ids, prefix+"-key")
 }
 
-// wantKinds checks the number of tasks with the key, and of manual ones.
-func (b *balancer) wantKinds(want int) {
+// wantKinds checks, after so many calls of enqueueKinds,
+// the number of tasks with the key, of manual ones, and of those in each state.
+func (b *balancer) wantKinds(calls int) {
 	b.t.Helper()
-	for _, filter := range []*pb.TaskFilter{{Key: "k"}, {Manual: true}} {
+	for filter, want := range map[*pb.TaskFilter]int{
+		{Key: "k"}: calls, {Manual: true}: calls,
+		{State: pb.TaskState_TASK_STATE_SCHEDULED}: calls,
+		{State: pb.TaskState_TASK_STATE_QUEUED}:    301 * calls,
+	} {
 		q, found := &pb.ListTasksRequest{Filter: filter}, 0
 		for more := true; more; more = q.GetPageToken() != "" {
 			page := must(b.tasks().ListTasks(b.t.Context(), q))(b.t)

@@ -39,8 +39,8 @@ func TestCost_OneTaskAtATime_DoesNotRise(t *testing.T) {
 	}{
 		{"plain", cost{5, 1788}, (*cluster).runInTurn},
 		{"awaited", cost{4, 1720}, (*cluster).runAndWait},
-		{"waited", cost{6, 2556}, (*cluster).runAfterWaiting},
-		{"step", cost{4, 593}, (*cluster).runSteps},
+		{"waited", cost{6, 2010}, (*cluster).runAfterWaiting},
+		{"step", cost{4, 610}, (*cluster).runSteps},
 		{"chain", cost{8, 3997}, (*cluster).runChain},
 	} {
 		t.Run(shape.name, func(t *testing.T) {

@@ -62,7 +62,7 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 	for i := range classes * priorities {
 		q := k.at(i)
 		if q == nil {
-			break
+			continue
 		}
 		if err := q.check(func(e *entry) bool {
 			return (e.state == task.Queued || e.standsForShelf()) && e.fn == f && e.queueIndex() == i && e.key == k &&

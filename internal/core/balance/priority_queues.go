@@ -30,7 +30,9 @@ type priorityQueues struct {
 
 // rareQueues is the part of priorityQueues that few keys need.
 type rareQueues struct {
-	restricted [6 * priorities]queue // for big tasks and suspects
+	// restricted has the classes of big tasks and suspects. Each is nil until it is used, since a batch of runs
+	// can have a key for each task.
+	restricted [6]*[priorities]queue
 	landmarks  landmarks
 }
 
@@ -92,14 +94,19 @@ func (l *priorityQueues) at(i int) *queue {
 	case l.rare == nil:
 		return nil
 	}
-	return &l.rare.restricted[i-len(l.plain)]
+	class := l.rare.restricted[(i-len(l.plain))/priorities]
+	if class == nil {
+		return nil
+	}
+	return &class[i%priorities]
 }
 
 // findOrAdd returns the queue with an index and allocates it if necessary.
 func (l *priorityQueues) findOrAdd(i int) *queue {
-	if i >= len(l.plain) {
-		l.ensureRare()
+	if q := l.at(i); q != nil {
+		return q
 	}
+	l.ensureRare().restricted[(i-len(l.plain))/priorities] = &[priorities]queue{}
 	return l.at(i)
 }
 

@@ -20,7 +20,7 @@ func (ad *admission) admitMemory(t *task.Task, f *function) error {
 	} else { // its payload leaves memory with the write
 		need = costOf(t, f).total() + awaited
 	}
-	if ad.levelHasFew(t) {
+	if ad.core.tasks.runs.children.haveRoom(t, f, most) {
 		return nil
 	}
 	// The rest of the memory is for the tasks themselves, which must get there to end a wait.
@@ -53,13 +53,6 @@ func (ad *admission) usesLittle(t *task.Task, f *function, need int) bool {
 		return true
 	}
 	return t.Durable != nil && ad.keyHasFew(t, f, share/need)
-}
-
-// levelHasFew reports whether a task is a child, and few children of its depth are pinned. Whatever has filled the
-// memory, the deepest children can then start and end, and so can their parents. The shares add up to a sixteenth.
-func (ad *admission) levelHasFew(t *task.Task) bool {
-	level := levelOf(t)
-	return t.Parent() != nil && ad.core.tasks.runs.children[level] <= ad.core.opt.MaxMemory/32>>level
 }
 
 // hasRoomForSignal reports whether the inbox of e may grow. A signal that lets its run go on counts like a step.

@@ -43,13 +43,15 @@ type runCharge struct {
 	spare   int32 // what Dormancy could free
 	attempt int32 // the names of a running task, also if they are yet to be read
 	child   int32 // all of a pinned child
+
+	childKind childKind
 }
 
 // runCounts sums up the runCharges.
 type runCounts struct {
 	spare      []*entry // in any order
 	spareBytes int
-	children   [task.MaxDepth + 1]int // by their task.Parent.Depth
+	children   childShares
 }
 
 func (e *entry) runCost(all charge) (c runCharge) {
@@ -64,7 +66,7 @@ func (e *entry) runCost(all charge) (c runCharge) {
 		c.spare = int32(e.ledger().Memory())
 	}
 	if e.task.Parent() != nil {
-		c.child = int32(all.pinnedBytes())
+		c.child, c.childKind = int32(all.pinnedBytes()), e.childKind()
 	}
 	return c
 }
@@ -80,7 +82,8 @@ func (n *runCounts) recharge(e *entry, all charge) {
 		n.removeSpare(r.spareIndex)
 	}
 	n.spareBytes += int(c.spare - r.charge.spare)
-	n.children[levelOf(&e.task)] += int(c.child - r.charge.child)
+	n.children.add(&e.task, r.charge, -1)
+	n.children.add(&e.task, c, 1)
 	e.fn.attemptBytes += int(c.attempt - r.charge.attempt)
 	r.charge = c
 }
@@ -93,14 +96,6 @@ func (n *runCounts) removeSpare(index int) {
 	if last == 0 && cap(n.spare) > maxPooledEntries {
 		n.spare = nil
 	}
-}
-
-// levelOf returns the index of a task in runCounts.children.
-func levelOf(t *task.Task) int {
-	if p := t.Parent(); p != nil {
-		return min(max(p.Depth, 0), task.MaxDepth)
-	}
-	return 0
 }
 
 // heldFunctions are those that start no durable task, because memory is full and the names of their running
@@ -159,7 +154,7 @@ func (ck *checker) checkRunMemory() error {
 			want.spare = append(want.spare, e)
 		}
 		want.spareBytes += int(r.charge.spare)
-		want.children[levelOf(&e.task)] += int(r.charge.child)
+		want.children.add(&e.task, r.charge, 1)
 		attempts[e.fn] += int(r.charge.attempt)
 	}
 	if len(has.spare) != len(want.spare) || has.spareBytes != want.spareBytes || has.children != want.children {

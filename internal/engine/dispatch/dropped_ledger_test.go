@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -67,6 +68,31 @@ func TestSaves_LedgerIsDroppedAfterEachWait_IsReadAgain(t *testing.T) {
 			}
 			w.take()
 			w.save(stepSave(task.PlainStep, fmt.Sprint("after", round), "1"))
+		}
+	})
+}
+
+func TestChildren_OthersFillTheMemoryBehindALine_StillStart(t *testing.T) {
+	withRun(t, Options{Balance: balance.Options{MaxMemory: testMemory}}, func(t *testing.T, w *stepper) {
+		w.limit("lined", task.FunctionLimits{KeyOrder: task.StrictOrder})
+		start := func(function, key, name string) {
+			child := childSave(function, name)
+			child.Children[0].Task.Key = key
+			w.save(child)
+		}
+		for i := range 40 {
+			first := ownedBy("ann", ofFunction("lined", dependent(name(i))))
+			first.Key = name(i)
+			enqueueGraph(t, w.d, first)
+			start("lined", name(i), name(i))
+		}
+		w.save(manySteps(2 * testMemory / ledger.NameBytes))
+		start("plain", "", "free")
+		start("lined", "unused", "leading")
+		behind := childSave("lined", "blocked")
+		behind.Children[0].Task.Key = name(0)
+		if _, err := w.try(behind); !errors.As(err, new(*balance.QueueFullError)) {
+			t.Errorf("one more behind a line: got %v", err)
 		}
 	})
 }

@@ -1,0 +1,77 @@
+package balance
+
+import "reparto/internal/core/task"
+
+// childShares counts the bytes of pinned children. With full memory, a child still starts while its share is small.
+// Children that may wait for each other have separate shares, so that they can't keep out the one that they need:
+// parents wait for those of the next depth, and the rest of a line waits for its first task.
+type childShares struct {
+	free, leading [task.MaxDepth + 1]int // by task.Parent.Depth
+	blocked       int
+}
+
+// childKind says what keeps a pinned child in memory.
+type childKind uint8
+
+const (
+	freeChild    childKind = iota // it runs, or is about to become dormant
+	leadingChild                  // it is the first of its line
+	blockedChild                  // it waits for other tasks
+)
+
+// kindOfChild is for a child that is new or has no open children. f may be nil.
+func kindOfChild(t *task.Task, f *function) childKind {
+	if pinnedByAfter(t, f) {
+		return blockedChild
+	}
+	if f == nil || !f.lined() {
+		return freeChild
+	}
+	if l := f.lineOf(t.Owner, t.Key); l != nil && len(l.members) > 0 && l.members[0].entry.task.ID != t.ID {
+		return blockedChild
+	}
+	return leadingChild
+}
+
+func (e *entry) childKind() childKind {
+	kind := kindOfChild(&e.task, e.fn)
+	if kind == freeChild && e.state == task.Scheduled && e.task.Run().Open > 0 {
+		return blockedChild // it stays pinned if one of its own children is in a line
+	}
+	return kind
+}
+
+// of returns the share of a child, and the part of the memory that it may take: 8 is an eighth.
+func (s *childShares) of(t *task.Task, kind childKind) (bytes *int, part int) {
+	depth := depthOf(t)
+	switch kind {
+	case freeChild:
+		return &s.free[depth], 32 << depth
+	case leadingChild:
+		return &s.leading[depth], 32 << depth
+	default: // these may end only after their parents, so they must fit together
+		return &s.blocked, 8
+	}
+}
+
+// add counts the charge of a task, or ends that with the sign -1.
+func (s *childShares) add(t *task.Task, c runCharge, sign int) {
+	bytes, _ := s.of(t, c.childKind)
+	*bytes += sign * int(c.child)
+}
+
+// haveRoom reports whether t is a child whose share is small. f may be nil.
+func (s *childShares) haveRoom(t *task.Task, f *function, maxMemory int) bool {
+	if t.Parent() == nil {
+		return false
+	}
+	bytes, part := s.of(t, kindOfChild(t, f))
+	return *bytes <= maxMemory/part
+}
+
+func depthOf(t *task.Task) int {
+	if p := t.Parent(); p != nil {
+		return min(max(p.Depth, 0), task.MaxDepth)
+	}
+	return 0
+}

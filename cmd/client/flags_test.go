@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"reparto/internal/cli/clitest"
+	"reparto/internal/cli/commands"
 )
 
 func TestFlags_Documentation_ListsAll(t *testing.T) {
-	clitest.Commands(t.Context(), t, newCommand(), []string{
+	clitest.Commands(t.Context(), t, commands.New(), []string{
 		"balancer", "connect-timeout", "tls", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "token-file", "insecure", "output",
 	})
 }
 
-func TestFlags_TaskPrefix_IsNotUsed(t *testing.T) { clitest.NoTaskFlags(t, newCommand()) }
+func TestFlags_TaskPrefix_IsNotUsed(t *testing.T) { clitest.NoTaskFlags(t, commands.New()) }

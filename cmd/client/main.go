@@ -2,43 +2,10 @@
 package main
 
 import (
-	"context"
-	"io"
 	"os"
 
-	"github.com/spf13/cobra"
-
 	"reparto/internal/cli"
+	"reparto/internal/cli/commands"
 )
 
-func main() { os.Exit(cli.Main(run)) }
-
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)
-}
-
-func newCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "client",
-		Short: "Submit tasks to a balancer, and operate it",
-		Example: `  client submit sum 1,2,3,4,5
-  client wait $(client enqueue sum 1,2,3,4,5)
-  client submit --help`,
-	}
-	group := func(purpose string, commands ...*cobra.Command) {
-		c.AddGroup(&cobra.Group{ID: purpose, Title: "Commands to " + purpose + ":"})
-		for _, sub := range commands {
-			sub.GroupID = purpose
-		}
-		c.AddCommand(commands...)
-	}
-	group("run tasks", newSubmit(), newRun(), newEnqueue(), newWait(), newSchedule())
-	group("inspect tasks", newGet(), newList(), newTree(), newExplain(), newOutput(), newWatch())
-	group("change tasks", newAnswer(), newSend(), newCancel(), newRetry(), newRunNow(), newReschedule(), newDelete())
-	group("operate balancers", newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain())
-	group("manage tokens and storage", newToken(), newStore(), newBlobs())
-	group("move from the text protocol", newLegacy(), newCompare())
-	group("get help", newDoctor())
-	c.SetHelpCommandGroupID("get help")
-	return c
-}
+func main() { os.Exit(cli.Main(commands.Run)) }

@@ -1,0 +1,89 @@
+package commands
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"reparto/internal/cli"
+)
+
+const blobsLong = `blobs shows and deletes large payloads and results in the balancer's blob store.
+The commands need the right to administer.`
+
+func newBlobs() *cobra.Command {
+	c := &cobra.Command{Use: "blobs", Short: "Show the large payloads and results in the blob store", Long: blobsLong, Args: cobra.NoArgs}
+	c.AddCommand(newBlobsList(), newBlobsCollect())
+	return c
+}
+
+const blobsListLong = `list shows the objects in the blob store, the oldest day first: their size,
+their age, and the task that they belong to. KEPT says for how long an object
+stays: "task" for as long as its task exists, the time that is left for an
+upload without one, or "for ever" if no balancer has made it.`
+
+func newBlobsList() *cobra.Command {
+	c := &caller{}
+	cmd := &cobra.Command{Use: "list [flags]", Short: "List the objects in the blob store", Long: blobsListLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true}
+	c.addFlags(cmd.Flags())
+	c.addWatchFlags(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return c.withView(cmd, c.blobs) }
+	return cmd
+}
+
+func (c *caller) blobs(ctx context.Context) error {
+	var rows [][]string
+	now := time.Now()
+	for b, err := range c.admin.Blobs(ctx) {
+		if err == nil && c.asJSON() {
+			err = c.json(b)
+		}
+		if err != nil {
+			return err
+		}
+		kept := "task"
+		switch left := b.KeepUntil.Sub(now); {
+		case b.TaskID == "":
+			kept = "for ever"
+		case !b.Used && left <= 0:
+			kept = "no longer"
+		case !b.Used:
+			kept = span(left)
+		}
+		rows = append(rows, []string{clean(b.TaskID), size(b.Size), span(now.Sub(b.Created)), kept, clean(b.Key)})
+	}
+	if c.asJSON() {
+		return nil
+	}
+	return c.table([]column{{head: "TASK", least: 36}, {head: "SIZE"}, {head: "AGE"}, {head: "KEPT"}, {head: "KEY", least: 20, rank: 1}}, rows)
+}
+
+const blobsCollectLong = `gc deletes the objects that belong to no task any more, and uploads that were
+begun and left. The balancer does the same every 10 minutes. An object stays for
+at least an hour longer than a submitted task may take (25 h by default).`
+
+func newBlobsCollect() *cobra.Command {
+	c := &caller{}
+	cmd := &cobra.Command{Use: "gc [flags]", Short: "Delete the objects that belong to no task any more", Long: blobsCollectLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true}
+	c.addFlags(cmd.Flags())
+	dryRun := cmd.Flags().Bool("dry-run", false, "delete nothing, only say what would be deleted")
+	cli.OneValue(cmd.Flags(), "dry-run")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return c.with(cmd, func(ctx context.Context) error {
+			n, err := c.admin.CollectBlobs(ctx, *dryRun)
+			if err == nil && c.asJSON() {
+				return c.json(n)
+			}
+			if err == nil {
+				done := "deleted"
+				if *dryRun {
+					done = "would delete"
+				}
+				c.printf("%s %d objects with %s; %d with %s stay\n", done, n.Blobs, size(n.Bytes), n.KeptBlobs, size(n.KeptBytes))
+			}
+			return err
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,201 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"reparto/client"
+	"reparto/client/admin"
+	"reparto/internal/cli"
+)
+
+// caller is the common part of commands that call the balancer and print the answer: as
+// text for people or as JSON for programs.
+type caller struct {
+	balancer       cli.Peer
+	connectTimeout time.Duration
+	restartTimeout time.Duration
+	output         cli.Choice
+	view
+	withIDs bool // print a task's id before its outcome
+
+	conn   *grpc.ClientConn
+	client *client.Client
+	admin  *admin.Admin
+	health healthpb.HealthClient
+	out    *watched
+	stderr io.Writer
+	// stderrFile is under stderr: only it can be a terminal.
+	stderrFile io.Writer
+	// program is the name of this program, for the commands in its messages.
+	program string
+	// After an interruption, the tasks unfinished go on, and the balancer may have those
+	// in unsure.
+	unfinished, unsure []string
+}
+
+func (c *caller) addFlags(f *pflag.FlagSet) {
+	c.output = cli.Choice{Value: "text", Allowed: []string{"text", "json"}}
+	f.SortFlags = false
+	c.balancer.AddFlags(f)
+	f.DurationVar(&c.connectTimeout, "connect-timeout", 5*time.Second, "how long to try to reach the balancer")
+	f.Var(&c.output, "output", "text, or json: one object per line, with the field names of the API")
+}
+
+// with connects to the balancer and calls do.
+func (c *caller) with(cmd *cobra.Command, do func(ctx context.Context) error) error {
+	if err := c.balancer.Check(); err != nil {
+		return cli.Exit(cli.Usage, err)
+	}
+	if c.connectTimeout <= 0 {
+		return cli.Usagef("--connect-timeout is %v; give more than 0", c.connectTimeout)
+	}
+	if err := c.view.check(); err != nil {
+		return err
+	}
+	conn, err := connect(cmd.Context(), &c.balancer, c.connectTimeout, cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // the calls have reported any error already
+	c.out, c.stderr, c.program = &watched{w: cmd.OutOrStdout()}, &lockedWriter{w: cmd.ErrOrStderr()}, cmd.Root().Name()
+	c.stderrFile = cmd.ErrOrStderr()
+	width, _ := cli.TerminalSize(c.out.w)
+	c.fitTo(width)
+	c.conn, c.health = conn, healthpb.NewHealthClient(conn)
+	c.restartTimeout = cli.RestartTimeout(cmd.Flags())
+	c.use(client.WithConnectTimeout(c.connectTimeout), client.WithRestartTimeout(c.restartTimeout))
+	defer func() { _ = c.client.Close() }() // its connection is conn, closed below
+	err = do(cmd.Context())
+	switch {
+	case cli.IsClosedOutput(c.out.failed()): // the reader has closed the output
+		return nil
+	case cmd.Context().Err() != nil:
+		c.noteInterrupted()
+		return cli.Exit(cli.Interrupted, nil)
+	case err == nil:
+		return c.out.failed()
+	}
+	return plain(err)
+}
+
+// use replaces the SDK's clients with new ones that have other options.
+func (c *caller) use(options ...client.Option) {
+	if c.client != nil {
+		_ = c.client.Close() // c.conn stays open
+	}
+	c.client = client.New(c.conn, append(options, client.WithLog(slog.New(&waitLog{to: c.stderr})), client.WithHTTPClient(c.balancer.HTTPClient()))...)
+	c.admin = admin.New(c.client)
+}
+
+func (c *caller) hints() *hints { return &hints{c.client, c.admin, c.stderr, c.program} }
+
+// plain returns an error with only the balancer's message.
+func plain(err error) error {
+	s, ok := status.FromError(err)
+	if !ok {
+		return err
+	}
+	return cli.Exit(exitCode(err), errors.New(clean(s.Message())+cli.TokenHint(err)))
+}
+
+// exitCode returns the exit code for an error of a call.
+func exitCode(err error) int {
+	switch status.Code(err) {
+	case codes.Unavailable:
+		return cli.NoConnection
+	case codes.InvalidArgument:
+		return cli.Usage
+	}
+	return cli.Failed
+}
+
+// each connects to the balancer and calls do for every argument, as forEach does.
+func (c *caller) each(cmd *cobra.Command, args []string, do func(ctx context.Context, arg string) error) error {
+	return c.with(cmd, func(ctx context.Context) error { return c.forEach(ctx, args, do) })
+}
+
+// forEach calls do for every argument, and continues after errors, except those of the
+// output.
+func (c *caller) forEach(ctx context.Context, args []string, do func(ctx context.Context, arg string) error) error {
+	failed := false
+	for _, arg := range args {
+		err := do(ctx, arg)
+		if lost := c.out.failed(); lost != nil {
+			return lost
+		}
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		if len(args) == 1 {
+			return about(arg, err)
+		}
+		c.complain(arg, err)
+		failed = true
+	}
+	if failed {
+		return cli.Exit(cli.Failed, nil)
+	}
+	return nil
+}
+
+// about returns an error that concerns an argument, with the same exit code.
+func about(arg string, err error) error {
+	return cli.Exit(exitCode(err), fmt.Errorf("%s: %w", clean(arg), plain(err)))
+}
+
+// complain prints an error that concerns one of several arguments.
+func (c *caller) complain(arg string, err error) {
+	// An error on standard error can't be reported.
+	_, _ = fmt.Fprintf(c.stderr, "%s: %s\n", clean(arg), clean(plain(err).Error()))
+}
+
+func (c *caller) asJSON() bool { return c.output.Value == "json" }
+
+// short cleans text and, without --wide, cuts it to a number of characters.
+func (c *caller) short(s string, most int) string {
+	if c.wide {
+		return clean(s)
+	}
+	return short(s, most)
+}
+
+// notef prints a line on standard error, beside the command's output.
+func (c *caller) notef(format string, args ...any) {
+	_, _ = fmt.Fprintf(c.stderr, format+"\n", args...) // an error on standard error can't be reported
+}
+
+// printf prints text for people.
+func (c *caller) printf(format string, args ...any) {
+	_, _ = fmt.Fprintf(c.out, format, args...) // c.out keeps the error
+}
+
+// clean makes untrusted text safe for a terminal: it escapes non-printing characters as
+// in a Go string.
+func clean(s string) string {
+	quoted := strconv.Quote(s)
+	quoted = quoted[1 : len(quoted)-1]
+	return strings.ReplaceAll(quoted, `\"`, `"`)
+}
+
+// short cleans text and cuts it to a number of characters.
+func short(s string, most int) string {
+	r := []rune(clean(s))
+	if len(r) <= most {
+		return string(r)
+	}
+	return string(r[:most-1]) + "…"
+}

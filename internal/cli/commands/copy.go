@@ -1,0 +1,108 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"reparto/internal/host/location"
+	"reparto/internal/store/archive"
+	"reparto/internal/store/file"
+	"reparto/internal/store/postgres"
+)
+
+const copyLong = `copy copies a store to another one of any kind: all tasks, and which functions
+are paused. FROM and TO are as in a balancer's --store: file:DIRECTORY or
+postgres://HOST/DATABASE. FROM may also be a checkpoint.
+
+Stop all balancers of both stores first. TO must be empty, and may be missing.
+Until copy has succeeded, balancers refuse TO. If it fails, run it again.`
+
+func newCopy() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "copy [flags] FROM TO", Short: "Copy a store to another one", Long: copyLong, Args: cobra.ExactArgs(2), DisableFlagsInUseLine: true,
+		ValidArgsFunction: cobra.FixedCompletions([]string{"file:", "postgres://"}, cobra.ShellCompDirectiveNoSpace),
+		Example:           "  client store copy file:reparto-data postgres:///reparto\n  client store copy postgres:///reparto file:reparto-data",
+	}
+	cluster := clusterFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		for i := range args {
+			store, err := location.Location(args[i])
+			if err != nil || !isPostgres(store) {
+				store, err = directory(args[i])
+				store = "file:" + store
+			}
+			if err != nil {
+				return err
+			}
+			args[i] = store
+		}
+		o := postgres.Options{Node: "copy", Cluster: *cluster, Log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
+		return transfer(cmd, "copied", func(progress func(archive.Counts)) (archive.Counts, error) {
+			return copyStore(cmd.Context(), o, args[0], args[1], progress)
+		})
+	}
+	return cmd
+}
+
+// clusterFlag adds the flag for the name of a group of balancers.
+func clusterFlag(cmd *cobra.Command) *string {
+	return cmd.Flags().String("cluster", "reparto", "the NAME that the balancers have in their --cluster")
+}
+
+func isPostgres(store string) bool {
+	scheme, _, named := strings.Cut(strings.ToLower(store), ":")
+	return named && (scheme == "postgres" || scheme == "postgresql")
+}
+
+// emptyStore is a store that balancers refuse until Complete.
+type emptyStore interface {
+	archive.Target
+	Complete() error
+	Discard() error
+}
+
+func copyStore(ctx context.Context, o postgres.Options, from, to string, progress func(archive.Counts)) (n archive.Counts, err error) {
+	source, closeSource, err := openSource(ctx, o, from)
+	if err != nil {
+		return n, err
+	}
+	defer func() { err = errors.Join(err, closeSource()) }()
+	var target emptyStore
+	if isPostgres(to) {
+		target, err = postgres.Create(ctx, to, o)
+	} else {
+		target, err = file.Create(ctx, strings.TrimPrefix(to, "file:"), file.Options{Log: o.Log})
+	}
+	if err != nil {
+		return n, err
+	}
+	if n, err = archive.Copy(ctx, source, target, progress); err != nil {
+		return n, errors.Join(err, target.Discard())
+	}
+	return n, target.Complete()
+}
+
+// openSource opens a store that no balancer uses.
+func openSource(ctx context.Context, o postgres.Options, from string) (_ archive.Source, closeStore func() error, err error) {
+	if !isPostgres(from) {
+		s, err := file.Open(ctx, strings.TrimPrefix(from, "file:"), file.Options{ReadOnly: true, Log: o.Log})
+		if err != nil {
+			return nil, nil, err
+		}
+		return s, s.Close, nil
+	}
+	s, err := postgres.Open(ctx, from, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	closeStore = func() error { return s.Close(10 * time.Second) }
+	if err := s.InUse(ctx); err != nil {
+		return nil, nil, errors.Join(err, closeStore())
+	}
+	return s, closeStore, nil
+}

@@ -1,0 +1,92 @@
+package commands
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"reparto/client"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli"
+)
+
+// addRepeatFlags adds the flags of retry that repeat failed steps. cmd must have --all.
+func addRepeatFlags(cmd *cobra.Command) *client.Repeat {
+	repeat, flags := &client.Repeat{}, cmd.Flags()
+	flags.StringArrayVar(&repeat.Steps, "repeat", nil,
+		"call the failed step `NAME` again, although the handler has caught its error; may be repeated")
+	flags.BoolVar(&repeat.All, "repeat-failed", false, "as --repeat, for all failed steps")
+	withoutVariables(flags, "repeat", "repeat-failed")
+	cmd.Args = cobra.MatchAll(func(*cobra.Command, []string) error {
+		switch {
+		case slices.ContainsFunc(repeat.Steps, func(name string) bool { return name == "" || !utf8.ValidString(name) }):
+			return cli.Usagef("--repeat is empty or no text: give the name of a failed step, or use --repeat-failed")
+		case (repeat.All || len(repeat.Steps) > 0) && flags.Lookup("all").Value.String() == "true":
+			return cli.Usagef("--repeat and --repeat-failed do not work with --all, since a task may have made up " +
+				"for its failure, and would do that work twice: give the IDs of the tasks")
+		}
+		return nil
+	}, cmd.Args)
+	return repeat
+}
+
+// errorText formats the error of a failed step. Either part may be empty.
+func errorText(errorType, message string) string {
+	if errorType == "" || message == "" {
+		return errorType + message
+	}
+	return message + " (" + errorType + ")"
+}
+
+// noteKeptFailures lists the failed steps that a retry does not call again.
+func (c *caller) noteKeptFailures(id string, failed []client.FailedStep) {
+	kept := slices.DeleteFunc(slices.Clone(failed), func(f client.FailedStep) bool { return !f.Kept })
+	if len(kept) == 0 {
+		return
+	}
+	c.notef("%s keeps %s, which its handler has caught:", clean(id), count(len(kept), "failure", "failures"))
+	for _, f := range kept[:min(len(kept), maxShownSteps)] {
+		c.notef("  %s: %s", clean(f.Name), c.short(errorText(f.ErrorType, f.Message), 120))
+	}
+	if more := len(kept) - maxShownSteps; more > 0 {
+		c.notef("  and %d more, which get --wide shows", more)
+	}
+	c.notef("to call such a step again, retry with --repeat NAME or --repeat-failed")
+}
+
+var failedStepColumns = []column{
+	{head: "FAILED STEP", least: 12}, {head: "ATTEMPT", rank: 2}, {head: "FAILED", rank: 1},
+	{head: "TRIES"}, {head: "KEPT"}, {head: "ERROR", least: 20},
+}
+
+// printFailedSteps prints the latest failed steps of a task.
+func (c *caller) printFailedSteps(steps []client.FailedStep) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, s := range steps[c.beginSteps(len(steps)):] {
+		kept := "no"
+		if s.Kept {
+			kept = "yes"
+		}
+		rows = append(rows, []string{
+			clean(s.Name), strconv.Itoa(s.Attempt), moment(s.Failed), strconv.Itoa(s.Tries), kept,
+			errorText(clean(s.ErrorType), c.short(s.Message, 120)),
+		})
+	}
+	return c.table(failedStepColumns, rows)
+}
+
+// failedStep returns the details of a row.
+func (t *treeTable) failedStep(f *pb.FailedStep) string {
+	text := fmt.Sprintf("%s; %s, at %s", errorText(clean(f.GetErrorType()), t.short(f.GetMessage(), 60)),
+		count(int(f.GetTries()), "try", "tries"), moment(f.GetFailTime().AsTime()))
+	if f.GetKept() {
+		text += ", kept"
+	}
+	return text
+}

@@ -1,0 +1,218 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"reparto/client"
+	"reparto/internal/cli"
+)
+
+// filterFlags select tasks.
+type filterFlags struct {
+	state                                        cli.Choice
+	function, key, owner, worker, reason, prefix string
+	after, parent                                string
+	errorType                                    string
+	newer, older                                 time.Duration
+	waiting, noParent, manual                    bool
+	metadata                                     cli.Pairs
+}
+
+// filterNames are the names of the flags.
+var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "after", "parent", "no-parent", "manual", "metadata"}
+
+// addTo adds the flags to a command, with state limited to some states.
+func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
+	f.state.Allowed = []string{""}
+	for _, s := range states {
+		f.state.Allowed = append(f.state.Allowed, strings.ToLower(string(s)))
+	}
+	s := cmd.Flags()
+	s.Var(&f.state, "state", "only tasks in this state")
+	s.StringVar(&f.function, "function", "", "only tasks of this function")
+	s.StringVar(&f.key, "key", "", "only tasks with this key")
+	s.StringVar(&f.owner, "owner", "", "only tasks that this principal enqueued")
+	s.StringVar(&f.worker, "worker", "", "only tasks whose last attempt was at this worker")
+	s.StringVar(&f.reason, "reason", "", "only tasks that ended for this reason, such as WORKER_LOST")
+	s.StringVar(&f.errorType, "error-type", "", "only tasks that ended with an error of this type, such as KeyError; - for those without one")
+	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
+	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
+	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
+	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks or for an answer")
+	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
+	s.StringVar(&f.parent, "parent", "", "only the children of the task with this id")
+	s.BoolVar(&f.noParent, "no-parent", false, "only tasks that are not children")
+	s.BoolVar(&f.manual, "manual", false, "only manual tasks")
+	withoutVariables(s, "waiting", "after", "parent", "no-parent", "manual")
+	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
+	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
+	cli.NoVariable(s, "key")                                                          // and so is REPARTO_KEY
+	_ = cmd.RegisterFlagCompletionFunc("function", complete(balancer, functionNames)) // the flags exist
+	_ = cmd.RegisterFlagCompletionFunc("worker", complete(balancer, workerIDs))
+}
+
+func (f *filterFlags) filter() client.Filter {
+	to := client.Filter{
+		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
+		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
+		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual,
+	}
+	if f.newer > 0 {
+		to.From = time.Now().Add(-f.newer)
+	}
+	if f.older > 0 {
+		to.Before = time.Now().Add(-f.older)
+	}
+	return to
+}
+
+// check refuses the values that would select all tasks, although they seem to leave some out.
+func (f *filterFlags) check(flags *pflag.FlagSet) error {
+	if flags.Changed("waiting") && !f.waiting {
+		return cli.Usagef("--waiting=false can't leave out waiting tasks: select others by --state")
+	}
+	for _, name := range []string{"no-parent", "manual"} {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "false" {
+			return cli.Usagef("--%s=false can't leave out any tasks: remove it", name)
+		}
+	}
+	if flags.Changed("after") && f.after == "" {
+		return cli.Usagef("--after is empty: give the id of a task, or remove it")
+	}
+	if flags.Changed("parent") && f.parent == "" {
+		return cli.Usagef("--parent is empty: give the id of a task, or use --no-parent")
+	}
+	return nil
+}
+
+// checkForChange refuses the values that filter would drop, such as that of a shell variable that is not set.
+func (f *filterFlags) checkForChange(flags *pflag.FlagSet) error {
+	for _, name := range filterNames {
+		if !flags.Changed(name) {
+			continue
+		}
+		source, value := cmp.Or(cli.SetByVariable(flags, name), "--"+name), flags.Lookup(name).Value.String()
+		switch {
+		case value == "":
+			return cli.Usagef("%s is empty, and would select all tasks: give a value, or remove it", source)
+		case name == "newer-than" && f.newer <= 0, name == "older-than" && f.older < 0:
+			return cli.Usagef("%s is %s, and would select tasks of any age: give more than 0", source, value)
+		}
+	}
+	return nil
+}
+
+// given returns the first flag of the filter that is set; "" if none is.
+func (f *filterFlags) given(flags *pflag.FlagSet) string {
+	for _, name := range filterNames {
+		if flags.Changed(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// noteVariables names the variables that have set a filter: they may have been exported for
+// another command.
+func noteVariables(cmd *cobra.Command) {
+	for _, flag := range filterNames {
+		if name := cli.SetByVariable(cmd.Flags(), flag); name != "" && os.Getenv(name) != "" {
+			cmd.PrintErrf("only tasks that match %s=%s, which is set in the environment\n", name, clean(os.Getenv(name)))
+		}
+	}
+}
+
+// withAll adds --all to a command about tasks: then it changes all tasks that a filter
+// selects, in place of those with the given IDs.
+func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Client, context.Context, client.Filter, client.BulkOptions) (client.BulkResult, error), states ...client.State) *cobra.Command {
+	var f filterFlags
+	var o client.BulkOptions
+	all := cmd.Flags().Bool("all", false, "all tasks that match the flags below, in place of IDs")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "with --all: only count the tasks")
+	f.addTo(cmd, &c.balancer, states...)
+	cli.NoVariable(cmd.Flags(), "all") // it would turn a command about one task into one about all
+	for _, name := range filterNames {
+		cli.VariableNeeds(cmd.Flags(), name, "all")
+	}
+	cli.OneValue(cmd.Flags(), filterNames...)
+	cli.OneValue(cmd.Flags(), "dry-run")
+	some := cmd.RunE
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if err := f.check(cmd.Flags()); err != nil {
+			return err
+		}
+		switch given := f.given(cmd.Flags()); {
+		case !*all && given != "":
+			return cli.Usagef("--%s needs --all", given)
+		case !*all && o.DryRun:
+			return cli.Usagef("--dry-run needs --all")
+		case !*all:
+			return cobra.MinimumNArgs(1)(cmd, args)
+		case given == "":
+			return cli.Usagef("--all needs a filter, such as --function or --reason")
+		}
+		return cobra.NoArgs(cmd, args)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !*all && o.DryRun { // variables are applied after Args
+			return cli.Usagef("REPARTO_DRY_RUN is set, and a dry run needs --all")
+		}
+		if !*all {
+			return some(cmd, args)
+		}
+		if err := f.checkForChange(cmd.Flags()); err != nil {
+			return err
+		}
+		noteVariables(cmd)
+		if os.Getenv("REPARTO_KEY") != "" && f.key == "" {
+			cmd.PrintErrln("REPARTO_KEY is for new tasks and selects none; --key does")
+		}
+		if os.Getenv("REPARTO_METADATA") != "" && len(f.metadata) == 0 {
+			cmd.PrintErrln("REPARTO_METADATA is for new tasks and selects none; --metadata does")
+		}
+		return c.with(cmd, func(ctx context.Context) error {
+			r, err := change(c.client, ctx, f.filter(), o)
+			defer c.noteDependents(cmd.Flags(), r.Dependents, o.DryRun)
+			if r.Dependencies > 0 {
+				c.notef("included: %s that must run first", count(int(r.Dependencies), "dependency", "dependencies"))
+			}
+			if r.Needed > 0 {
+				c.notef("left out: %s that dependents still need, or a parent; reparto list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
+			}
+			if r.Refused > 0 && cmd.Name() != "retry" {
+				c.noteNotMoved(cmd.Name(), r.Refused)
+			} else if r.Refused > r.WithCleanUps {
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
+			}
+			if r.WithCleanUps > 0 {
+				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with reparto retry ID --from NAME",
+					count(int(r.WithCleanUps), "run", "runs"))
+			}
+			if r.Ordered > 0 {
+				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
+			}
+			switch {
+			case err != nil:
+				if r.Changed > 0 {
+					c.notef("at least %s %s before it stopped; the same command continues with the rest", count(int(r.Changed), "task", "tasks"), done)
+				}
+				return err
+			case c.asJSON():
+				return c.json(r)
+			case o.DryRun:
+				c.printf("%s would be %s\n", count(int(r.Matched), "task", "tasks"), done)
+			default:
+				c.printf("%s %s\n", count(int(r.Changed), "task", "tasks"), done)
+			}
+			return nil
+		})
+	}
+	return cli.GuardDryRun(cmd)
+}

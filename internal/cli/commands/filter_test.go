@@ -1,0 +1,30 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"reparto/internal/cli"
+	"reparto/worker"
+)
+
+func TestRetryAll_Reason_RetriesOnlyMatchingTasks(t *testing.T) {
+	fixed := false
+	b := startBalancer(t, worker.Handlers{"pick": func(_ context.Context, task worker.Task) ([]byte, error) {
+		if fixed {
+			return nil, nil
+		}
+		return nil, worker.Fail(string(task.Payload), errors.New("no"))
+	}})
+	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "--metadata", "shop=7", "pick", "RED", "RED", "BLUE")
+	fixed = true
+	b.want(t, cli.OK, `2 tasks would be queued again\n`, "retry", "--all", "--reason", "RED", "--dry-run")
+	b.want(t, cli.OK, `ID [^\n]*\n\S+ +pick +FAILED [^\n]*\n`, "list", "--reason", "BLUE", "--newer-than", "1h", "--metadata", "shop=7", "--worker", "w1", "--wide")
+	b.want(t, cli.OK, `2 tasks queued again\n`, "retry", "--all", "--reason", "RED")
+	b.want(t, cli.OK, `1 task would be queued again\n`, "retry", "--all", "--function", "pick", "--state", "failed", "--dry-run")
+	b.want(t, cli.OK, `\{"matched":0,"changed":0\}\n|\{\}\n`, "cancel", "--all", "--older-than", "1h", "--output", "json")
+	b.want(t, cli.Usage, `.*--all needs a filter.*`, "retry", "--all")
+	b.want(t, cli.Usage, `.*--reason needs --all.*`, "retry", "--reason", "RED")
+	b.want(t, cli.Usage, `.*--dry-run needs --all.*`, "cancel", "--dry-run", "x")
+}

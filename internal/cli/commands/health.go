@@ -1,0 +1,62 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"reparto/internal/cli"
+)
+
+func newHealth() *cobra.Command {
+	c := &caller{}
+	var service, process string
+	cmd := &cobra.Command{
+		Use: "health [flags]", Short: "Check whether a balancer serves, for containers and scripts", Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Long: `health calls grpc.health.v1.Health and prints the status. Exit codes: 0 the
+balancer serves, 1 it does not (it drains; or, with --service
+reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
+	}
+	c.addFlags(cmd.Flags())
+	cmd.Flags().StringVar(&service, "service", "", "check one service, such as reparto.v1.TaskService")
+	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process has this `NAME`, for an image that also runs workers")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if process != "" && !mayRun(process) {
+			cmd.PrintErrf("not checked: no process is named %s\n", process)
+			return nil
+		}
+		return c.with(cmd, func(ctx context.Context) error {
+			resp, err := c.health.Check(ctx, &healthpb.HealthCheckRequest{Service: service})
+			if err != nil {
+				return err
+			}
+			if c.asJSON() {
+				err = c.json(struct {
+					Status string `json:"status"`
+				}{resp.GetStatus().String()})
+			} else {
+				c.printf("%s\n", resp.GetStatus())
+			}
+			if err == nil && resp.GetStatus() != healthpb.HealthCheckResponse_SERVING {
+				return cli.Exit(cli.Failed, errors.New("the balancer does not serve"))
+			}
+			return err
+		})
+	}
+	return cmd
+}
+
+// mayRun reports whether a process has this name, or the system does not list its processes.
+func mayRun(name string) bool {
+	const kept = 15                                // bytes of a name
+	files, _ := filepath.Glob("/proc/[0-9]*/comm") // the pattern is valid
+	return len(files) == 0 || slices.ContainsFunc(files, func(file string) bool {
+		comm, err := os.ReadFile(file)
+		return err == nil && string(comm) == name[:min(len(name), kept)]+"\n"
+	})
+}

@@ -1,0 +1,42 @@
+package commands
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"reparto/internal/cli"
+)
+
+func TestHealth_EachState_HasItsExitCode(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t, nil)
+	ask := func(args ...string) (int, string) {
+		var out bytes.Buffer
+		code := run(context.Background(), append([]string{"health", "--connect-timeout", "3s", "--balancer", b.address}, args...), strings.NewReader(""), &out, &out)
+		return code, out.String()
+	}
+	if code, said := ask(); code != cli.OK || said != "SERVING\n" {
+		t.Errorf("exit %d, %q", code, said)
+	}
+	if code, said := ask("--service", "reparto.v1.TaskService/Enqueue", "--output", "json"); code != cli.OK || said != `{"status":"SERVING"}`+"\n" {
+		t.Errorf("exit %d, %q", code, said)
+	}
+	if code, said := ask("--service", "nobody"); code != cli.Failed {
+		t.Errorf("exit %d, %q of a service that there is not", code, said)
+	}
+	if code, said := ask("--service", "nobody", "--if-process", filepath.Base(os.Args[0])); code != cli.Failed {
+		t.Errorf("exit %d, %q although the process runs", code, said)
+	}
+	b.stop()
+	if code, said := ask("--if-process", "no such program"); code != cli.OK && runtime.GOOS == "linux" {
+		t.Errorf("exit %d, %q without the process", code, said)
+	}
+	if code, said := ask(); code != cli.NoConnection {
+		t.Errorf("exit %d, %q of nobody", code, said)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/client"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/parse"
 	"reparto/internal/host/textfile"
 )
@@ -97,7 +98,7 @@ func (c *caller) graphFields(t client.TaskInfo) (all [][2]string) {
 		all = append(all, [2]string{"waits for", someIDs(w.IDs, w.Open)})
 	}
 	if cause := t.Cause; cause != nil {
-		all = append(all, [2]string{"first cause", fmt.Sprintf("%s %s: %s", clean(cause.ID), cause.State, c.failure(cause.Err, 200))})
+		all = append(all, [2]string{"first cause", fmt.Sprintf("%s %s: %s", display.Clean(cause.ID), cause.State, c.failure(cause.Err, 200))})
 	}
 	return all
 }
@@ -105,7 +106,7 @@ func (c *caller) graphFields(t client.TaskInfo) (all [][2]string) {
 // someIDs names the first of a number of tasks.
 func someIDs(ids []string, total int) string {
 	ids = ids[:min(len(ids), 5)]
-	text := clean(strings.Join(ids, ", "))
+	text := display.Clean(strings.Join(ids, ", "))
 	if total > len(ids) {
 		text += fmt.Sprintf(" and %d more", total-len(ids))
 	}

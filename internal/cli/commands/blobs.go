@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const blobsLong = `blobs shows and deletes large payloads and results in the balancer's blob store.
@@ -49,14 +50,14 @@ func (c *caller) blobs(ctx context.Context) error {
 		case !b.Used && left <= 0:
 			kept = "no longer"
 		case !b.Used:
-			kept = span(left)
+			kept = display.Span(left)
 		}
-		rows = append(rows, []string{clean(b.TaskID), size(b.Size), span(now.Sub(b.Created)), kept, clean(b.Key)})
+		rows = append(rows, []string{display.Clean(b.TaskID), display.Size(b.Size), display.Span(now.Sub(b.Created)), kept, display.Clean(b.Key)})
 	}
 	if c.asJSON() {
 		return nil
 	}
-	return c.table([]column{{head: "TASK", least: 36}, {head: "SIZE"}, {head: "AGE"}, {head: "KEPT"}, {head: "KEY", least: 20, rank: 1}}, rows)
+	return c.table([]display.Column{{Head: "TASK", Least: 36}, {Head: "SIZE"}, {Head: "AGE"}, {Head: "KEPT"}, {Head: "KEY", Least: 20, Rank: 1}}, rows)
 }
 
 const blobsCollectLong = `gc deletes the objects that belong to no task any more, and uploads that were
@@ -80,7 +81,7 @@ func newBlobsCollect() *cobra.Command {
 				if *dryRun {
 					done = "would delete"
 				}
-				c.printf("%s %d objects with %s; %d with %s stay\n", done, n.Blobs, size(n.Bytes), n.KeptBlobs, size(n.KeptBytes))
+				c.printf("%s %d objects with %s; %d with %s stay\n", done, n.Blobs, display.Size(n.Bytes), n.KeptBlobs, display.Size(n.KeptBytes))
 			}
 			return err
 		})

@@ -2,24 +2,20 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
 
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // caller is the common part of commands that call the balancer and print the answer: as
@@ -89,7 +85,7 @@ func (c *caller) with(cmd *cobra.Command, do func(ctx context.Context) error) er
 	case err == nil:
 		return c.out.failed()
 	}
-	return plain(err)
+	return display.Plain(err)
 }
 
 // use replaces the SDK's clients with new ones that have other options.
@@ -102,26 +98,6 @@ func (c *caller) use(options ...client.Option) {
 }
 
 func (c *caller) hints() *hints { return &hints{c.client, c.admin, c.stderr, c.program} }
-
-// plain returns an error with only the balancer's message.
-func plain(err error) error {
-	s, ok := status.FromError(err)
-	if !ok {
-		return err
-	}
-	return cli.Exit(exitCode(err), errors.New(clean(s.Message())+cli.TokenHint(err)))
-}
-
-// exitCode returns the exit code for an error of a call.
-func exitCode(err error) int {
-	switch status.Code(err) {
-	case codes.Unavailable:
-		return cli.NoConnection
-	case codes.InvalidArgument:
-		return cli.Usage
-	}
-	return cli.Failed
-}
 
 // each connects to the balancer and calls do for every argument, as forEach does.
 func (c *caller) each(cmd *cobra.Command, args []string, do func(ctx context.Context, arg string) error) error {
@@ -154,13 +130,13 @@ func (c *caller) forEach(ctx context.Context, args []string, do func(ctx context
 
 // about returns an error that concerns an argument, with the same exit code.
 func about(arg string, err error) error {
-	return cli.Exit(exitCode(err), fmt.Errorf("%s: %w", clean(arg), plain(err)))
+	return cli.Exit(display.ExitCode(err), fmt.Errorf("%s: %w", display.Clean(arg), display.Plain(err)))
 }
 
 // complain prints an error that concerns one of several arguments.
 func (c *caller) complain(arg string, err error) {
 	// An error on standard error can't be reported.
-	_, _ = fmt.Fprintf(c.stderr, "%s: %s\n", clean(arg), clean(plain(err).Error()))
+	_, _ = fmt.Fprintf(c.stderr, "%s: %s\n", display.Clean(arg), display.Clean(display.Plain(err).Error()))
 }
 
 func (c *caller) asJSON() bool { return c.output.Value == "json" }
@@ -168,9 +144,9 @@ func (c *caller) asJSON() bool { return c.output.Value == "json" }
 // short cleans text and, without --wide, cuts it to a number of characters.
 func (c *caller) short(s string, most int) string {
 	if c.wide {
-		return clean(s)
+		return display.Clean(s)
 	}
-	return short(s, most)
+	return display.Short(s, most)
 }
 
 // notef prints a line on standard error, beside the command's output.
@@ -181,21 +157,4 @@ func (c *caller) notef(format string, args ...any) {
 // printf prints text for people.
 func (c *caller) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(c.out, format, args...) // c.out keeps the error
-}
-
-// clean makes untrusted text safe for a terminal: it escapes non-printing characters as
-// in a Go string.
-func clean(s string) string {
-	quoted := strconv.Quote(s)
-	quoted = quoted[1 : len(quoted)-1]
-	return strings.ReplaceAll(quoted, `\"`, `"`)
-}
-
-// short cleans text and cuts it to a number of characters.
-func short(s string, most int) string {
-	r := []rune(clean(s))
-	if len(r) <= most {
-		return string(r)
-	}
-	return string(r[:most-1]) + "…"
 }

@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const watchLong = `watch prints a line whenever an enqueued task changes: its id, its new state,
@@ -62,7 +63,7 @@ func (c *caller) watchTasks(ctx context.Context, w client.Watched) (failed bool,
 		if c.asJSON() {
 			err = c.json(change)
 		} else {
-			c.printf("%s %s\n", clean(t.ID), c.newState(t))
+			c.printf("%s %s\n", display.Clean(t.ID), c.newState(t))
 			err = c.out.failed()
 		}
 		if err != nil {
@@ -82,7 +83,7 @@ func (c *caller) newState(t *client.TaskInfo) string {
 	case t.State == client.Succeeded && t.ContentWithheld:
 		return string(t.State) + ", but you may not see the result"
 	case t.ResultBlob != nil:
-		return string(t.State) + ": " + size(t.ResultBlob.Size) + " in the blob store"
+		return string(t.State) + ": " + display.Size(t.ResultBlob.Size) + " in the blob store"
 	case t.State == client.Succeeded && utf8.Valid(t.Result):
 		return string(t.State) + ": " + c.short(string(t.Result), 200)
 	}

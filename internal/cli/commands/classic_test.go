@@ -61,7 +61,7 @@ func TestSubmit_LogClassicAndInterrupt_PrintsWhatTheOldClientDid(t *testing.T) {
 		return nil, ctx.Err()
 	}})
 	var out, errs bytes.Buffer
-	code := run(ctx, []string{"submit", "-b", b.address, "--log", "classic", "hang", "x"}, strings.NewReader(""), &out, &errs)
+	code := Run(ctx, []string{"submit", "-b", b.address, "--log", "classic", "hang", "x"}, strings.NewReader(""), &out, &errs)
 	want := `[CLIENT] Conectado al balanceador en ` + b.address + `
 
 [CLIENT] Enviando tareas al servidor...

@@ -10,8 +10,8 @@ import (
 	"reparto/internal/cli"
 )
 
-// run runs a command line, and returns its exit code.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+// Run runs a command line, and returns its exit code.
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return cli.Run(ctx, New(), args, stdin, stdout, stderr)
 }
 

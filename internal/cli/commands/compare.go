@@ -20,6 +20,7 @@ import (
 	"reparto/internal/border/textport/traffic"
 	"reparto/internal/cli"
 	"reparto/internal/cli/compare"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
 	"reparto/internal/host/visible"
 )
@@ -108,15 +109,15 @@ func openRecording(name string, stderr io.Writer) (file *os.File, tasks int, err
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return nil, 0, errors.Join(fmt.Errorf("%s: %s", name, clean(err.Error())), file.Close())
+		return nil, 0, errors.Join(fmt.Errorf("%s: %s", name, display.Clean(err.Error())), file.Close())
 	}
 	return file, tasks, nil
 }
 
 // compare replays the first tasks of a recording, which may still grow.
 func (f *compareFlags) compare(ctx context.Context, file io.Reader, tasks int) error {
-	f.notef("%s will run again, with all side effects", count(tasks, "task", "tasks"))
-	report, bar := compare.NewReport(f.Options), newBar(io.Discard, f.stderrFile, f.function, tasks, false)
+	f.notef("%s will run again, with all side effects", display.Count(tasks, "task", "tasks"))
+	report, bar := compare.NewReport(f.Options), display.NewBar(io.Discard, f.stderrFile, f.function, tasks, false)
 	var mu sync.Mutex
 	replays, ctx := errgroup.WithContext(ctx)
 	replays.SetLimit(f.window)
@@ -130,7 +131,7 @@ func (f *compareFlags) compare(ctx context.Context, file io.Reader, tasks int) e
 				mu.Lock()
 				defer mu.Unlock()
 				report.Add(e, a)
-				bar.add()
+				bar.Add()
 			}
 			return err
 		})
@@ -139,7 +140,7 @@ func (f *compareFlags) compare(ctx context.Context, file io.Reader, tasks int) e
 		}
 	}
 	err := replays.Wait()
-	if bar.close(); err == nil && tasks > 0 {
+	if bar.Close(); err == nil && tasks > 0 {
 		err = errors.New("the file has become shorter, or the comparison was interrupted")
 	}
 	if err != nil {
@@ -172,7 +173,7 @@ func (f *compareFlags) replay(ctx context.Context, payload string) (compare.Answ
 
 func (f *compareFlags) print(r *compare.Report) error {
 	if r.LineBreaks > 0 {
-		f.notef("%s a line break, for which a text client would get an ERROR", count(r.LineBreaks, "answer that counts as the same has", "answers that count as the same have"))
+		f.notef("%s a line break, for which a text client would get an ERROR", display.Count(r.LineBreaks, "answer that counts as the same has", "answers that count as the same have"))
 	}
 	if f.asJSON() {
 		return json.NewEncoder(visible.JSONWriter(f.out)).Encode(r)
@@ -181,14 +182,14 @@ func (f *compareFlags) print(r *compare.Report) error {
 	for _, g := range r.Differences {
 		old, fresh := aroundDifference(g.Example.Recorded, g.Example.New)
 		f.printf("\n%s: %s, such as line %d\n  payload   %s\n  recorded  %s\n  new       %s\n",
-			count(g.Tasks, "task", "tasks"), short(g.Kind, 160), g.Example.Line, short(g.Example.Payload, 200), old, fresh)
+			display.Count(g.Tasks, "task", "tasks"), display.Short(g.Kind, 160), g.Example.Line, display.Short(g.Example.Payload, 200), old, fresh)
 	}
 	f.printf("\n")
 	row := func(name string, l compare.Latencies) []string {
-		seconds := func(s float64) string { return span(time.Duration(s * float64(time.Second))) }
+		seconds := func(s float64) string { return display.Span(time.Duration(s * float64(time.Second))) }
 		return []string{name, seconds(l.P50), seconds(l.P99), seconds(l.Max)}
 	}
-	return f.table([]column{{head: "LATENCY"}, {head: "P50"}, {head: "P99"}, {head: "MAX"}}, [][]string{row("recorded", r.Recorded), row("new", r.New)})
+	return f.table([]display.Column{{Head: "LATENCY"}, {Head: "P50"}, {Head: "P99"}, {Head: "MAX"}}, [][]string{row("recorded", r.Recorded), row("new", r.New)})
 }
 
 // aroundDifference quotes two texts, so that white space shows, from shortly before they differ.
@@ -198,7 +199,7 @@ func aroundDifference(a, b string) (string, string) {
 		same++
 	}
 	if same < 150 {
-		return `"` + short(a, 200) + `"`, `"` + short(b, 200) + `"`
+		return `"` + display.Short(a, 200) + `"`, `"` + display.Short(b, 200) + `"`
 	}
-	return `"…` + short(string(x[same-50:]), 200) + `"`, `"…` + short(string(y[same-50:]), 200) + `"`
+	return `"…` + display.Short(string(x[same-50:]), 200) + `"`, `"…` + display.Short(string(y[same-50:]), 200) + `"`
 }

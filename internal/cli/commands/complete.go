@@ -12,6 +12,7 @@ import (
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // A completion takes at most completionTime, looks at most at maxScanned entries of the
@@ -70,7 +71,7 @@ func firstOnly(f cobra.CompletionFunc) cobra.CompletionFunc {
 func functionNames(ctx context.Context, c *client.Client) iter.Seq2[cobra.Completion, error] {
 	return func(yield func(cobra.Completion, error) bool) {
 		for f, err := range admin.New(c).Functions(ctx) {
-			if !yield(cobra.CompletionWithDesc(f.Name, count(f.Workers, "worker", "workers")), err) {
+			if !yield(cobra.CompletionWithDesc(f.Name, display.Count(f.Workers, "worker", "workers")), err) {
 				return
 			}
 		}
@@ -95,7 +96,7 @@ func taskIDsIn(states ...client.State) names {
 				if err == nil && len(states) > 0 && !slices.Contains(states, t.State) {
 					continue
 				}
-				if !yield(cobra.CompletionWithDesc(t.ID, t.Function+" "+string(t.State)+" "+age(t.Enqueued)), err) {
+				if !yield(cobra.CompletionWithDesc(t.ID, t.Function+" "+string(t.State)+" "+display.Age(t.Enqueued)), err) {
 					return
 				}
 			}

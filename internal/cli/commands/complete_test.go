@@ -31,7 +31,7 @@ func TestCompletion_Values_ComeFromTheBalancer(t *testing.T) {
 		t.Setenv("REPARTO_BALANCER", b.address) // as in a shell's profile
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(line, "%s", b.address), " ")...)
 		var out, errs strings.Builder
-		code := run(t.Context(), args, strings.NewReader(""), &out, &errs)
+		code := Run(t.Context(), args, strings.NewReader(""), &out, &errs)
 		var words []string
 		for offered := range strings.Lines(out.String()) {
 			if word, _, _ := strings.Cut(strings.TrimSpace(offered), "\t"); !strings.HasPrefix(word, ":") {

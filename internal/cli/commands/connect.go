@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/wire/failover"
 )
 
@@ -46,7 +47,7 @@ func awaitAnswer(ctx context.Context, conn *grpc.ClientConn, balancer *cli.Peer,
 		}
 		switch status.Code(err) {
 		case codes.Unavailable:
-			why = dialError(err)
+			why = display.DialError(err)
 			if refused := balancer.Refused(); refused != nil {
 				return refused
 			}
@@ -88,18 +89,4 @@ func isWebServer(err error) bool {
 	text := status.Convert(err).Message()
 	return strings.Contains(text, "http2: frame too large") ||
 		strings.Contains(text, "unexpected HTTP status code") && status.Code(err) != codes.Unavailable
-}
-
-// dialError returns the cause of a failed connection, without the texts that gRPC adds.
-func dialError(err error) error {
-	text := status.Convert(err).Message()
-	if strings.Contains(text, "produced zero addresses") { // gRPC hides why the name was not found
-		return errors.New("the name of the host can't be resolved")
-	}
-	for _, layer := range []string{"Error while dialing: ", "error reading server preface: "} {
-		if _, inner, ok := strings.Cut(text, layer); ok {
-			return errors.New(strings.TrimSuffix(inner, `"`))
-		}
-	}
-	return errors.New(text)
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/test/testkit"
 )
 
@@ -68,7 +69,7 @@ func TestSubmit_WrongAddress_HasDocumentedExitCode(t *testing.T) {
 }
 
 func TestDialError_UnknownHost_SaysSo(t *testing.T) {
-	err := dialError(status.Error(codes.Unavailable, "name resolver error: produced zero addresses"))
+	err := display.DialError(status.Error(codes.Unavailable, "name resolver error: produced zero addresses"))
 	if want := "the name of the host can't be resolved"; err.Error() != want {
 		t.Errorf("got %q, want %q", err, want)
 	}

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/cli/doctor"
+	"reparto/internal/cli/storetools"
 	"reparto/internal/host/redact"
 	"reparto/internal/host/visible"
 )
@@ -63,7 +65,7 @@ do the same for the RabbitMQ server and the blob store.`,
 	f.DurationVar(&d.blobLife, "blob-life", 9*24*time.Hour, "with --blobs: how long a task exists at most, with its retention and a day more")
 	f.StringVar(&d.database, "database", "", "examine this database and no balancer: a `URL` as in the balancers' --store")
 	f.StringVar(&d.rabbitmq, "rabbitmq", "", "examine this RabbitMQ server and no balancer: a `URL` as in the balancers' --link")
-	d.cluster = clusterFlag(cmd)
+	d.cluster = storetools.ClusterFlag(cmd)
 	f.Var(&d.output, "output", "text, or json: one object per line, the checks and then the advice")
 	f.BoolVar(&d.json, "json", false, "the same as --output json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -89,7 +91,7 @@ func (d *doctorFlags) validate() error {
 	case d.largest < -1:
 		return fmt.Errorf("--largest is %d; give a number of bytes, 0 for the balancer's own limit, or -1 for none", d.largest)
 	}
-	if d.database != "" && !isPostgres(d.database) {
+	if d.database != "" && !storetools.IsPostgres(d.database) {
 		return fmt.Errorf("--database is %q; give a URL such as postgres://HOST/DATABASE", redact.URL(d.database))
 	}
 	if d.rabbitmq != "" {
@@ -182,12 +184,12 @@ func printFinding(out *watched, f doctor.Finding, asJSON bool) {
 		return
 	}
 	head := fmt.Sprintf("%-4s  %-18s  ", f.Status, f.Check)
-	text := clean(f.Said)
+	text := display.Clean(f.Said)
 	if f.Do != "" {
-		text += ". Do: " + clean(f.Do)
+		text += ". Do: " + display.Clean(f.Do)
 	}
 	width, _ := cli.TerminalSize(out.w)
-	_, _ = fmt.Fprintln(out, head+wrap(text, width, len(head)))
+	_, _ = fmt.Fprintln(out, head+display.Wrap(text, width, len(head)))
 }
 
 func printAdvice(out *watched, a doctor.Advice, asJSON, first bool) {
@@ -200,14 +202,14 @@ func printAdvice(out *watched, a doctor.Advice, asJSON, first bool) {
 	}
 	heading := "If it is " + a.Proxy + ", change:"
 	if a.Because != "" {
-		heading = "Change in the configuration of " + a.Proxy + " (to judge by " + clean(a.Because) + "):"
+		heading = "Change in the configuration of " + a.Proxy + " (to judge by " + display.Clean(a.Because) + "):"
 	}
 	if first {
 		heading = "\n" + heading
 	}
 	_, _ = fmt.Fprintln(out, heading)
 	for _, l := range a.Lines {
-		_, _ = fmt.Fprintln(out, "    "+clean(l))
+		_, _ = fmt.Fprintln(out, "    "+display.Clean(l))
 	}
 }
 

@@ -149,7 +149,7 @@ func TestDoctor_Interrupted_Ends(t *testing.T) {
 			cancel()
 		}
 	})
-	if code := run(ctx, []string{"doctor", "--balancer", b.address, "--idle", "1h", "--largest", "-1"}, strings.NewReader(""), stop, io.Discard); code != cli.Interrupted {
+	if code := Run(ctx, []string{"doctor", "--balancer", b.address, "--idle", "1h", "--largest", "-1"}, strings.NewReader(""), stop, io.Discard); code != cli.Interrupted {
 		t.Errorf("exit code %d:\n%s", code, out.String())
 	}
 }

@@ -29,7 +29,7 @@ func (b *balancer) asked(t *testing.T, stdin string, args ...string) (code int, 
 	defer cancel()
 	var out, errs bytes.Buffer
 	args = append([]string{args[0], "--balancer", b.address}, args[1:]...)
-	code = run(ctx, args, strings.NewReader(stdin), &out, &errs)
+	code = Run(ctx, args, strings.NewReader(stdin), &out, &errs)
 	return code, out.String(), errs.String()
 }
 

@@ -14,6 +14,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const enqueueLong = `enqueue stores tasks that survive the end of this command and of the balancer.
@@ -264,7 +265,7 @@ func concernsAll(err error) bool {
 // reports whether the task was accepted.
 func (f *enqueueFlags) enqueued(ctx context.Context, r client.Enqueued, number int) (bool, error) {
 	if r.Err != nil {
-		f.notef("task %d: %s%s", number, ownID(f.task.ID != "", r.ID), clean(r.Err.Error()))
+		f.notef("task %d: %s%s", number, ownID(f.task.ID != "", r.ID), display.Clean(r.Err.Error()))
 	}
 	if r.Existed {
 		if err := f.existed(ctx, &r, number); err != nil {
@@ -286,7 +287,7 @@ func (f *enqueueFlags) enqueued(ctx context.Context, r client.Enqueued, number i
 		}
 		return false, nil
 	}
-	f.printf("%s\n", clean(r.ID))
+	f.printf("%s\n", display.Clean(r.ID))
 	return true, nil
 }
 
@@ -295,13 +296,13 @@ func ownID(chosen bool, id string) string {
 	if !chosen || id == "" {
 		return ""
 	}
-	return clean(id) + ": "
+	return display.Clean(id) + ": "
 }
 
 // existed reports on standard error that the task existed already, and runs it again if
 // --retry-ended is set.
 func (f *enqueueFlags) existed(ctx context.Context, r *client.Enqueued, number int) error {
-	say := func(what string) { f.notef("task %d: %s existed already: %s", number, clean(r.ID), what) }
+	say := func(what string) { f.notef("task %d: %s existed already: %s", number, display.Clean(r.ID), what) }
 	ended := false
 	switch r.State {
 	case "": // an older balancer
@@ -312,7 +313,7 @@ func (f *enqueueFlags) existed(ctx context.Context, r *client.Enqueued, number i
 		} else if r.RunAt.IsZero() {
 			say("it is SCHEDULED")
 		} else {
-			say(fmt.Sprintf("it is SCHEDULED for %s", moment(r.RunAt)))
+			say(fmt.Sprintf("it is SCHEDULED for %s", display.Moment(r.RunAt)))
 		}
 	case client.Failed, client.Cancelled, client.Expired:
 		if ended = true; !f.retryEnded {

@@ -11,6 +11,7 @@ import (
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // addRepeatFlags adds the flags of retry that repeat failed steps. cmd must have --all.
@@ -47,9 +48,9 @@ func (c *caller) noteKeptFailures(id string, failed []client.FailedStep) {
 	if len(kept) == 0 {
 		return
 	}
-	c.notef("%s keeps %s, which its handler has caught:", clean(id), count(len(kept), "failure", "failures"))
+	c.notef("%s keeps %s, which its handler has caught:", display.Clean(id), display.Count(len(kept), "failure", "failures"))
 	for _, f := range kept[:min(len(kept), maxShownSteps)] {
-		c.notef("  %s: %s", clean(f.Name), c.short(errorText(f.ErrorType, f.Message), 120))
+		c.notef("  %s: %s", display.Clean(f.Name), c.short(errorText(f.ErrorType, f.Message), 120))
 	}
 	if more := len(kept) - maxShownSteps; more > 0 {
 		c.notef("  and %d more, which get --wide shows", more)
@@ -57,9 +58,9 @@ func (c *caller) noteKeptFailures(id string, failed []client.FailedStep) {
 	c.notef("to call such a step again, retry with --repeat NAME or --repeat-failed")
 }
 
-var failedStepColumns = []column{
-	{head: "FAILED STEP", least: 12}, {head: "ATTEMPT", rank: 2}, {head: "FAILED", rank: 1},
-	{head: "TRIES"}, {head: "KEPT"}, {head: "ERROR", least: 20},
+var failedStepColumns = []display.Column{
+	{Head: "FAILED STEP", Least: 12}, {Head: "ATTEMPT", Rank: 2}, {Head: "FAILED", Rank: 1},
+	{Head: "TRIES"}, {Head: "KEPT"}, {Head: "ERROR", Least: 20},
 }
 
 // printFailedSteps prints the latest failed steps of a task.
@@ -74,8 +75,8 @@ func (c *caller) printFailedSteps(steps []client.FailedStep) error {
 			kept = "yes"
 		}
 		rows = append(rows, []string{
-			clean(s.Name), strconv.Itoa(s.Attempt), moment(s.Failed), strconv.Itoa(s.Tries), kept,
-			errorText(clean(s.ErrorType), c.short(s.Message, 120)),
+			display.Clean(s.Name), strconv.Itoa(s.Attempt), display.Moment(s.Failed), strconv.Itoa(s.Tries), kept,
+			errorText(display.Clean(s.ErrorType), c.short(s.Message, 120)),
 		})
 	}
 	return c.table(failedStepColumns, rows)
@@ -83,8 +84,8 @@ func (c *caller) printFailedSteps(steps []client.FailedStep) error {
 
 // failedStep returns the details of a row.
 func (t *treeTable) failedStep(f *pb.FailedStep) string {
-	text := fmt.Sprintf("%s; %s, at %s", errorText(clean(f.GetErrorType()), t.short(f.GetMessage(), 60)),
-		count(int(f.GetTries()), "try", "tries"), moment(f.GetFailTime().AsTime()))
+	text := fmt.Sprintf("%s; %s, at %s", errorText(display.Clean(f.GetErrorType()), t.short(f.GetMessage(), 60)),
+		display.Count(int(f.GetTries()), "try", "tries"), display.Moment(f.GetFailTime().AsTime()))
 	if f.GetKept() {
 		text += ", kept"
 	}

@@ -12,6 +12,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // filterFlags select tasks.
@@ -124,7 +125,7 @@ func (f *filterFlags) given(flags *pflag.FlagSet) string {
 func noteVariables(cmd *cobra.Command) {
 	for _, flag := range filterNames {
 		if name := cli.SetByVariable(cmd.Flags(), flag); name != "" && os.Getenv(name) != "" {
-			cmd.PrintErrf("only tasks that match %s=%s, which is set in the environment\n", name, clean(os.Getenv(name)))
+			cmd.PrintErrf("only tasks that match %s=%s, which is set in the environment\n", name, display.Clean(os.Getenv(name)))
 		}
 	}
 }
@@ -181,35 +182,35 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			r, err := change(c.client, ctx, f.filter(), o)
 			defer c.noteDependents(cmd.Flags(), r.Dependents, o.DryRun)
 			if r.Dependencies > 0 {
-				c.notef("included: %s that must run first", count(int(r.Dependencies), "dependency", "dependencies"))
+				c.notef("included: %s that must run first", display.Count(int(r.Dependencies), "dependency", "dependencies"))
 			}
 			if r.Needed > 0 {
-				c.notef("left out: %s that dependents still need, or a parent; reparto list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
+				c.notef("left out: %s that dependents still need, or a parent; reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
 			}
 			if r.Refused > 0 && cmd.Name() != "retry" {
 				c.noteNotMoved(cmd.Name(), r.Refused)
 			} else if r.Refused > r.WithCleanUps {
-				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", display.Count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
 			}
 			if r.WithCleanUps > 0 {
 				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with reparto retry ID --from NAME",
-					count(int(r.WithCleanUps), "run", "runs"))
+					display.Count(int(r.WithCleanUps), "run", "runs"))
 			}
 			if r.Ordered > 0 {
-				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
+				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest, or with children that these may replace; retry them by their IDs, in the order in which they should run", display.Count(int(r.Ordered), "task", "tasks"))
 			}
 			switch {
 			case err != nil:
 				if r.Changed > 0 {
-					c.notef("at least %s %s before it stopped; the same command continues with the rest", count(int(r.Changed), "task", "tasks"), done)
+					c.notef("at least %s %s before it stopped; the same command continues with the rest", display.Count(int(r.Changed), "task", "tasks"), done)
 				}
 				return err
 			case c.asJSON():
 				return c.json(r)
 			case o.DryRun:
-				c.printf("%s would be %s\n", count(int(r.Matched), "task", "tasks"), done)
+				c.printf("%s would be %s\n", display.Count(int(r.Matched), "task", "tasks"), done)
 			default:
-				c.printf("%s %s\n", count(int(r.Changed), "task", "tasks"), done)
+				c.printf("%s %s\n", display.Count(int(r.Changed), "task", "tasks"), done)
 			}
 			return nil
 		})

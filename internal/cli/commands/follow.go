@@ -14,6 +14,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const outputLong = `output prints what the handlers of an enqueued task have sent so far: data on
@@ -93,7 +94,7 @@ func (f *runFlags) afterData(p *outputPrinter, out client.Outcome, err error) er
 	whole := fmt.Sprintf("'%s wait -o FILE %s' saves it", f.program, asArguments(out.TaskID))
 	switch result := strings.TrimSuffix(string(out.Result), "\n"); {
 	case isOutcome(err):
-		f.notef("ERROR: %s", clean(err.Error()))
+		f.notef("ERROR: %s", display.Clean(err.Error()))
 		f.noteFailedStep(err)
 		return cli.Exit(cli.Failed, nil)
 	case hasReason(err, reason.ResultIsBlob):
@@ -102,9 +103,9 @@ func (f *runFlags) afterData(p *outputPrinter, out client.Outcome, err error) er
 		return err
 	case result == "" || p.printed(out.Result):
 	case len(result) > maxNotedResult:
-		f.notef("the result has %s; %s", size(int64(len(out.Result))), whole)
+		f.notef("the result has %s; %s", display.Size(int64(len(out.Result))), whole)
 	default:
-		f.notef("result: %s", clean(result))
+		f.notef("result: %s", display.Clean(result))
 	}
 	return nil
 }

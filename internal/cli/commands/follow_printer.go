@@ -17,6 +17,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/cli/functions"
 )
 
@@ -40,11 +41,11 @@ type outputPrinter struct {
 }
 
 func newOutputPrinter(c *caller, o client.OutputOptions) *outputPrinter {
-	p := &outputPrinter{c: c, options: o, lines: c.stderr, terminal: isTerminal(c.out.w), digest: sha256.New()}
+	p := &outputPrinter{c: c, options: o, lines: c.stderr, terminal: display.IsTerminal(c.out.w), digest: sha256.New()}
 	if len(o.Kinds) > 0 && !slices.Contains(o.Kinds, client.OutputData) {
 		p.lines = c.out
 	} else { // the program at the end of a pipe may print on the same terminal
-		p.bars = o.Follow && isTerminal(c.stderrFile) && !isPipe(c.out.w)
+		p.bars = o.Follow && display.IsTerminal(c.stderrFile) && !display.IsPipe(c.out.w)
 	}
 	return p
 }
@@ -82,7 +83,7 @@ func (p *outputPrinter) print(item *client.OutputItem) error {
 		p.printLine(p.c.stderr, "[another attempt begins; any output above is from an earlier one]")
 	}
 	if item.Skipped > 0 {
-		p.printLine(p.c.stderr, fmt.Sprintf("[%s missing here]", count(int(min(item.Skipped, 1<<31-1)), "item is", "items are")))
+		p.printLine(p.c.stderr, fmt.Sprintf("[%s missing here]", display.Count(int(min(item.Skipped, 1<<31-1)), "item is", "items are")))
 	}
 	switch progress := item.Progress; {
 	case item.Kind == client.OutputData:
@@ -116,7 +117,7 @@ func (p *outputPrinter) printData(data []byte) {
 
 // printLine prints a line, which on a terminal does not continue one of data.
 func (p *outputPrinter) printLine(to io.Writer, line string) {
-	if p.terminal && isTerminal(p.c.stderrFile) {
+	if p.terminal && display.IsTerminal(p.c.stderrFile) {
 		p.endLine()
 	}
 	_, _ = io.WriteString(to, line+"\n")

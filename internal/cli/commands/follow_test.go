@@ -82,7 +82,7 @@ func TestRunFollow_InterruptedOrTimedOut_SaysHowToGoOn(t *testing.T) {
 	var out, errs testkit.Output
 	code := make(chan int)
 	go func() {
-		code <- run(ctx, []string{"run", "--balancer", b.address, "--follow", "--id", "a", "speak", "data:first hang"}, strings.NewReader(""), &out, &errs)
+		code <- Run(ctx, []string{"run", "--balancer", b.address, "--follow", "--id", "a", "speak", "data:first hang"}, strings.NewReader(""), &out, &errs)
 	}()
 	out.WaitFor(t, "first")
 	interrupt()

@@ -17,7 +17,7 @@ func TestHealth_EachState_HasItsExitCode(t *testing.T) {
 	b := startBalancer(t, nil)
 	ask := func(args ...string) (int, string) {
 		var out bytes.Buffer
-		code := run(context.Background(), append([]string{"health", "--connect-timeout", "3s", "--balancer", b.address}, args...), strings.NewReader(""), &out, &out)
+		code := Run(context.Background(), append([]string{"health", "--connect-timeout", "3s", "--balancer", b.address}, args...), strings.NewReader(""), &out, &out)
 		return code, out.String()
 	}
 	if code, said := ask(); code != cli.OK || said != "SERVING\n" {

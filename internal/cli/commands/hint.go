@@ -9,6 +9,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/internal/cli/display"
 	"reparto/internal/wire/loop"
 )
 
@@ -51,14 +52,14 @@ func (h *hints) noWorker(ctx context.Context, after time.Duration, function stri
 	}
 	where, all := "", ""
 	if of := v.Coverage(); len(of.Unasked)+len(of.Linked) > 0 {
-		where = " at balancer " + clean(of.Node)
+		where = " at balancer " + display.Clean(of.Node)
 		if len(of.Unasked) > 0 {
 			all = " --cluster"
 		}
 	}
 	if ctx.Err() == nil {
 		// An error on standard error can't be reported.
-		_, _ = fmt.Fprintf(h.stderr, "no worker offers the function %s%s yet, so its tasks wait: start a worker for it; '%s functions%s' lists those on offer\n", clean(function), where, h.program, all)
+		_, _ = fmt.Fprintf(h.stderr, "no worker offers the function %s%s yet, so its tasks wait: start a worker for it; '%s functions%s' lists those on offer\n", display.Clean(function), where, h.program, all)
 	}
 }
 

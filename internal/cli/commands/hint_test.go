@@ -56,7 +56,7 @@ func TestWaitingCommands_NoWorkerForFunction_PrintHintAndWhatGoesOn(t *testing.T
 			var stdout bytes.Buffer
 			stderr := &stopAfter{line: hint, stop: stop}
 			args := strings.Fields(line)
-			code := run(ctx, append([]string{args[0], "--balancer", b.address}, args[1:]...), strings.NewReader(""), &stdout, stderr)
+			code := Run(ctx, append([]string{args[0], "--balancer", b.address}, args[1:]...), strings.NewReader(""), &stdout, stderr)
 			if code != cli.Interrupted || stdout.Len() > 0 || stderr.String() != want {
 				t.Errorf("exit code %d, stdout %q, stderr %q; want %q", code, &stdout, stderr, want)
 			}

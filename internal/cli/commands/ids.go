@@ -13,6 +13,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
 	"reparto/internal/host/textfile"
 )
@@ -71,7 +72,7 @@ func numberedID(base string, n int) string {
 
 // asArguments formats ids for a command line that a message suggests.
 func asArguments(ids ...string) string {
-	text := clean(strings.Join(ids, " "))
+	text := display.Clean(strings.Join(ids, " "))
 	if strings.Contains(" "+text, " -") {
 		return "-- " + text
 	}

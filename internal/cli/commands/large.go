@@ -13,6 +13,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // streamsFile reports whether the payload is a single file. It may have any size, so it is not
@@ -93,16 +94,16 @@ type byteBar struct {
 }
 
 func newByteBar(stdout, stderr io.Writer) *byteBar {
-	if !isTerminal(stderr) {
+	if !display.IsTerminal(stderr) {
 		return nil
 	}
-	return &byteBar{stderr: stderr, download: !isTerminal(stdout) && !isPipe(stdout)}
+	return &byteBar{stderr: stderr, download: !display.IsTerminal(stdout) && !display.IsPipe(stdout)}
 }
 
 func (b *byteBar) begin(what string, total int64) {
 	b.b = progressbar.NewOptions64(total,
 		progressbar.OptionSetWriter(b.stderr), progressbar.OptionSetDescription(what), progressbar.OptionShowBytes(true),
-		progressbar.OptionThrottle(redraw), progressbar.OptionClearOnFinish(), progressbar.OptionSetSpinnerChangeInterval(0),
+		progressbar.OptionThrottle(display.Redraw), progressbar.OptionClearOnFinish(), progressbar.OptionSetSpinnerChangeInterval(0),
 	)
 }
 
@@ -189,7 +190,7 @@ func (c *caller) save(ctx context.Context, id, name string) (bool, error) {
 		c.unfinished = append(c.unfinished, id)
 		return false, ctx.Err()
 	case isOutcome(err):
-		c.notef("%s: %s", clean(id), explain(err))
+		c.notef("%s: %s", display.Clean(id), explain(err))
 		return false, nil
 	}
 	return err == nil, err

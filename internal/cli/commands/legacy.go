@@ -14,6 +14,7 @@ import (
 	"reparto/client/admin"
 	"reparto/internal/border/textport/report"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const legacyLong = `legacy lists the addresses that still speak the old text protocol through any
@@ -84,7 +85,7 @@ func (c *caller) legacy(ctx context.Context, gone time.Duration) error {
 		c.printf("\n")
 	}
 	c.printf("%s", legacySummary(shown, all, gone))
-	c.printf("Programs last seen before the balancer started, %s ago, may be missing.\n", span(info.Uptime))
+	c.printf("Programs last seen before the balancer started, %s ago, may be missing.\n", display.Span(info.Uptime))
 	return nil
 }
 
@@ -98,16 +99,16 @@ func leftFirst(p, q report.Peer) int {
 	)
 }
 
-var textColumns = []column{
-	{head: "ADDRESS", least: 15}, {head: "KIND"}, {head: "PORT", least: 14}, {head: "OPEN"}, {head: "TASKS"}, {head: "SINCE", rank: 2}, {head: "SEEN"},
-	{head: "ADAPTER", least: 10, rank: 1},
+var textColumns = []display.Column{
+	{Head: "ADDRESS", Least: 15}, {Head: "KIND"}, {Head: "PORT", Least: 14}, {Head: "OPEN"}, {Head: "TASKS"}, {Head: "SINCE", Rank: 2}, {Head: "SEEN"},
+	{Head: "ADAPTER", Least: 10, Rank: 1},
 }
 
 func textRows(peers []report.Peer) (rows [][]string) {
 	for _, p := range peers {
 		rows = append(rows, []string{
-			clean(p.Address), strings.ToLower(string(p.Kind)), clean(p.Port), strconv.Itoa(p.Connections),
-			strconv.FormatInt(p.Tasks, 10), span(p.FirstSeen), span(p.LastSeen), clean(p.Adapter),
+			display.Clean(p.Address), strings.ToLower(string(p.Kind)), display.Clean(p.Port), strconv.Itoa(p.Connections),
+			strconv.FormatInt(p.Tasks, 10), display.Span(p.FirstSeen), display.Span(p.LastSeen), display.Clean(p.Adapter),
 		})
 	}
 	return rows
@@ -124,7 +125,7 @@ func legacySummary(shown, all []report.Peer, gone time.Duration) string {
 	if open == 0 {
 		b.WriteString("No address has an open connection to a text port.\n")
 	} else {
-		fmt.Fprintf(&b, "%s open connections to text ports.\n", count(open, "address has", "addresses have"))
+		fmt.Fprintf(&b, "%s open connections to text ports.\n", display.Count(open, "address has", "addresses have"))
 	}
 	if hidden := len(all) - len(shown); hidden > 0 {
 		oldest := time.Duration(0)
@@ -132,14 +133,7 @@ func legacySummary(shown, all []report.Peer, gone time.Duration) string {
 			oldest = max(oldest, p.LastSeen)
 		}
 		fmt.Fprintf(&b, "%s last seen more than %s ago; --gone %s shows all.\n",
-			count(hidden, "more was", "more were"), span(gone), cli.FormatDuration(oldest.Truncate(time.Hour)+time.Hour))
+			display.Count(hidden, "more was", "more were"), display.Span(gone), cli.FormatDuration(oldest.Truncate(time.Hour)+time.Hour))
 	}
 	return b.String()
-}
-
-func count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return strconv.Itoa(n) + " " + many
 }

@@ -13,6 +13,7 @@ import (
 	"reparto/client/admin"
 	"reparto/internal/api/limitform"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
 )
 
@@ -121,7 +122,7 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		}{limitsToSDK(&l), inFile})
 	}
 	if l.IsZero() {
-		f.printf("%s has no limits\n", clean(function))
+		f.printf("%s has no limits\n", display.Clean(function))
 	}
 	f.print(ctx, &l)
 	if inFile {
@@ -145,7 +146,7 @@ func (f *limitsFlags) print(ctx context.Context, l *task.FunctionLimits) {
 	}
 	for _, part := range limitform.Fields {
 		for line := range strings.Lines(part.Get(l)) {
-			f.printf("%-*s %s\n", width, part.Key(), clean(strings.TrimSuffix(line, "\n")))
+			f.printf("%-*s %s\n", width, part.Key(), display.Clean(strings.TrimSuffix(line, "\n")))
 		}
 	}
 	if l.OnlyDefaults() || l.ClusterWide() {
@@ -241,12 +242,12 @@ func (c *caller) printKeys(keys []admin.Key) error {
 		}
 		return nil
 	}
-	columns := []column{
-		{head: "KEY", least: 16}, {head: "OWNER", least: 8, rank: 2}, {head: "STATE"}, {head: "QUEUED", numeric: true}, {head: "RUNNING", numeric: true},
-		{head: "WEIGHT", numeric: true, rank: 3}, {head: "TOKEN", numeric: true}, {head: "OLDEST", numeric: true, rank: 1},
+	columns := []display.Column{
+		{Head: "KEY", Least: 16}, {Head: "OWNER", Least: 8, Rank: 2}, {Head: "STATE"}, {Head: "QUEUED", Numeric: true}, {Head: "RUNNING", Numeric: true},
+		{Head: "WEIGHT", Numeric: true, Rank: 3}, {Head: "TOKEN", Numeric: true}, {Head: "OLDEST", Numeric: true, Rank: 1},
 	}
 	if slices.ContainsFunc(keys, func(k admin.Key) bool { return k.Behind > 0 }) {
-		columns = append(columns, column{head: "BEHIND", numeric: true})
+		columns = append(columns, display.Column{Head: "BEHIND", Numeric: true})
 	}
 	var rows [][]string
 	for _, k := range keys {
@@ -255,8 +256,8 @@ func (c *caller) printKeys(keys []admin.Key) error {
 			state = "limited"
 		}
 		rows = append(rows, []string{
-			cmp.Or(clean(k.Key), "-"), cmp.Or(clean(k.Owner), "-"), state, strconv.FormatInt(k.Queued, 10), strconv.FormatInt(k.Running, 10),
-			strconv.Itoa(k.Weight), oldest(k.NextToken), oldest(k.OldestAge), strconv.FormatInt(k.Behind, 10),
+			cmp.Or(display.Clean(k.Key), "-"), cmp.Or(display.Clean(k.Owner), "-"), state, strconv.FormatInt(k.Queued, 10), strconv.FormatInt(k.Running, 10),
+			strconv.Itoa(k.Weight), display.Oldest(k.NextToken), display.Oldest(k.OldestAge), strconv.FormatInt(k.Behind, 10),
 		}[:len(columns)])
 	}
 	return c.table(columns, rows)

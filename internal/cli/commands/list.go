@@ -8,12 +8,12 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const listLong = `list shows enqueued tasks, the newest first: by when they finished if --state
@@ -91,9 +91,9 @@ func (c *caller) list(ctx context.Context, s *search) error {
 }
 
 // withoutEmptyColumns removes the columns with these heads if no row has a value there.
-func withoutEmptyColumns(columns []column, rows [][]string, heads ...string) ([]column, [][]string) {
+func withoutEmptyColumns(columns []display.Column, rows [][]string, heads ...string) ([]display.Column, [][]string) {
 	for _, head := range heads {
-		n := slices.IndexFunc(columns, func(c column) bool { return c.head == head })
+		n := slices.IndexFunc(columns, func(c display.Column) bool { return c.Head == head })
 		if slices.ContainsFunc(rows, func(row []string) bool { return row[n] != "" }) {
 			continue
 		}
@@ -107,18 +107,18 @@ func withoutEmptyColumns(columns []column, rows [][]string, heads ...string) ([]
 
 // taskColumns returns the columns of list. A whole id has 36 characters if the balancer
 // made it.
-func taskColumns(filter client.Filter) []column {
-	columns := []column{
-		{head: "ID", least: 36}, {head: "FUNCTION", least: 8}, {head: "STATE"}, {head: "PRIORITY", rank: 5}, {head: "FAILED", rank: 4},
-		{head: "LOST", rank: 6}, {head: "ENQUEUED", rank: 2}, {head: "FINISHED", rank: 3}, {head: "KEY", least: 8, rank: 4},
-		{head: "CHILD", least: 8, rank: 2}, {head: "MESSAGE", least: 11, rank: 1},
+func taskColumns(filter client.Filter) []display.Column {
+	columns := []display.Column{
+		{Head: "ID", Least: 36}, {Head: "FUNCTION", Least: 8}, {Head: "STATE"}, {Head: "PRIORITY", Rank: 5}, {Head: "FAILED", Rank: 4},
+		{Head: "LOST", Rank: 6}, {Head: "ENQUEUED", Rank: 2}, {Head: "FINISHED", Rank: 3}, {Head: "KEY", Least: 8, Rank: 4},
+		{Head: "CHILD", Least: 8, Rank: 2}, {Head: "MESSAGE", Least: 11, Rank: 1},
 	}
 	if filter.State == client.Failed {
-		columns[len(columns)-1].least = 24
+		columns[len(columns)-1].Least = 24
 	}
 	if filter.State != "" { // then all have the same
-		state := slices.IndexFunc(columns, func(c column) bool { return c.head == "STATE" })
-		columns[state].rank = 7
+		state := slices.IndexFunc(columns, func(c display.Column) bool { return c.Head == "STATE" })
+		columns[state].Rank = 7
 	}
 	return columns
 }
@@ -131,7 +131,7 @@ func (c *caller) taskRow(t client.TaskInfo) []string {
 		message = c.short(progressText(t.Progress), 60)
 	}
 	return []string{
-		clean(t.ID), clean(t.Function), taskState(&t), strconv.Itoa(t.Priority),
-		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), clean(t.Key), clean(t.ChildName), message,
+		display.Clean(t.ID), display.Clean(t.Function), taskState(&t), strconv.Itoa(t.Priority),
+		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), display.Age(t.Enqueued), display.Age(t.Finished), display.Clean(t.Key), display.Clean(t.ChildName), message,
 	}
 }

@@ -55,7 +55,7 @@ func TestWatch_Terminal_ReplacesTheListUntilInterrupted(t *testing.T) {
 	defer stop()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"list", "--watch", "--interval", "100ms", "--balancer", b.address}, strings.NewReader(""), terminal, io.Discard)
+		ended <- Run(ctx, []string{"list", "--watch", "--interval", "100ms", "--balancer", b.address}, strings.NewReader(""), terminal, io.Discard)
 	}()
 	for limit := time.Now().Add(maxWait); strings.Count(screen(), "\x1b[HID ") < 3; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(limit) {
@@ -90,7 +90,7 @@ func TestEnqueue_InterruptedWhileItReads_Ends(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	end := make(chan struct{})
 	defer close(end)
-	if code := run(ctx, []string{"enqueue", "-b", b.address, "sum", "-"}, &silentInput{stop, end}, io.Discard, io.Discard); code != cli.Interrupted {
+	if code := Run(ctx, []string{"enqueue", "-b", b.address, "sum", "-"}, &silentInput{stop, end}, io.Discard, io.Discard); code != cli.Interrupted {
 		t.Errorf("exit code %d", code)
 	}
 }

@@ -25,7 +25,7 @@ func TestStoreMigrate_EmptyDatabase_CreatesTheTablesOnce(t *testing.T) {
 		{[]string{"--cluster", "other", database}, cli.Failed, `the database belongs to the cluster "reparto"`},
 	} {
 		var out bytes.Buffer
-		code := run(t.Context(), append([]string{"store", "migrate"}, c.args...), strings.NewReader(""), &out, &out)
+		code := Run(t.Context(), append([]string{"store", "migrate"}, c.args...), strings.NewReader(""), &out, &out)
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: exit code %d, %q; want %d, %q", c.args, code, &out, c.code, c.want)
 		}
@@ -41,7 +41,7 @@ func TestStoreMigrate_NoDatabase_SaysWhy(t *testing.T) {
 		"postgres://me:pw@" + testkit.FreePort(t) + "/": {cli.NoConnection, "check that PostgreSQL runs"},
 	} {
 		var errs bytes.Buffer
-		code := run(t.Context(), []string{"store", "migrate", store}, strings.NewReader(""), &errs, &errs)
+		code := Run(t.Context(), []string{"store", "migrate", store}, strings.NewReader(""), &errs, &errs)
 		if code != c.code || !strings.Contains(errs.String(), c.want) || strings.Contains(errs.String(), "pw") {
 			t.Errorf("%s: exit code %d, %q; want %d, %q", store, code, &errs, c.code, c.want)
 		}

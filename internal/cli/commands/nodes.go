@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
+	"reparto/internal/cli/display"
 )
 
 const nodesLong = `nodes lists the balancers that share the store of this one: their addresses, the
@@ -60,7 +61,7 @@ func (c *caller) nodes(ctx context.Context) error {
 		c.printf("No other balancer exchanges tasks with this one yet.\n")
 	}
 	if broken != "" {
-		c.printf("No tasks are exchanged at the moment: %s\n", clean(broken))
+		c.printf("No tasks are exchanged at the moment: %s\n", display.Clean(broken))
 	}
 	linked := slices.DeleteFunc(nodes, func(n admin.Node) bool { return n.Link == nil })
 	if err != nil || len(linked) == 0 {
@@ -73,7 +74,7 @@ func (c *caller) nodes(ctx context.Context) error {
 func (c *caller) holders(nodes []admin.Node) error {
 	var rows [][]string
 	for _, n := range nodes {
-		name, beat := clean(n.Name), span(n.LastBeat)
+		name, beat := display.Clean(n.Name), display.Span(n.LastBeat)
 		switch {
 		case n.Name == "":
 			name, beat = "-", "-"
@@ -84,11 +85,11 @@ func (c *caller) holders(nodes []admin.Node) error {
 		for _, j := range n.Journals {
 			journals = append(journals, fmt.Sprintf("%d/%d", j.ID, j.Epoch))
 		}
-		rows = append(rows, []string{name, clean(n.Address), beat, strings.Join(journals, ","), strconv.FormatInt(n.Tasks, 10), clean(n.Version)})
+		rows = append(rows, []string{name, display.Clean(n.Address), beat, strings.Join(journals, ","), strconv.FormatInt(n.Tasks, 10), display.Clean(n.Version)})
 	}
-	return c.table([]column{
-		{head: "BALANCER", least: 15}, {head: "ADDRESS", least: 15}, {head: "SEEN"}, {head: "JOURNALS", least: 8}, {head: "TASKS"},
-		{head: "VERSION", least: 8, rank: 1},
+	return c.table([]display.Column{
+		{Head: "BALANCER", Least: 15}, {Head: "ADDRESS", Least: 15}, {Head: "SEEN"}, {Head: "JOURNALS", Least: 8}, {Head: "TASKS"},
+		{Head: "VERSION", Least: 8, Rank: 1},
 	}, rows)
 }
 
@@ -104,17 +105,17 @@ func (c *caller) links(nodes []admin.Node) error {
 			state = "stopping"
 		}
 		if l.RoundTrip > 0 {
-			trip = span(l.RoundTrip)
+			trip = display.Span(l.RoundTrip)
 		}
 		var free []string
 		for _, f := range slices.Sorted(maps.Keys(l.Free)) {
-			free = append(free, fmt.Sprintf("%s:%d", clean(f), l.Free[f]))
+			free = append(free, fmt.Sprintf("%s:%d", display.Clean(f), l.Free[f]))
 		}
 		count := func(n int64) string { return strconv.FormatInt(n, 10) }
-		rows = append(rows, []string{clean(n.Name), state, count(l.HandedOver), count(l.Returned), count(l.Taken), count(l.Refused), trip, strings.Join(free, " ")})
+		rows = append(rows, []string{display.Clean(n.Name), state, count(l.HandedOver), count(l.Returned), count(l.Taken), count(l.Refused), trip, strings.Join(free, " ")})
 	}
-	return c.table([]column{
-		{head: "EXCHANGE", least: 15}, {head: "STATE"}, {head: "SENT"}, {head: "RETURNED", rank: 1}, {head: "TAKEN"}, {head: "REFUSED", rank: 1},
-		{head: "ROUND-TRIP"}, {head: "FREE", least: 20},
+	return c.table([]display.Column{
+		{Head: "EXCHANGE", Least: 15}, {Head: "STATE"}, {Head: "SENT"}, {Head: "RETURNED", Rank: 1}, {Head: "TAKEN"}, {Head: "REFUSED", Rank: 1},
+		{Head: "ROUND-TRIP"}, {Head: "FREE", Least: 20},
 	}, rows)
 }

@@ -8,12 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
 	"reparto/internal/cli"
+	"reparto/internal/cli/dashboard"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/parse"
 )
 
@@ -50,11 +51,11 @@ func (c *caller) workers(ctx context.Context, function string) error {
 			return err
 		}
 		cells := []string{
-			clean(w.ID), peerAddress(w.Address), workerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
-			strconv.FormatInt(w.Done, 10), span(w.Connected), span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
+			display.Clean(w.ID), dashboard.PeerAddress(w.Address), dashboard.WorkerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
+			strconv.FormatInt(w.Done, 10), display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
 		}
 		if c.cluster {
-			cells = slices.Insert(cells, 1, cmp.Or(clean(w.Node), "-"))
+			cells = slices.Insert(cells, 1, cmp.Or(display.Clean(w.Node), "-"))
 		}
 		rows = append(rows, cells)
 	}
@@ -62,12 +63,12 @@ func (c *caller) workers(ctx context.Context, function string) error {
 	if c.asJSON() {
 		return nil
 	}
-	columns := []column{
-		{head: "WORKER", least: 15}, {head: "ADDRESS", least: 15, rank: 2}, {head: "STATE"}, {head: "FREE"}, {head: "DONE"},
-		{head: "CONNECTED", rank: 1}, {head: "HEARD"}, {head: "FUNCTIONS", least: 12, rank: 3},
+	columns := []display.Column{
+		{Head: "WORKER", Least: 15}, {Head: "ADDRESS", Least: 15, Rank: 2}, {Head: "STATE"}, {Head: "FREE"}, {Head: "DONE"},
+		{Head: "CONNECTED", Rank: 1}, {Head: "HEARD"}, {Head: "FUNCTIONS", Least: 12, Rank: 3},
 	}
 	if c.cluster {
-		columns = withBalancer(columns)
+		columns = dashboard.WithBalancer(columns)
 	}
 	return c.table(columns, rows)
 }
@@ -99,10 +100,10 @@ of tasks that wait for their time or for another attempt, OLDEST how long the
 oldest queued task has waited, IN/s and OUT/s the tasks per second of the last
 minute.
 
-` + latencyLong
+` + dashboard.LatencyLong
 
 func (c *caller) printFunctions(list iter.Seq2[admin.Function, error]) error {
-	var rows []row
+	var rows []dashboard.Row
 	for f, err := range list {
 		if err == nil && c.asJSON() {
 			err = c.json(f)
@@ -110,20 +111,12 @@ func (c *caller) printFunctions(list iter.Seq2[admin.Function, error]) error {
 		if err != nil {
 			return err
 		}
-		rows = append(rows, functionRow(f))
+		rows = append(rows, dashboard.FunctionRow(f))
 	}
 	if c.asJSON() {
 		return nil
 	}
-	return c.table(functionColumns, texts(rows))
-}
-
-// oldest formats how long the oldest task has waited; empty if there is none.
-func oldest(age time.Duration) string {
-	if age == 0 {
-		return "-"
-	}
-	return span(age)
+	return c.table(dashboard.FunctionColumns, dashboard.Texts(rows))
 }
 
 // forNames returns a command that calls do for each argument and prints the result.
@@ -136,7 +129,7 @@ func forNames(use, about, long string, offered names, do func(c *caller, ctx con
 		return c.each(cmd, args, func(ctx context.Context, name string) error {
 			said, err := do(c, ctx, name)
 			if err == nil && !c.asJSON() {
-				c.printf("%s %s\n", clean(name), said)
+				c.printf("%s %s\n", display.Clean(name), said)
 			}
 			return err
 		})
@@ -184,7 +177,7 @@ func (c *caller) noteUnknown(ctx context.Context, function string) {
 	}
 	if of := v.Coverage(); !slices.Contains(known, function) && len(of.Silent)+len(of.Outdated)+len(of.Unasked) == 0 {
 		c.notef("no such function is known: %s has no worker and no unfinished task%s",
-			clean(function), parse.Suggestion(function, known))
+			display.Clean(function), parse.Suggestion(function, known))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/host/visible"
 )
 
@@ -32,7 +33,7 @@ type printer struct {
 	json     *json.Encoder // nil for text
 	classic  bool          // the lines come from the log: print nothing here
 	raw      bool          // print a result as it is, and nothing if there is none
-	bar      *bar
+	bar      *display.Bar
 	ownIDs   bool // the user chose the tasks' ids
 	// oneScreen is true if results and errors both go to a terminal.
 	oneScreen bool
@@ -58,7 +59,7 @@ func (p *printer) result(e *entry) error {
 	if e.err != nil {
 		p.failed++
 	}
-	p.bar.add()
+	p.bar.Add()
 	if p.classic {
 		p.remember(e)
 		return p.stdout.failed()
@@ -68,7 +69,7 @@ func (p *printer) result(e *entry) error {
 		if p.oneScreen && p.json == nil && !p.raw {
 			return p.failureInPlace(details)
 		}
-		p.bar.hide()
+		p.bar.Hide()
 		// An error on standard error can't be reported.
 		_, _ = fmt.Fprintf(p.stderr, "task %d: %s\n", p.count, details)
 	}
@@ -117,10 +118,10 @@ func (p *printer) remember(e *entry) {
 // flush writes buffered results.
 func (p *printer) flush() error {
 	if p.out.Buffered() > 0 {
-		p.bar.hideForResults()
+		p.bar.HideForResults()
 	}
 	err := p.out.Flush()
-	p.bar.show()
+	p.bar.Show()
 	return err
 }
 
@@ -129,7 +130,7 @@ func (p *printer) finish() error {
 	if err := p.flush(); err != nil {
 		return err
 	}
-	p.bar.close()
+	p.bar.Close()
 	if p.failed == 0 {
 		return nil
 	}
@@ -229,12 +230,12 @@ func code(err *client.Error) string { return rpccode.Code(err.Code).String() }
 func explain(err error) string {
 	text := oneLine(err.Error())
 	if e, ok := errors.AsType[*client.TaskError](err); ok {
-		text += " (" + clean(e.Reason)
+		text += " (" + display.Clean(e.Reason)
 		if e.Attempt > 0 {
 			text += fmt.Sprintf(", attempt %d", e.Attempt)
 		}
 		if e.WorkerID != "" {
-			text += ", worker " + clean(e.WorkerID)
+			text += ", worker " + display.Clean(e.WorkerID)
 		}
 		return text + ")"
 	}
@@ -242,7 +243,7 @@ func explain(err error) string {
 		if e.Reason == "" {
 			return text + " (" + code(e) + ")"
 		}
-		return text + " (" + code(e) + ", " + clean(e.Reason) + ")"
+		return text + " (" + code(e) + ", " + display.Clean(e.Reason) + ")"
 	}
 	return text
 }
@@ -273,5 +274,5 @@ func (w *watched) failed() error {
 // oneLine puts a message on one line and makes it safe for a terminal: a worker may have
 // put anything into it.
 func oneLine(s string) string {
-	return clean(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), " "))
+	return display.Clean(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), " "))
 }

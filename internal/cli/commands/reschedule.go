@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 func newRunNow() *cobra.Command {
@@ -70,5 +71,5 @@ func givingNewTime(use, about, done string, to *client.NewTime) *cobra.Command {
 // noteNotMoved says how many tasks a command has left at their times.
 func (c *caller) noteNotMoved(command string, tasks int64) {
 	c.notef("left out: %s with more to wait for, with an earlier deadline (see --ttl), or that you may not submit; "+
-		"reparto %s ID says why", count(int(tasks), "task", "tasks"), command)
+		"reparto %s ID says why", display.Count(int(tasks), "task", "tasks"), command)
 }

@@ -11,6 +11,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // checkFrom refuses a --from that would be ignored, since a plain retry keeps the steps that it should forget.
@@ -34,11 +35,11 @@ func (c *caller) noteMaybeUndone(id string, names []string) {
 	if len(names) == 0 {
 		return
 	}
-	list := clean(strings.Join(names[:min(len(names), maxShownSteps)], ", "))
+	list := display.Clean(strings.Join(names[:min(len(names), maxShownSteps)], ", "))
 	if more := len(names) - maxShownSteps; more > 0 {
 		list += fmt.Sprintf(" and %d more, which get --wide shows", more)
 	}
-	c.notef("%s keeps %s that a clean-up may have undone: %s", clean(id), count(len(names), "step", "steps"), list)
+	c.notef("%s keeps %s that a clean-up may have undone: %s", display.Clean(id), display.Count(len(names), "step", "steps"), list)
 }
 
 // maxKeptSteps is how many steps noteKeptSteps names.
@@ -59,14 +60,14 @@ func (c *caller) noteKeptSteps(ctx context.Context, t *client.TaskInfo) {
 	var kept []string
 	for _, s := range whole.Steps {
 		if s.Kind == client.KindStep && s.Attempt <= failed.Attempt {
-			kept = append(kept, clean(s.Name))
+			kept = append(kept, display.Clean(s.Name))
 		}
 	}
 	if len(kept) == 0 {
 		return
 	}
 	last := strings.Join(kept[max(0, len(kept)-maxKeptSteps):], ", ")
-	c.notef("%s had failed in %s, and does not repeat its saved steps, which end with: %s", clean(t.ID), clean(failed.Step), last)
+	c.notef("%s had failed in %s, and does not repeat its saved steps, which end with: %s", display.Clean(t.ID), display.Clean(failed.Step), last)
 	c.notef("if one of them has undone another, cancel the task, and retry it with --from and the undone step")
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // maxContinued is how many IDs the command that continues a retry may have. More go into a file.
@@ -21,9 +22,9 @@ func (c *caller) noteDependents(flags *pflag.FlagSet, d *client.Dependents, dry 
 		return
 	}
 	if d.Retried > 0 {
-		c.notef("included: %s", count(int(d.Retried), "dependent", "dependents"))
+		c.notef("included: %s", display.Count(int(d.Retried), "dependent", "dependents"))
 	}
-	left := count(int(d.Left), "dependent", "dependents")
+	left := display.Count(int(d.Left), "dependent", "dependents")
 	if included, _ := flags.GetBool("dependents"); included {
 		left += " that would run after newer tasks of their keys, need a task that was cancelled by hand or deleted, or are not yours to retry"
 	}
@@ -50,7 +51,7 @@ func (c *caller) continuation(flags *pflag.FlagSet, ids []string) string {
 			return command + "- < " + shellWord(name)
 		}
 	}
-	return command + "-- " + clean(strings.Join(ids, " "))
+	return command + "-- " + display.Clean(strings.Join(ids, " "))
 }
 
 // saveIDs writes IDs to a new temporary file, and returns its name.
@@ -70,5 +71,5 @@ func shellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
 	}
-	return "'" + strings.ReplaceAll(clean(s), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(display.Clean(s), "'", `'\''`) + "'"
 }

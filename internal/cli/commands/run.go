@@ -16,6 +16,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
 )
 
@@ -173,7 +174,7 @@ func (f *runFlags) run(ctx context.Context, whole io.Reader) error {
 		f.unsure = append(f.unsure, id)
 		return ctx.Err()
 	case err != nil && waiting.Err() != nil:
-		return fmt.Errorf("no outcome after %v; to go on waiting, run the same line again with --id %s", f.wait, clean(id))
+		return fmt.Errorf("no outcome after %v; to go on waiting, run the same line again with --id %s", f.wait, display.Clean(id))
 	}
 	if out.TaskID = id; p.hasData {
 		return f.afterData(p, out, err)

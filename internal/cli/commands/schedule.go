@@ -12,6 +12,7 @@ import (
 	"reparto/client"
 	"reparto/client/schedules"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const scheduleLong = `schedule manages schedules. A schedule enqueues one task at each of its times,
@@ -99,7 +100,7 @@ func newScheduleTrigger() *cobra.Command {
 		if err == nil && c.asJSON() {
 			err = c.json(run)
 		} else if run.TaskID != "" {
-			c.printf("%s\n", clean(run.TaskID))
+			c.printf("%s\n", display.Clean(run.TaskID))
 		}
 		switch {
 		case err != nil:
@@ -134,7 +135,7 @@ func newScheduleBackfill() *cobra.Command {
 			return c.json(map[string]int{"runs": runs})
 		}
 		if err == nil {
-			c.printf("%s: %s to backfill, up to %s\n", id, count(runs, "tick", "ticks"), cmp.Or((*timeFlag)(&b.To).String(), "now"))
+			c.printf("%s: %s to backfill, up to %s\n", id, display.Count(runs, "tick", "ticks"), cmp.Or((*timeFlag)(&b.To).String(), "now"))
 		}
 		return err
 	})

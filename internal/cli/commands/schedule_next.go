@@ -3,12 +3,13 @@ package commands
 import (
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without a database of time zones
+	_ "time/tzdata"
 
 	"github.com/spf13/cobra"
 
 	"reparto/client/schedules"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/schedule"
 )
 
@@ -70,9 +71,9 @@ const localLayout = "Mon 2006-01-02 15:04:05 MST"
 func (c *caller) printTicks(ticks []time.Time, zone *time.Location) error {
 	var rows [][]string
 	for _, t := range ticks {
-		rows = append(rows, []string{t.In(zone).Format(localLayout), moment(t), clockChange(t.In(zone))})
+		rows = append(rows, []string{t.In(zone).Format(localLayout), display.Moment(t), clockChange(t.In(zone))})
 	}
-	return c.table([]column{{head: "NEXT (" + zone.String() + ")"}, {head: "UTC"}, {least: 4}}, rows)
+	return c.table([]display.Column{{Head: "NEXT (" + zone.String() + ")"}, {Head: "UTC"}, {Least: 4}}, rows)
 }
 
 // clockChange describes how the clocks of t's zone change on its day; empty if they don't.

@@ -11,6 +11,7 @@ import (
 
 	"reparto/client/schedules"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/parse"
 	"reparto/internal/host/smallfile"
 )
@@ -92,7 +93,7 @@ func (t *timeFlag) String() string {
 	if time.Time(*t).IsZero() {
 		return ""
 	}
-	return moment(time.Time(*t))
+	return display.Moment(time.Time(*t))
 }
 
 func (t *timeFlag) Set(text string) error {

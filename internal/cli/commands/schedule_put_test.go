@@ -28,7 +28,7 @@ func TestSchedulePut_KeepPausedAndFromStart_HaveTheirEffect(t *testing.T) {
 		{"put w --function f --every 1h --from-start", cli.Usage, "needs --every and --start", "next_times"},
 	} {
 		var out strings.Builder
-		code := run(t.Context(), strings.Fields("schedule "+c.args+" --output json --connect-timeout 1m -b "+b.address), nil, &out, &out)
+		code := Run(t.Context(), strings.Fields("schedule "+c.args+" --output json --connect-timeout 1m -b "+b.address), nil, &out, &out)
 		if got := out.String(); code != c.code || !strings.Contains(got, c.has) || strings.Contains(got, c.lacks) {
 			t.Errorf("%s: exit code %d, %s", c.args, code, got)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"reparto/client/schedules"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 func newScheduleList() *cobra.Command {
@@ -35,18 +36,18 @@ func (c *caller) listSchedules(ctx context.Context) error {
 		}
 		next, last := "-", "-"
 		if len(s.Next) > 0 {
-			next = moment(s.Next[0])
+			next = display.Moment(s.Next[0])
 		}
 		if len(s.Runs) > 0 {
 			last = runResult(s.Runs[0])
 		}
-		rows = append(rows, []string{clean(s.ID), clean(s.Task.Function), scheduleTimes(s), scheduleState(s), next, last})
+		rows = append(rows, []string{display.Clean(s.ID), display.Clean(s.Task.Function), scheduleTimes(s), scheduleState(s), next, last})
 	}
 	if c.asJSON() {
 		return nil
 	}
-	return c.table([]column{
-		{head: "SCHEDULE", least: 16}, {head: "FUNCTION", least: 10, rank: 2}, {head: "WHEN", least: 12, rank: 1}, {head: "STATE"}, {head: "NEXT"}, {head: "LAST", least: 15},
+	return c.table([]display.Column{
+		{Head: "SCHEDULE", Least: 16}, {Head: "FUNCTION", Least: 10, Rank: 2}, {Head: "WHEN", Least: 12, Rank: 1}, {Head: "STATE"}, {Head: "NEXT"}, {Head: "LAST", Least: 15},
 	}, rows)
 }
 
@@ -69,17 +70,17 @@ func newScheduleGet() *cobra.Command {
 		}
 		var rows [][]string
 		for _, r := range s.Runs {
-			rows = append(rows, []string{moment(r.Time), r.Cause, runResult(r), cmp.Or(clean(r.TaskID), "-")})
+			rows = append(rows, []string{display.Moment(r.Time), r.Cause, runResult(r), cmp.Or(display.Clean(r.TaskID), "-")})
 		}
 		c.printf("\n")
-		return c.table([]column{{head: "LAST RUNS"}, {head: "CAUSE", rank: 1}, {head: "RESULT", least: 20}, {head: "TASK", least: 30}}, rows)
+		return c.table([]display.Column{{Head: "LAST RUNS"}, {Head: "CAUSE", Rank: 1}, {Head: "RESULT", Least: 20}, {Head: "TASK", Least: 30}}, rows)
 	})
 }
 
 func scheduleFields(s schedules.Info) (all [][2]string) {
 	add := func(shown bool, name string, value any) {
 		if shown {
-			all = append(all, [2]string{name, clean(fmt.Sprint(value))})
+			all = append(all, [2]string{name, display.Clean(fmt.Sprint(value))})
 		}
 	}
 	add(true, "schedule", s.ID)
@@ -87,11 +88,11 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	add(s.Problem != "", "problem", s.Problem)
 	add(s.Note != "", "note", s.Note)
 	add(true, "when", scheduleTimes(s))
-	add(!s.Start.IsZero(), "start", at(s.Start))
-	add(!s.End.IsZero(), "end", at(s.End))
+	add(!s.Start.IsZero(), "start", display.At(s.Start))
+	add(!s.End.IsZero(), "end", display.At(s.End))
 	add(s.Jitter > 0, "jitter", cli.FormatDuration(s.Jitter))
 	add(true, "function", s.Task.Function)
-	add(len(s.Task.Payload) > 0, "payload", fmt.Sprintf("%.200q (%s)", s.Task.Payload, size(int64(len(s.Task.Payload)))))
+	add(len(s.Task.Payload) > 0, "payload", fmt.Sprintf("%.200q (%s)", s.Task.Payload, display.Size(int64(len(s.Task.Payload)))))
 	add(s.ContentWithheld, "payload", "withheld")
 	add(s.Task.Key != "", "key", s.Task.Key)
 	for _, name := range slices.Sorted(maps.Keys(s.Task.Metadata)) {
@@ -111,7 +112,7 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	if s.RunsLeft != nil {
 		add(true, "runs left", *s.RunsLeft)
 	}
-	add(s.Waiting > 0, "waiting", count(s.Waiting, "run", "runs"))
+	add(s.Waiting > 0, "waiting", display.Count(s.Waiting, "run", "runs"))
 	add(s.Owner != "", "owner", s.Owner)
 	add(s.FromFile, "source", "the balancer's file (read-only)")
 	add(true, "version", s.Version)
@@ -127,7 +128,7 @@ func (c *caller) printChanged(s schedules.Info) error {
 	if len(s.Next) > 0 {
 		state = "next run on " + s.Next[0].In(zoneOf(s)).Format(localLayout)
 	}
-	c.printf("%s: %s\n", clean(s.ID), state)
+	c.printf("%s: %s\n", display.Clean(s.ID), state)
 	return nil
 }
 
@@ -149,7 +150,7 @@ func scheduleTimes(s schedules.Info) string {
 	} else if s.Every > 0 {
 		all = append(all, every)
 	}
-	return clean(strings.Join(all, "; "))
+	return display.Clean(strings.Join(all, "; "))
 }
 
 func scheduleState(s schedules.Info) string {
@@ -174,5 +175,5 @@ func runResult(r schedules.Run) string {
 	if r.Message != "" {
 		text += ": " + r.Message
 	}
-	return clean(text)
+	return display.Clean(text)
 }

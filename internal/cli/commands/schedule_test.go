@@ -19,7 +19,7 @@ func TestScheduleNext_WithoutABalancer_MarksChangesOfTheClocks(t *testing.T) {
 		{"@daily", "America/Santiago", "2026-09-05", "2026-09-06T04:00:00Z  DST: 00:00 becomes 01:00"},
 	} {
 		var out strings.Builder
-		code := run(t.Context(), []string{"schedule", "next", c[0], "--zone", c[1], "--from", c[2], "-n", "3"}, nil, &out, &out)
+		code := Run(t.Context(), []string{"schedule", "next", c[0], "--zone", c[1], "--from", c[2], "-n", "3"}, nil, &out, &out)
 		if got := out.String(); code != cli.OK || !strings.Contains(got, c[3]) || strings.Count(got, "DST") != 1 || strings.Count(got, "\n") != 4 {
 			t.Errorf("%v: exit code %d, %s", c, code, got)
 		}
@@ -44,7 +44,7 @@ func TestSchedule_JSONOutput_FollowsTheContract(t *testing.T) {
 	} {
 		var out, errs strings.Builder
 		var got map[string]any
-		code := run(t.Context(), strings.Fields("schedule "+c.args+" --output json --connect-timeout 1m -b "+b.address), nil, &out, &errs)
+		code := Run(t.Context(), strings.Fields("schedule "+c.args+" --output json --connect-timeout 1m -b "+b.address), nil, &out, &errs)
 		if code != cli.OK || json.Unmarshal([]byte(out.String()), &got) != nil || !strings.Contains(out.String(), c.want) {
 			t.Fatalf("%s: exit code %d, %s%s", c.args, code, &out, &errs)
 		}
@@ -61,7 +61,7 @@ func TestSchedule_TextOutput_ShowsTheTaskAndExplainsMistakes(t *testing.T) {
 		{"next 30 2 * * *", "in quotes"},
 	} {
 		var out strings.Builder
-		run(t.Context(), strings.Fields("schedule "+c[0]+" --connect-timeout 1m -b "+b.address), nil, &out, &out)
+		Run(t.Context(), strings.Fields("schedule "+c[0]+" --connect-timeout 1m -b "+b.address), nil, &out, &out)
 		if !regexp.MustCompile(c[1]).MatchString(out.String()) {
 			t.Errorf("%s: %s, want %s", c[0], &out, c[1])
 		}

@@ -3,13 +3,13 @@ package commands
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"reparto/client/admin"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // addClusterFlag adds the flag that makes a view speak for all balancers.
@@ -31,31 +31,10 @@ func (c *caller) noteScope(of admin.Coverage) {
 	if c.asJSON() && !c.cluster {
 		return
 	}
-	for _, note := range scopeNotes(of) {
+	for _, note := range display.ScopeNotes(of) {
 		c.notef("%s", note)
 	}
 }
-
-// scopeNotes returns a sentence for each way in which a view is incomplete.
-func scopeNotes(of admin.Coverage) (notes []string) {
-	add := func(format string, balancers []string) {
-		if len(balancers) > 0 {
-			notes = append(notes, fmt.Sprintf(format, nameList(balancers)))
-		}
-	}
-	if of.CutOff {
-		add("Balancer %s has lost the store: others may have continued the tasks that it still counts.", []string{of.Node})
-	}
-	if len(of.Unasked) > 0 {
-		notes = append(notes, fmt.Sprintf("This is balancer %s alone; --cluster adds %s.", clean(of.Node), nameList(of.Unasked)))
-	}
-	add("The numbers of these balancers are missing, because they did not answer: %s.", of.Silent)
-	add("The numbers of these balancers are missing, because they are too old for this view: %s.", of.Outdated)
-	add("The numbers of these balancers are missing, because they share no store with this one: %s.", of.Linked)
-	return notes
-}
-
-func nameList(names []string) string { return clean(strings.Join(names, ", ")) }
 
 // noteUnshared prints which balancers a stored setting does not reach. It prints nothing if it can't
 // find out, since the change itself has succeeded.
@@ -71,7 +50,7 @@ func (c *caller) noteUnshared(ctx context.Context) {
 
 func (c *caller) noteLinked(of admin.Coverage) {
 	if len(of.Linked) > 0 {
-		c.notef("This does not reach the balancers that share no store with %s: repeat it at %s.", clean(of.Node), nameList(of.Linked))
+		c.notef("This does not reach the balancers that share no store with %s: repeat it at %s.", display.Clean(of.Node), display.NameList(of.Linked))
 	}
 }
 
@@ -80,18 +59,13 @@ func (c *caller) drain(ctx context.Context, id string) (admin.Coverage, error) {
 	drained, err := c.admin.Drain(ctx, id)
 	var lacks []string
 	if silent := drained.Coverage.Silent; len(silent) > 0 {
-		lacks = append(lacks, "no answer came from "+nameList(silent))
+		lacks = append(lacks, "no answer came from "+display.NameList(silent))
 	}
 	if outdated := drained.Coverage.Outdated; len(outdated) > 0 {
-		lacks = append(lacks, "too old to be reached from here: "+nameList(outdated))
+		lacks = append(lacks, "too old to be reached from here: "+display.NameList(outdated))
 	}
 	if len(lacks) > 0 {
-		err = cli.Exit(cli.Failed, fmt.Errorf("drained at %s only; %s: drain it there too", nameList(drained.Nodes), strings.Join(lacks, "; ")))
+		err = cli.Exit(cli.Failed, fmt.Errorf("drained at %s only; %s: drain it there too", display.NameList(drained.Nodes), strings.Join(lacks, "; ")))
 	}
 	return drained.Coverage, err
-}
-
-// withBalancer adds the column that --cluster needs to a table of workers.
-func withBalancer(columns []column) []column {
-	return slices.Insert(slices.Clone(columns), 1, column{head: "BALANCER", least: 8})
 }

@@ -12,6 +12,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const sendLong = `send puts a signal into the inbox of an enqueued task, and prints the signal's
@@ -61,7 +62,7 @@ func newSend() *cobra.Command {
 func (c *caller) send(ctx context.Context, taskID string, signal client.Signal) error {
 	sent, err := c.client.Send(ctx, taskID, signal)
 	if errors.Is(err, client.ErrFateUnknown) {
-		c.notef("the signal may have arrived: repeat the command with --id %s", clean(sent.ID))
+		c.notef("the signal may have arrived: repeat the command with --id %s", display.Clean(sent.ID))
 	}
 	if err != nil {
 		return err
@@ -72,17 +73,17 @@ func (c *caller) send(ctx context.Context, taskID string, signal client.Signal) 
 	if sent.Existed {
 		c.notef("the task has this signal already")
 	}
-	c.printf("%s\n", clean(sent.ID))
+	c.printf("%s\n", display.Clean(sent.ID))
 	return nil
 }
 
 // signalFields returns the lines of get about a task's lives and signals.
 func signalFields(t *client.TaskInfo) (all [][2]string) {
 	if t.BegunAgain > 0 {
-		all = append(all, [2]string{"begun again", count(t.BegunAgain, "time", "times") + ", last " + moment(t.BegunAgainAt)})
+		all = append(all, [2]string{"begun again", display.Count(t.BegunAgain, "time", "times") + ", last " + display.Moment(t.BegunAgainAt)})
 	}
 	if len(t.AwaitedSignals) > 0 {
-		all = append(all, [2]string{"awaits signal", clean(strings.Join(t.AwaitedSignals, ", "))})
+		all = append(all, [2]string{"awaits signal", display.Clean(strings.Join(t.AwaitedSignals, ", "))})
 	}
 	if len(t.Signals) > 0 {
 		all = append(all, [2]string{"signals", fmt.Sprintf("%d, %d unread", len(t.Signals), t.UnreadSignals)})
@@ -90,9 +91,9 @@ func signalFields(t *client.TaskInfo) (all [][2]string) {
 	return all
 }
 
-var signalColumns = []column{
-	{head: "SIGNAL", least: 10}, {head: "ID", rank: 2}, {head: "SENT", rank: 1},
-	{head: "SENT BY", least: 10, rank: 1}, {head: "TAKEN BY", least: 10}, {head: "VALUE", least: 12},
+var signalColumns = []display.Column{
+	{Head: "SIGNAL", Least: 10}, {Head: "ID", Rank: 2}, {Head: "SENT", Rank: 1},
+	{Head: "SENT BY", Least: 10, Rank: 1}, {Head: "TAKEN BY", Least: 10}, {Head: "VALUE", Least: 12},
 }
 
 // printSignals prints the latest signals of a task.
@@ -102,14 +103,14 @@ func (c *caller) printSignals(signals []client.TaskSignal) error {
 	}
 	c.printf("\n")
 	if earlier := len(signals) - maxShownSteps; earlier > 0 && !c.wide {
-		c.printf("%s left out; --wide shows all\n", count(earlier, "earlier signal is", "earlier signals are"))
+		c.printf("%s left out; --wide shows all\n", display.Count(earlier, "earlier signal is", "earlier signals are"))
 		signals = signals[earlier:]
 	}
 	var rows [][]string
 	for _, s := range signals {
-		takenBy := cmp.Or(clean(s.TakenBy), "(unread)")
+		takenBy := cmp.Or(display.Clean(s.TakenBy), "(unread)")
 		rows = append(rows, []string{
-			clean(s.Name), clean(s.ID), moment(s.Sent), clean(s.SentBy), takenBy, c.savedValue(s.Value, s.Size),
+			display.Clean(s.Name), display.Clean(s.ID), display.Moment(s.Sent), display.Clean(s.SentBy), takenBy, c.savedValue(s.Value, s.Size),
 		})
 	}
 	return c.table(withoutEmptyColumns(slices.Clone(signalColumns), rows, "SENT BY"))
@@ -123,6 +124,6 @@ func takenText(names []string) string {
 	case 1:
 		return "signal " + names[0]
 	default:
-		return count(len(names), "signal", "signals")
+		return display.Count(len(names), "signal", "signals")
 	}
 }

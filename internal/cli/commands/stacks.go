@@ -13,6 +13,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"reparto/client"
+	"reparto/internal/cli/display"
 )
 
 var noRetryTexts = map[client.NoRetry]string{
@@ -27,7 +28,7 @@ func attemptsText(t *client.TaskInfo) string {
 	text := fmt.Sprintf("%d failed, %d lost", t.FailedAttempts, t.LostAttempts)
 	switch {
 	case t.NoRetry != "":
-		return text + "; " + cmp.Or(noRetryTexts[t.NoRetry], clean(string(t.NoRetry)))
+		return text + "; " + cmp.Or(noRetryTexts[t.NoRetry], display.Clean(string(t.NoRetry)))
 	case t.Finished.IsZero():
 		return text + fmt.Sprintf("; it ends when %d have failed", t.MaxAttempts)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"reparto/client"
+	"reparto/internal/cli/display"
 )
 
 // maxShownSteps is how many steps get prints without --wide.
@@ -26,7 +27,7 @@ func taskState(t *client.TaskInfo) string {
 // runFields returns the lines of get about a task's parent and children.
 func runFields(t *client.TaskInfo) (all [][2]string) {
 	if t.ParentID != "" {
-		parent := clean(t.ParentID + ", as " + t.ChildName)
+		parent := display.Clean(t.ParentID + ", as " + t.ChildName)
 		if t.CleanUp {
 			parent += " (clean-up: it runs if the parent does not succeed)"
 		} else if t.Detached {
@@ -57,7 +58,7 @@ func (c *caller) stepTry(t client.StepTry) string {
 	if try := tryText(t.Number, t.LastError); try != "" {
 		return c.short(t.Name+", "+try, 300)
 	}
-	return clean(t.Name)
+	return display.Clean(t.Name)
 }
 
 // tryText describes a try of a step that is not the first.
@@ -75,16 +76,16 @@ func tryText(number int, lastError string) string {
 // noteFailedStep names the step of a task's failure on standard error. Programs read standard output.
 func (c *caller) noteFailedStep(err error) {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok && failed.Step != "" {
-		c.notef("%s has failed in the step %s", clean(failed.TaskID), clean(failed.Step))
+		c.notef("%s has failed in the step %s", display.Clean(failed.TaskID), display.Clean(failed.Step))
 	}
 }
 
-var stepColumns = []column{{head: "STEP", least: 12}, {head: "KIND"}, {head: "ATTEMPT", rank: 2}, {head: "STARTED", rank: 1}, {head: "TOOK"}, {head: "VALUE", least: 12}}
+var stepColumns = []display.Column{{Head: "STEP", Least: 12}, {Head: "KIND"}, {Head: "ATTEMPT", Rank: 2}, {Head: "STARTED", Rank: 1}, {Head: "TOOK"}, {Head: "VALUE", Least: 12}}
 
 // savedValue formats the value of a step or a signal, which has the given size.
 func (c *caller) savedValue(value []byte, size int64) string {
 	if int64(len(value)) < size {
-		return count(int(size), "byte", "bytes") + ", withheld or too large to show"
+		return display.Count(int(size), "byte", "bytes") + ", withheld or too large to show"
 	}
 	return c.data(value, nil, false)
 }
@@ -96,7 +97,7 @@ func (c *caller) beginSteps(steps int) (earlier int) {
 		return 0
 	}
 	earlier = steps - maxShownSteps
-	c.printf("%s left out; --wide shows all\n", count(earlier, "earlier step is", "earlier steps are"))
+	c.printf("%s left out; --wide shows all\n", display.Count(earlier, "earlier step is", "earlier steps are"))
 	return earlier
 }
 
@@ -115,11 +116,11 @@ func (c *caller) printSteps(t *client.TaskInfo) error {
 	for _, s := range steps {
 		value := c.savedValue(s.Value, s.Size)
 		if s.Kind == client.KindSleep {
-			value = "until " + at(s.Ended)
+			value = "until " + display.At(s.Ended)
 		} else if s.Kind == client.KindReceive || s.Kind == client.KindCloseInbox {
-			value = clean(takenText(taken[s.Name]))
+			value = display.Clean(takenText(taken[s.Name]))
 		}
-		rows = append(rows, []string{clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), moment(s.Started), span(s.Ended.Sub(s.Started)), value})
+		rows = append(rows, []string{display.Clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), display.Moment(s.Started), display.Span(s.Ended.Sub(s.Started)), value})
 	}
 	return c.table(stepColumns, rows)
 }

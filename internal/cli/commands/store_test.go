@@ -16,7 +16,7 @@ import (
 func stores(t *testing.T, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(t.Context(), append([]string{"store"}, args...), strings.NewReader(stdin), &out, &errs)
+	code = Run(t.Context(), append([]string{"store"}, args...), strings.NewReader(stdin), &out, &errs)
 	return code, out.String(), errs.String()
 }
 

@@ -107,7 +107,7 @@ func (r *submission) taskID(n int, single bool) string {
 
 // print prints results in order until there are no more.
 func (r *submission) print(show *printer) error {
-	defer show.bar.close()
+	defer show.bar.Close()
 	batch := make([]entry, 0, maxPrinted)
 	for {
 		var more bool

@@ -25,7 +25,7 @@ func TestSubmit_LostConnection_Ends(t *testing.T) {
 	var errs bytes.Buffer
 	code := make(chan int, 1)
 	go func() {
-		code <- run(t.Context(), []string{"submit", "-b", b.address, "--connect-timeout", "2s", "echo", "-"}, in, out, &errs)
+		code <- Run(t.Context(), []string{"submit", "-b", b.address, "--connect-timeout", "2s", "echo", "-"}, in, out, &errs)
 	}()
 	fmt.Fprintln(feed, "one")
 	<-out.first // output must be flushed while no outcome is ready
@@ -74,7 +74,7 @@ func TestSubmit_Interrupt_CancelsTasksInFlight(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	go func() { <-started; interrupt() }()
 	var out, errs bytes.Buffer
-	if code := run(ctx, []string{"submit", "-b", b.address, "hang", "x"}, strings.NewReader(""), &out, &errs); code != cli.Interrupted {
+	if code := Run(ctx, []string{"submit", "-b", b.address, "hang", "x"}, strings.NewReader(""), &out, &errs); code != cli.Interrupted {
 		t.Errorf("exit code %d, stderr %q", code, &errs)
 	}
 	select {
@@ -90,7 +90,7 @@ func TestSubmit_Interrupt_DoesNotWaitForInput(t *testing.T) {
 		in, feed := io.Pipe()
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(50*time.Millisecond, interrupt)
-		if code := run(ctx, []string{"submit", "-b", address, "echo", "-"}, in, io.Discard, io.Discard); code != cli.Interrupted {
+		if code := Run(ctx, []string{"submit", "-b", address, "echo", "-"}, in, io.Discard, io.Discard); code != cli.Interrupted {
 			t.Errorf("exit code %d", code)
 		}
 		feed.Close()
@@ -111,7 +111,7 @@ func TestSubmit_ClosedOutput_EndsWithoutError(t *testing.T) {
 				}
 			}
 		})
-		code := run(t.Context(), append(append([]string{"submit", "-b", b.address}, flags...), "echo", "-"), in, out, &errs)
+		code := Run(t.Context(), append(append([]string{"submit", "-b", b.address}, flags...), "echo", "-"), in, out, &errs)
 		if code != cli.OK || errs.Len() > 0 {
 			t.Errorf("%q: exit code %d, stderr %q", flags, code, &errs)
 		}
@@ -123,7 +123,7 @@ func TestSubmit_ClosedOutput_EndsWithoutError(t *testing.T) {
 func TestSubmit_OutputFails_ReportsIt(t *testing.T) {
 	b := startBalancer(t, nil)
 	var errs bytes.Buffer
-	code := run(t.Context(), []string{"submit", "-b", b.address, "echo", "x"}, strings.NewReader(""), &signalling{first: make(chan struct{}), err: syscall.ENOSPC}, &errs)
+	code := Run(t.Context(), []string{"submit", "-b", b.address, "echo", "x"}, strings.NewReader(""), &signalling{first: make(chan struct{}), err: syscall.ENOSPC}, &errs)
 	if code != cli.Failed || !strings.Contains(errs.String(), "no space left") {
 		t.Errorf("exit code %d, stderr %q", code, &errs)
 	}
@@ -133,7 +133,7 @@ func TestSubmit_InputFails_ReportsIt(t *testing.T) {
 	b := startBalancer(t, nil)
 	var out, errs bytes.Buffer
 	in := io.MultiReader(strings.NewReader("one\n"), failing{})
-	code := run(t.Context(), []string{"submit", "-b", b.address, "echo", "-"}, in, &out, &errs)
+	code := Run(t.Context(), []string{"submit", "-b", b.address, "echo", "-"}, in, &out, &errs)
 	if code != cli.Failed || out.String() != "one\n" || !strings.Contains(errs.String(), "standard input: the tape broke") {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, &out, &errs)
 	}
@@ -149,7 +149,7 @@ func TestTaskCommands_ClosedOutput_EndWithoutError(t *testing.T) {
 	for _, command := range []string{"wait a-1 a-2", "wait --unordered a-1 a-2", "get a-1 a-2", "cancel a-1 a-2", "explain a-1 a-2", "list"} {
 		args := append(strings.Fields(command), "-b", b.address)
 		var errs bytes.Buffer
-		code := run(t.Context(), args, strings.NewReader(""), &signalling{first: make(chan struct{}), err: syscall.EPIPE}, &errs)
+		code := Run(t.Context(), args, strings.NewReader(""), &signalling{first: make(chan struct{}), err: syscall.EPIPE}, &errs)
 		if code != cli.OK || errs.Len() > 0 {
 			t.Errorf("%s: exit code %d, stderr %q", command, code, &errs)
 		}

@@ -15,6 +15,7 @@ import (
 	"reparto/client/admin"
 	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const submitLong = `submit sends tasks to a balancer and prints their results, one per line and in
@@ -260,8 +261,8 @@ func (f *submitFlags) submit(ctx context.Context, function string, payloads []st
 	fromStdin := f.fromStdin(payloads)
 	shared := &lockedWriter{w: stderr}
 	show := newPrinter(out, shared, f, function)
-	show.oneScreen = isTerminal(stdout) && isTerminal(stderr)
-	show.bar = newBar(stdout, stderr, function, len(payloads), fromStdin)
+	show.oneScreen = display.IsTerminal(stdout) && display.IsTerminal(stderr)
+	show.bar = display.NewBar(stdout, stderr, function, len(payloads), fromStdin)
 	if !f.log.Classic() {
 		h := &hints{c, admin.New(c), shared, f.program}
 		defer inBackground(ctx, func(ctx context.Context) { h.noWorker(ctx, hintAfter, function) })()

@@ -29,7 +29,7 @@ func submit(t *testing.T, b *balancer, stdin string, args ...string) (code int, 
 	t.Helper()
 	var out, errs bytes.Buffer
 	all := append([]string{"submit", "--balancer", b.address}, args...)
-	code = run(t.Context(), all, strings.NewReader(stdin), &out, &errs)
+	code = Run(t.Context(), all, strings.NewReader(stdin), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
@@ -187,20 +187,20 @@ func TestSubmit_WrongUsage_PrintsOneLine(t *testing.T) {
 		"--connect-timeout 0 sum 1",
 	} {
 		var out, errs bytes.Buffer
-		code := run(t.Context(), append([]string{"submit"}, strings.Fields(args)...), strings.NewReader(""), &out, &errs)
+		code := Run(t.Context(), append([]string{"submit"}, strings.Fields(args)...), strings.NewReader(""), &out, &errs)
 		if code != cli.Usage || out.Len() > 0 || strings.Count(errs.String(), "\n") != 1 || !strings.HasSuffix(errs.String(), "(see 'client submit --help')\n") {
 			t.Errorf("%s: exit code %d, stdout %q, stderr %q", args, code, &out, &errs)
 		}
 	}
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"sumbit"}, strings.NewReader(""), &out, &errs); code != cli.Usage || !strings.Contains(errs.String(), "submit") {
+	if code := Run(t.Context(), []string{"sumbit"}, strings.NewReader(""), &out, &errs); code != cli.Usage || !strings.Contains(errs.String(), "submit") {
 		t.Errorf("a typing error: exit code %d, stderr %q", code, &errs)
 	}
 }
 
 func TestHelp_Submit_HasExamplesAndExitCodes(t *testing.T) {
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"submit", "--help"}, strings.NewReader(""), &out, &errs); code != cli.OK {
+	if code := Run(t.Context(), []string{"submit", "--help"}, strings.NewReader(""), &out, &errs); code != cli.OK {
 		t.Errorf("exit code %d", code)
 	}
 	for _, want := range []string{"client submit sum 1,2,3,4,5", "Flags go before FUNCTION", "Exit codes", "[$REPARTO_BALANCER]", "[$REPARTO_MAX_ATTEMPTS]", "--id ID", "KEY=VALUE"} {
@@ -215,7 +215,7 @@ func TestSubmit_BalancerInEnvironment_IsUsed(t *testing.T) {
 	t.Setenv("REPARTO_BALANCER", b.address)
 	t.Setenv("REPARTO_METADATA", "a=1\nb=2")
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"submit", "echo", "hi"}, strings.NewReader(""), &out, &errs); code != cli.OK || out.String() != "hi\n" {
+	if code := Run(t.Context(), []string{"submit", "echo", "hi"}, strings.NewReader(""), &out, &errs); code != cli.OK || out.String() != "hi\n" {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, &out, &errs)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"reparto/client"
 	"reparto/client/schedules"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/core/parse"
 )
 
@@ -109,7 +110,7 @@ func (f *taskFlags) withPayload(args []string, flags *payloadFlags) []string {
 func (f *taskFlags) noteDates(c *caller) {
 	for _, flag := range [][2]string{{"--run-at", f.runAt}, {"--expire-at", f.expireAt}} {
 		if t, err := time.Parse(time.DateOnly, strings.TrimSpace(flag[1])); err == nil {
-			c.notef("%s is %s", flag[0], at(t))
+			c.notef("%s is %s", flag[0], display.At(t))
 		}
 	}
 }

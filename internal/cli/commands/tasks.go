@@ -17,6 +17,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // aboutTasks returns a command that calls do for each of its task IDs. The shell
@@ -89,7 +90,7 @@ func newRetry() *cobra.Command {
 		r, err := to.RetryTasks(ctx, f, all)
 		if err == nil && byHand > 0 {
 			c.notef("included: %s cancelled by hand; --state failed leaves such tasks out",
-				count(byHand, "task that was", "tasks that were"))
+				display.Count(byHand, "task that was", "tasks that were"))
 		}
 		if status.Code(err) == codes.Unavailable && all.Dependents && !all.DryRun {
 			c.notef("if it has queued tasks, a repeat misses their dependents; reparto list --reason %s shows them", reason.DependencyFailed)
@@ -114,7 +115,7 @@ func newDelete() *cobra.Command {
 				Deleted bool   `json:"deleted"`
 			}{id, true})
 		}
-		c.printf("%s deleted\n", clean(id))
+		c.printf("%s deleted\n", display.Clean(id))
 		return nil
 	})
 	cmd.Example = "  client delete order-7\n  client delete --all --state failed --older-than 3d --dry-run"
@@ -130,7 +131,7 @@ func newExplain() *cobra.Command {
 		if c.asJSON() {
 			return c.json(x)
 		}
-		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), stateOf(x.State, x.Waiting), cli.Advice(clean(x.Text))), c.width, 0))
+		c.printf("%s\n", display.Wrap(fmt.Sprintf("%s %s: %s", display.Clean(x.ID), stateOf(x.State, x.Waiting), cli.Advice(display.Clean(x.Text))), c.width, 0))
 		c.printLastStack(ctx, &x)
 		return nil
 	})
@@ -144,7 +145,7 @@ func (c *caller) printState(t client.TaskInfo, err error) error {
 	if c.asJSON() {
 		return c.json(t)
 	}
-	c.printf("%s %s\n", clean(t.ID), t.State)
+	c.printf("%s %s\n", display.Clean(t.ID), t.State)
 	return nil
 }
 
@@ -154,25 +155,25 @@ func (c *caller) show(t client.TaskInfo) error {
 		return c.json(t)
 	}
 	all := [][2]string{
-		{"id", clean(t.ID)},
-		{"function", clean(t.Function)},
+		{"id", display.Clean(t.ID)},
+		{"function", display.Clean(t.Function)},
 		{"state", taskState(&t)},
 		{"priority", strconv.Itoa(t.Priority)},
-		{"enqueued", at(t.Enqueued)},
+		{"enqueued", display.At(t.Enqueued)},
 	}
 	add := func(name, value string, there bool) {
 		if there {
 			all = append(all, [2]string{name, value})
 		}
 	}
-	add("key", clean(t.Key), t.Key != "")
+	add("key", display.Clean(t.Key), t.Key != "")
 	add("manual", "yes", t.Manual)
 	add("progress", progressText(t.Progress), t.Progress != nil)
 	add("in step", c.stepTry(t.RunningStep), t.RunningStep.Name != "")
-	add("may run", at(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
-	add("expires", at(t.ExpireAt), t.Finished.IsZero())
-	add("finished", at(t.Finished), !t.Finished.IsZero())
-	add("kept until", at(t.ForgetAt), !t.ForgetAt.IsZero())
+	add("may run", display.At(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
+	add("expires", display.At(t.ExpireAt), t.Finished.IsZero())
+	add("finished", display.At(t.Finished), !t.Finished.IsZero())
+	add("kept until", display.At(t.ForgetAt), !t.ForgetAt.IsZero())
 	add("attempts", attemptsText(&t), true)
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
@@ -180,8 +181,8 @@ func (c *caller) show(t client.TaskInfo) error {
 	all = append(all, runFields(&t)...)
 	all = append(all, signalFields(&t)...)
 	all = append(all, c.graphFields(t)...)
-	add("on finish", clean(t.OnFinish.Function), t.OnFinish.Function != "")
-	add("callback", clean(t.CallbackID), t.CallbackID != "")
+	add("on finish", display.Clean(t.OnFinish.Function), t.OnFinish.Function != "")
+	add("callback", display.Clean(t.CallbackID), t.CallbackID != "")
 	add("payload", c.data(t.Payload, t.PayloadBlob, t.ContentWithheld), true)
 	add("result", c.data(t.Result, t.ResultBlob, t.ContentWithheld), t.State == client.Succeeded)
 	if t.Err != nil {
@@ -208,13 +209,13 @@ func (c *caller) show(t client.TaskInfo) error {
 	return c.out.failed()
 }
 
-var attemptColumns = []column{{head: "ATTEMPT"}, {head: "WORKER", least: 15}, {head: "STARTED"}, {head: "TOOK"}, {head: "ENDED", least: 10}}
+var attemptColumns = []display.Column{{Head: "ATTEMPT"}, {Head: "WORKER", Least: 15}, {Head: "STARTED"}, {Head: "TOOK"}, {Head: "ENDED", Least: 10}}
 
 func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 	for _, a := range list {
 		took, ended := "-", "runs"
 		if !a.Ended.IsZero() {
-			took, ended = span(a.Ended.Sub(a.Started)), "result"
+			took, ended = display.Span(a.Ended.Sub(a.Started)), "result"
 		}
 		if a.Err != nil && failureOf(a.Err).Reason == string(reason.Suspended) {
 			ended = "suspended"
@@ -223,7 +224,7 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 		} else if a.Err != nil {
 			ended = c.failure(a.Err, 120)
 		}
-		rows = append(rows, []string{strconv.Itoa(a.Number), clean(cmp.Or(a.AnsweredBy, a.WorkerID, "-")), moment(a.Started), took, ended})
+		rows = append(rows, []string{strconv.Itoa(a.Number), display.Clean(cmp.Or(a.AnsweredBy, a.WorkerID, "-")), display.Moment(a.Started), took, ended})
 	}
 	return rows
 }
@@ -243,9 +244,9 @@ func (c *caller) data(b []byte, stored *client.Blob, withheld bool) string {
 		return "withheld: you may not see it"
 	}
 	if stored != nil {
-		return size(stored.Size) + " in the blob store"
+		return display.Size(stored.Size) + " in the blob store"
 	}
-	bytes := count(len(b), "byte", "bytes")
+	bytes := display.Count(len(b), "byte", "bytes")
 	if !utf8.Valid(b) {
 		return bytes + " that are not text"
 	}

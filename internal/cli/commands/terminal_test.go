@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/worker"
 )
 
@@ -46,7 +47,7 @@ func inTerminal(t *testing.T, args ...string) string {
 	t.Helper()
 	_, terminal, screen := openTerminal(t, 80, 24)
 	var errs bytes.Buffer
-	if code := run(t.Context(), args, strings.NewReader(""), terminal, &errs); code != cli.OK {
+	if code := Run(t.Context(), args, strings.NewReader(""), terminal, &errs); code != cli.OK {
 		t.Errorf("client %s: exit code %d, %s", strings.Join(args, " "), code, &errs)
 	}
 	const end = "\x00end"
@@ -132,11 +133,27 @@ func TestInstalledProgram_HelpAndMessages_HaveItsName(t *testing.T) {
 	wrong := regexp.MustCompile(`client (` + strings.Join(names, "|") + `)\b`)
 	every(New(), func(c *cobra.Command) {
 		var out bytes.Buffer
-		run(t.Context(), append(strings.Fields(c.CommandPath())[1:], "--help"), strings.NewReader(""), &out, &out)
+		Run(t.Context(), append(strings.Fields(c.CommandPath())[1:], "--help"), strings.NewReader(""), &out, &out)
 		if found := wrong.FindString(out.String()); found != "" {
 			t.Errorf("%s --help has %q", c.CommandPath(), found)
 		}
 	})
 	b.want(t, cli.OK, `later\n`, "enqueue", "--delay", "1h", "--id", "later", "sum", "1")
 	b.want(t, cli.Failed, `reparto wait: later: .* 'reparto explain later' says why\n`, "wait", "--timeout", "1ms", "later")
+}
+
+func TestBar_ResultsInPipe_IsNotDrawn(t *testing.T) {
+	_, terminal, _ := openTerminal(t, 80, 24)
+	results, into, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer results.Close()
+	defer into.Close()
+	if display.NewBar(into, terminal, "sum", 2, false) != nil {
+		t.Error("a bar is drawn where the next program of the pipe may print")
+	}
+	if display.NewBar(terminal, terminal, "sum", 2, false) == nil {
+		t.Error("no bar is drawn beside results on the same terminal")
+	}
 }

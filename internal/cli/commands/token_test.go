@@ -17,7 +17,7 @@ import (
 func token(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(t.Context(), append([]string{"token", "new"}, args...), strings.NewReader(""), &out, &errs)
+	code = Run(t.Context(), append([]string{"token", "new"}, args...), strings.NewReader(""), &out, &errs)
 	return code, out.String(), errs.String()
 }
 

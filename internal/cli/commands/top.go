@@ -8,39 +8,29 @@ import (
 	"iter"
 	"time"
 
-	tea "charm.land/bubbletea/v2"
 	"github.com/spf13/cobra"
 
 	"reparto/client"
-	"reparto/client/admin"
+	"reparto/internal/cli/dashboard"
+	"reparto/internal/cli/display"
 )
-
-// picture is the state of a balancer at one moment.
-type picture struct {
-	at        time.Time
-	server    admin.Server
-	functions []admin.Function
-	workers   []admin.Worker
-	cluster   bool
-	coverage  admin.Coverage
-}
 
 // mostShown is the most functions, and the most workers, to request.
 const mostShown = 10_000
 
 // look requests the state of the balancer.
-func (c *caller) look(ctx context.Context) (*picture, error) {
+func (c *caller) look(ctx context.Context) (*dashboard.Picture, error) {
 	v := c.scoped()
 	server, err := v.Server(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &picture{at: time.Now(), server: server, cluster: c.cluster}
-	if p.functions, err = first(v.Functions(ctx), mostShown); err != nil {
+	p := &dashboard.Picture{At: time.Now(), Server: server, Cluster: c.cluster}
+	if p.Functions, err = first(v.Functions(ctx), mostShown); err != nil {
 		return nil, err
 	}
-	p.workers, err = first(v.Workers(ctx, ""), mostShown)
-	p.coverage = v.Coverage()
+	p.Workers, err = first(v.Workers(ctx, ""), mostShown)
+	p.Coverage = v.Coverage()
 	return p, err
 }
 
@@ -57,21 +47,13 @@ func first[T any](list iter.Seq2[T, error], most int) (all []T, err error) {
 	return all, nil
 }
 
-const latencyLong = `DISPATCH and RUN are p50/p99 of the last minute: from when a task could run
-until a worker had it, and from then until its outcome.`
-
-const topKeys = `  tab       the other table          p  pause or resume the selected function
-  up, down  select a row             d  drain the selected worker
-  s, r      sort column, direction   ?  this help
-  /         filter by name           q  quit`
-
 const topLong = `top is a live view of a balancer, or with --cluster of all that share its store:
 functions with their queues and rates, and workers with their slots. A wider
 terminal shows more columns. Keys:
 
-` + topKeys + `
+` + dashboard.Keys + `
 
-` + latencyLong + `
+` + dashboard.LatencyLong + `
 
 With --once, or if standard output is not a terminal, top prints plain tables.`
 
@@ -89,10 +71,10 @@ func newTop() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c.watch = !once && !c.asJSON()
 		return c.with(cmd, func(ctx context.Context) error {
-			if c.watch && isTerminal(c.out.w) {
+			if c.watch && display.IsTerminal(c.out.w) {
 				return c.live(ctx, cmd.InOrStdin())
 			}
-			var before *picture
+			var before *dashboard.Picture
 			return c.repeat(ctx, func(ctx context.Context) error {
 				p, err := c.look(ctx)
 				if err == nil {
@@ -110,22 +92,22 @@ func newTop() *cobra.Command {
 func (c *caller) live(ctx context.Context, in io.Reader) error {
 	// Don't retry a failed request: the next one follows soon.
 	c.use(client.WithConnectTimeout(time.Millisecond))
-	t := liveView{target: c.balancer.Target, interval: c.interval, cluster: c.cluster}
+	t := dashboard.LiveView{Target: c.balancer.Target, Interval: c.interval, Cluster: c.cluster}
 	patience := 5 * time.Second
 	if c.cluster {
 		patience *= 4 // each call may wait for a balancer that hangs
 	}
-	t.look = func() (*picture, error) {
+	t.Look = func() (*dashboard.Picture, error) {
 		soon, cancel := context.WithTimeout(ctx, max(patience, c.interval))
 		defer cancel()
 		return c.look(soon)
 	}
-	t.act = func(a action) (string, error) {
+	t.Act = func(a dashboard.Action) (string, error) {
 		soon, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		return c.act(soon, a)
 	}
-	err := t.show(ctx, in, c.out.w)
+	err := t.Show(ctx, in, c.out.w)
 	if ctx.Err() != nil {
 		return nil // caller.with handles the end of ctx
 	}
@@ -133,69 +115,48 @@ func (c *caller) live(ctx context.Context, in io.Reader) error {
 }
 
 // act carries out an action that the user chose in the view.
-func (c *caller) act(ctx context.Context, a action) (string, error) {
+func (c *caller) act(ctx context.Context, a dashboard.Action) (string, error) {
 	var err error
-	switch a.verb {
+	switch a.Verb {
 	case "pause":
-		_, err = c.admin.Pause(ctx, a.name)
+		_, err = c.admin.Pause(ctx, a.Name)
 	case "resume":
-		_, err = c.admin.Resume(ctx, a.name)
+		_, err = c.admin.Resume(ctx, a.Name)
 	case "drain":
-		_, err = c.drain(ctx, a.name)
+		_, err = c.drain(ctx, a.Name)
 	}
-	return fmt.Sprintf("asked to %s %s", a.verb, clean(a.name)), err
+	return fmt.Sprintf("asked to %s %s", a.Verb, display.Clean(a.Name)), err
 }
 
-func (c *caller) printView(p, before *picture) error {
-	defer c.noteScope(p.coverage)
+func (c *caller) printView(p, before *dashboard.Picture) error {
+	defer c.noteScope(p.Coverage)
 	if c.asJSON() {
-		err := c.json(p.server)
-		for _, f := range p.functions {
+		err := c.json(p.Server)
+		for _, f := range p.Functions {
 			err = cmp.Or(err, c.json(f))
 		}
-		for _, w := range p.workers {
+		for _, w := range p.Workers {
 			err = cmp.Or(err, c.json(w))
 		}
 		return err
 	}
-	for _, line := range headlines(p) {
+	for _, line := range dashboard.Headlines(p) {
 		c.printf("%s\n", line)
 	}
 	c.printf("\n")
-	if err := c.table(functionColumns, texts(functionRows(p))); err != nil {
+	if err := c.table(dashboard.FunctionColumns, dashboard.Texts(dashboard.FunctionRows(p))); err != nil {
 		return err
 	}
 	c.printf("\n")
-	columns := workerColumns
-	if p.cluster {
-		columns = withBalancer(columns)
+	columns := dashboard.WorkerColumns
+	if p.Cluster {
+		columns = dashboard.WithBalancer(columns)
 	}
-	if err := c.table(columns, texts(workerRows(p, before))); err != nil {
+	if err := c.table(columns, dashboard.Texts(dashboard.WorkerRows(p, before))); err != nil {
 		return err
 	}
-	if len(p.functions) == mostShown || len(p.workers) == mostShown {
+	if len(p.Functions) == mostShown || len(p.Workers) == mostShown {
 		c.notef("only the first %d functions and workers are shown: '%s functions' and '%s workers' list all", mostShown, c.program, c.program)
 	}
 	return nil
-}
-
-// liveView is a view that fills a terminal. It reaches the balancer only through Look and Act.
-type liveView struct {
-	target   string // the balancer's address, for the header
-	interval time.Duration
-	cluster  bool
-	look     func() (*picture, error)
-	act      func(action) (notice string, err error)
-}
-
-// show blocks until the user quits or ctx ends.
-func (v liveView) show(ctx context.Context, in io.Reader, out io.Writer) error {
-	t := newTopModel(v.target, v.interval)
-	t.look, t.act = v.look, v.act
-	if v.cluster {
-		t.sides[1].setColumns(withBalancer(workerColumns))
-	}
-	program := tea.NewProgram(t, tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out), tea.WithoutSignalHandler())
-	_, err := program.Run()
-	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli/display"
 	"reparto/internal/wire/failover"
 	"reparto/internal/wire/feature"
 	"reparto/internal/wire/runs"
@@ -60,21 +61,21 @@ func (c *caller) tree(ctx context.Context, id string, all bool) error {
 	if c.asJSON() {
 		return c.json(runObject{id, len(run.Nodes), runs.Counts(run.Nodes), run.Incomplete, rowObjects(outline.Rows)})
 	}
-	c.printf("%s in %s: %s\n\n", count(len(run.Nodes), "task", "tasks"), span(outline.Length(o.Now)), countsText(runs.Counts(run.Nodes)))
+	c.printf("%s in %s: %s\n\n", display.Count(len(run.Nodes), "task", "tasks"), display.Span(outline.Length(o.Now)), countsText(runs.Counts(run.Nodes)))
 	table := treeTable{whole: outline.Period, now: o.Now, short: c.short}
 	for _, r := range outline.Rows {
 		table.add(r, "", "")
 	}
 	columns := slices.Clone(treeColumns)
 	if focus.GetHasSaves() || focus.GetParentId() != "" {
-		columns[1].rank = 3 // children have names, and long IDs
+		columns[1].Rank = 3 // children have names, and long IDs
 	}
 	err = c.table(columns, table.rows)
 	if outline.Omitted > 0 {
-		c.notef("%s of other functions are left out; --unfold prints all", count(outline.Omitted, "task", "tasks"))
+		c.notef("%s of other functions are left out; --unfold prints all", display.Count(outline.Omitted, "task", "tasks"))
 	}
 	if run.Unsearched > 0 {
-		c.notef("not checked for further dependents: %s; --unfold checks all", count(run.Unsearched, "task", "tasks"))
+		c.notef("not checked for further dependents: %s; --unfold checks all", display.Count(run.Unsearched, "task", "tasks"))
 	}
 	if run.Incomplete {
 		c.notef("the run may have more tasks: this balancer can't list dependents")
@@ -90,7 +91,7 @@ func countsText(counts []runs.Count) string {
 	return strings.Join(parts, ", ")
 }
 
-var treeColumns = []column{{head: "TASK", least: 24}, {head: "ID", rank: 1}, {head: "STATE"}, {head: "TOOK"}, {head: "TIMELINE", rank: 2}, {head: "DETAILS", least: 20}}
+var treeColumns = []display.Column{{Head: "TASK", Least: 24}, {Head: "ID", Rank: 1}, {Head: "STATE"}, {Head: "TOOK"}, {Head: "TIMELINE", Rank: 2}, {Head: "DETAILS", Least: 20}}
 
 // treeTable collects the lines of a run.
 type treeTable struct {
@@ -118,14 +119,14 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		} else if n.CleanUp {
 			details = "clean-up"
 		} else if len(n.After) > 3 {
-			details = "after " + count(len(n.After), "task", "tasks")
+			details = "after " + display.Count(len(n.After), "task", "tasks")
 		} else if len(n.After) > 0 {
 			details = "after " + strings.Join(idsOfNodes(n.After), ", ")
 		}
 	case runs.TasksRow:
 		name, state, details = fmt.Sprint(cmp.Or(n.Function, "?"), " × ", r.Number), "", countsText(r.Counts)
 	case runs.StepsRow:
-		name = count(r.Number, "earlier step", "earlier steps")
+		name = display.Count(r.Number, "earlier step", "earlier steps")
 	case runs.AttemptRow:
 		name = fmt.Sprint("attempt ", r.Number)
 	case runs.StepRow, runs.CheckpointRow, runs.SleepRow:
@@ -137,9 +138,9 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 	case runs.SignalRow:
 		name = "signal " + r.Name
 	case runs.SignalsRow:
-		name = count(r.Number, "further signal", "further signals")
+		name = display.Count(r.Number, "further signal", "further signals")
 	}
-	took := span(r.Length(t.now))
+	took := display.Span(r.Length(t.now))
 	if r.Start.IsZero() && r.Kind != runs.TaskRow {
 		took = ""
 	}
@@ -153,7 +154,7 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 	if r.Caught != nil {
 		took, details = "", t.failedStep(r.Caught)
 	}
-	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, took, t.bars(r.Spans), details})
+	t.rows = append(t.rows, []string{branch + display.Clean(name), display.Clean(id), state, took, t.bars(r.Spans), details})
 	for i, below := range r.Rows {
 		if i < len(r.Rows)-1 {
 			t.add(below, indent+"├─ ", indent+"│  ")

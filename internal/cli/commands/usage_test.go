@@ -12,7 +12,7 @@ import (
 
 func TestHelp_Commands_AreGroupedByPurpose(t *testing.T) {
 	var out strings.Builder
-	run(t.Context(), []string{"--help"}, nil, &out, io.Discard)
+	Run(t.Context(), []string{"--help"}, nil, &out, io.Discard)
 	help := out.String()
 	if !regexp.MustCompile(`\nCommands to run tasks:\n(  .*\n)*  submit `).MatchString(help) || strings.Contains(help, "Additional Commands") {
 		t.Errorf("a command is not in its group:\n%s", help)
@@ -33,7 +33,7 @@ func TestSubmit_FailureInATerminal_IsPrintedOnce(t *testing.T) {
 	b := startBalancer(t, nil)
 	_, terminal, screen := openTerminal(t, 80, 24)
 	args := []string{"submit", "--balancer", b.address, "sum", "1", "x"}
-	if code := run(t.Context(), args, nil, terminal, terminal); code != cli.Failed {
+	if code := Run(t.Context(), args, nil, terminal, terminal); code != cli.Failed {
 		t.Errorf("exit code %d", code)
 	}
 	testkit.Eventually(t, "the last line is shown", func() bool { return strings.Contains(screen(), "1 of 2 tasks failed") })
@@ -43,7 +43,7 @@ func TestSubmit_FailureInATerminal_IsPrintedOnce(t *testing.T) {
 	}
 
 	var piped strings.Builder
-	run(t.Context(), args, nil, &piped, terminal)
+	Run(t.Context(), args, nil, &piped, terminal)
 	if got := piped.String(); got != "1\nERROR: "+message+"\n" {
 		t.Errorf("a pipe gets %q", got)
 	}

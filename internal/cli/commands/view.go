@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 // minInterval is the least time between two views of --watch and top.
@@ -108,4 +109,24 @@ func (v *view) fitTo(width int) {
 // withView connects to the balancer and prints a view, or with --watch one after another.
 func (c *caller) withView(cmd *cobra.Command, show func(ctx context.Context) error) error {
 	return c.with(cmd, func(ctx context.Context) error { return c.repeat(ctx, show) })
+}
+
+// table prints rows in columns below their headings. On a terminal, the table is as wide
+// as that, unless --wide is given: it lacks empty columns and the less important ones, and
+// long texts are cut.
+func (c *caller) table(columns []display.Column, rows [][]string) error {
+	c.printf("%s", display.Table(columns, rows, c.width))
+	return c.out.failed()
+}
+
+// fields prints names with their values. On a terminal, long values are wrapped below each
+// other.
+func (c *caller) fields(all [][2]string) {
+	indent := 0
+	for _, f := range all {
+		indent = max(indent, len(f[0])+display.Gap)
+	}
+	for _, f := range all {
+		c.printf("%-*s%s\n", indent, f[0], display.Wrap(f[1], c.width, indent))
+	}
 }

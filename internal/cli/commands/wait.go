@@ -18,6 +18,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 )
 
 const waitLong = `wait waits for the outcomes of enqueued tasks and prints their results, one per
@@ -155,10 +156,10 @@ func hasReason(err error, why reason.Reason) bool {
 // outcome prints the result or the failure, and returns true for a result.
 func (c *caller) outcome(id string, result []byte, failure error) (bool, error) {
 	if c.withIDs {
-		c.printf("%s ", clean(id))
+		c.printf("%s ", display.Clean(id))
 	}
 	if failure != nil {
-		c.printf("ERROR: %s\n", clean(failure.Error()))
+		c.printf("ERROR: %s\n", display.Clean(failure.Error()))
 		c.noteFailedStep(failure)
 		return false, nil
 	}
@@ -189,7 +190,7 @@ func (l *waitLog) Handle(_ context.Context, r slog.Record) error {
 		case a.Key == "task_id":
 			id = a.Value.String()
 		case err != nil:
-			why, storeFails = clean(dialError(err).Error()), isStoreFault(err)
+			why, storeFails = display.Clean(display.DialError(err).Error()), isStoreFault(err)
 		}
 	}
 	l.mu.Lock()
@@ -199,7 +200,7 @@ func (l *waitLog) Handle(_ context.Context, r slog.Record) error {
 	}
 	l.last = why
 	if id != "" {
-		id = " for task " + clean(id)
+		id = " for task " + display.Clean(id)
 	}
 	_, err := fmt.Fprintf(l.to, "still waiting%s: %s\n", id, why)
 	return err
@@ -226,7 +227,7 @@ func (c *caller) noteInterrupted() {
 		{c.unsure, "task may have been enqueued", "tasks may have been enqueued", "get"},
 	} {
 		n := len(note.ids)
-		switch about := count(n, note.one, note.many); {
+		switch about := display.Count(n, note.one, note.many); {
 		case n > maxNamed:
 			c.notef("interrupted; %s: see '%s list'", about, c.program)
 		case n > 0:

@@ -84,7 +84,7 @@ func TestWait_BalancerRestarts_Continues(t *testing.T) {
 	var out, errs text
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"wait", "--balancer", address, id}, strings.NewReader(""), &out, &errs)
+		ended <- Run(ctx, []string{"wait", "--balancer", address, id}, strings.NewReader(""), &out, &errs)
 	}()
 	select {
 	case <-waits:

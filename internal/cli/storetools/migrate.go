@@ -1,4 +1,4 @@
-package commands
+package storetools
 
 import (
 	"github.com/spf13/cobra"
@@ -24,14 +24,14 @@ the indexes again, for a return to an older release.
 DATABASE is the URL that the balancers have as --store. Keep the password out of
 it, where others can see it: use PGPASSFILE or PGPASSWORD.`
 
-func newMigrate() *cobra.Command {
+func NewMigrate() *cobra.Command {
 	var cluster *string
 	var o postgres.MigrateOptions
 	c := &cobra.Command{
 		Use: "migrate [flags] DATABASE", Short: "Create or change the tables of a PostgreSQL store", Long: migrateLong, Args: cobra.ExactArgs(1),
 		Example: "  client store migrate postgres:///reparto", DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !isPostgres(args[0]) {
+			if !IsPostgres(args[0]) {
 				return cli.Usagef("store %q: only a database has tables; give its URL, such as postgres:///reparto", redact.URL(args[0]))
 			}
 			o.Cluster = *cluster
@@ -54,7 +54,7 @@ func newMigrate() *cobra.Command {
 			return nil
 		},
 	}
-	cluster = clusterFlag(c)
+	cluster = ClusterFlag(c)
 	c.Flags().StringVar(&o.Owner, "owner", "", "give all tables to this `user`, as which the balancers connect")
 	cli.NoVariable(c.Flags(), "owner") // REPARTO_OWNER is a principal
 	c.Flags().BoolVar(&o.DropOlderIndexes, "drop-older-indexes", false, "drop the indexes that only balancers up to 0.5.0 need")

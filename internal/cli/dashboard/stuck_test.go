@@ -1,4 +1,4 @@
-package commands
+package dashboard
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 
 func TestWorkerState_StuckSlots_AreCounted(t *testing.T) {
 	for want, w := range map[string]admin.Worker{"ready": {}, "stuck(3)": {StuckSlots: 3}, "draining": {StuckSlots: 3, Draining: true}} {
-		if got := workerState(w); got != want {
+		if got := WorkerState(w); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

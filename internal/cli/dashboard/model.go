@@ -1,4 +1,4 @@
-package commands
+package dashboard
 
 import (
 	"slices"
@@ -8,15 +8,17 @@ import (
 	"charm.land/bubbles/v2/table"
 	tea "charm.land/bubbletea/v2"
 	"charm.land/lipgloss/v2"
+
+	"reparto/internal/cli/display"
 )
 
-// action is an operation on a function or a worker.
-type action struct{ verb, name string }
+// Action is an operation on a function or a worker.
+type Action struct{ Verb, Name string }
 
 // The messages of the view.
 type (
 	looked struct { // a request for the balancer's state has ended
-		picture *picture
+		picture *Picture
 		err     error
 	}
 	acted struct { // an action has ended
@@ -28,9 +30,9 @@ type (
 
 // side is one of the two tables.
 type side struct {
-	columns []column
+	columns []display.Column
 	table   table.Model
-	rows    []row // in the order shown
+	rows    []Row // in the order shown
 	natural []int // widths of the columns without a limit; they only grow
 	sort    int
 	reverse bool
@@ -41,16 +43,16 @@ type side struct {
 type topModel struct {
 	target   string
 	interval time.Duration
-	look     func() (*picture, error)
-	act      func(action) (string, error)
+	look     func() (*Picture, error)
+	act      func(Action) (string, error)
 
-	now, before *picture
+	now, before *Picture
 	failed      error     // error of the last request; nil if it succeeded
 	finished    []float64 // tasks per second, one value per request
 	sides       [2]side
 	focus       int
 	filtering   bool
-	asking      *action
+	asking      *Action
 	notice      string
 	help        bool
 	width       int
@@ -65,7 +67,7 @@ const (
 
 func newTopModel(target string, interval time.Duration) *topModel {
 	t := &topModel{target: target, interval: interval}
-	for i, columns := range [][]column{functionColumns, workerColumns} {
+	for i, columns := range [][]display.Column{FunctionColumns, WorkerColumns} {
 		t.sides[i] = side{columns: columns, natural: make([]int, len(columns)), table: table.New()}
 		t.sides[i].focus(i == 0)
 	}
@@ -74,7 +76,7 @@ func newTopModel(target string, interval time.Duration) *topModel {
 
 // focus highlights the selected row of the table that gets the keys.
 func (s *side) focus(on bool) {
-	styles := table.Styles{Cell: lipgloss.NewStyle().PaddingRight(gap), Header: lipgloss.NewStyle().Bold(true).PaddingRight(gap)}
+	styles := table.Styles{Cell: lipgloss.NewStyle().PaddingRight(display.Gap), Header: lipgloss.NewStyle().Bold(true).PaddingRight(display.Gap)}
 	s.table.Blur()
 	if on {
 		styles.Selected = lipgloss.NewStyle().Reverse(true)
@@ -108,7 +110,7 @@ func (t *topModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		return t, t.lookNow()
 	case acted:
 		if t.notice = msg.notice; msg.err != nil {
-			t.notice = "could not: " + clean(plain(msg.err).Error())
+			t.notice = "could not: " + display.Clean(display.Plain(msg.err).Error())
 		}
 	case tea.KeyPressMsg:
 		return t, t.key(msg)
@@ -117,10 +119,10 @@ func (t *topModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 }
 
 // take shows a new state.
-func (t *topModel) take(p *picture) {
+func (t *topModel) take(p *Picture) {
 	t.before, t.now = t.now, p
 	rate := 0.0
-	for _, f := range p.functions {
+	for _, f := range p.Functions {
 		rate += f.FinishedRate
 	}
 	t.finished = append(t.finished, rate)
@@ -133,20 +135,20 @@ func (t *topModel) arrange() {
 	if t.now == nil || t.width == 0 {
 		return
 	}
-	all := [2][]row{functionRows(t.now), workerRows(t.now, t.before)}
+	all := [2][]Row{FunctionRows(t.now), WorkerRows(t.now, t.before)}
 	room := max(t.height-lipgloss.Height(t.header())-3, 6) // without two empty lines and the last one
 	heights := [2]int{max(min(len(all[0])+1, room-min(len(all[1])+1, room/2)), 3), 0}
 	heights[1] = max(room-heights[0], 3)
 	for i := range t.sides {
 		s := &t.sides[i]
-		selected, was := row{}, s.table.Cursor()
+		selected, was := Row{}, s.table.Cursor()
 		if was >= 0 && was < len(s.rows) {
 			selected = s.rows[was]
 		}
-		s.rows = slices.DeleteFunc(all[i], func(r row) bool { return !strings.Contains(r.name, s.filter) })
+		s.rows = slices.DeleteFunc(all[i], func(r Row) bool { return !strings.Contains(r.name, s.filter) })
 		slices.SortFunc(s.rows, order(s.columns[s.sort], s.sort, s.reverse))
 		s.show(t.width, heights[i])
-		at := slices.IndexFunc(s.rows, func(r row) bool { return r.name == selected.name && r.node == selected.node })
+		at := slices.IndexFunc(s.rows, func(r Row) bool { return r.name == selected.name && r.node == selected.node })
 		if at < 0 {
 			at = max(was, 0)
 		}
@@ -157,22 +159,22 @@ func (t *topModel) arrange() {
 // show gives a table its rows, and the columns that fit.
 func (s *side) show(width, height int) {
 	var rows []table.Row
-	for _, line := range texts(s.rows) {
+	for _, line := range Texts(s.rows) {
 		rows = append(rows, line)
 	}
 	columns := make([]table.Column, len(s.columns))
 	for i, c := range s.columns {
-		columns[i].Title = c.head
+		columns[i].Title = c.Head
 		if i == s.sort {
 			columns[i].Title += map[bool]string{false: "↓", true: "↑"}[s.reverse]
 		}
 	}
-	for i, width := range naturalWidths(s.columns, texts(s.rows)) {
+	for i, width := range display.NaturalWidths(s.columns, Texts(s.rows)) {
 		s.natural[i] = max(s.natural[i], width)
 	}
 	natural := slices.Clone(s.natural)
 	natural[s.sort] = max(natural[s.sort], lipgloss.Width(columns[s.sort].Title))
-	for i, width := range fit(s.columns, natural, width-gap) {
+	for i, width := range display.Fit(s.columns, natural, width-display.Gap) {
 		columns[i].Width = width // 0 hides the column
 	}
 	s.table.SetRows(nil) // rows and columns must match at every step
@@ -277,14 +279,14 @@ func (t *topModel) ask(of int) {
 	if c < 0 || c >= len(s.rows) {
 		return
 	}
-	a := action{"drain", s.rows[c].name}
+	a := Action{"drain", s.rows[c].name}
 	if of == 0 {
-		a.verb = map[bool]string{false: "pause", true: "resume"}[s.rows[c].paused]
+		a.Verb = map[bool]string{false: "pause", true: "resume"}[s.rows[c].paused]
 	}
 	t.asking = &a
 }
 
 // setColumns replaces the columns of a table that has no rows yet.
-func (s *side) setColumns(columns []column) {
+func (s *side) setColumns(columns []display.Column) {
 	s.columns, s.natural = columns, make([]int, len(columns))
 }

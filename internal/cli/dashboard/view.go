@@ -1,4 +1,4 @@
-package commands
+package dashboard
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	tea "charm.land/bubbletea/v2"
 	"charm.land/lipgloss/v2"
 	"github.com/charmbracelet/x/ansi"
+
+	"reparto/internal/cli/display"
 )
 
 var (
@@ -19,7 +21,7 @@ var (
 // View implements tea.Model.
 func (t *topModel) View() tea.View {
 	v := tea.NewView(t.text())
-	v.AltScreen, v.WindowTitle = true, "reparto "+clean(t.target)
+	v.AltScreen, v.WindowTitle = true, "reparto "+display.Clean(t.target)
 	return v
 }
 
@@ -28,11 +30,11 @@ func (t *topModel) text() string {
 	case t.width > 0 && (t.width < leastWidth || t.height < leastHeight):
 		return fmt.Sprintf("%d by %d is too small: want %d by %d", t.width, t.height, leastWidth, leastHeight)
 	case t.help:
-		return "Keys:\n\n" + topKeys + "\n\n" + latencyLong + "\nA wider terminal shows more columns.\n\nAny key goes back."
+		return "Keys:\n\n" + Keys + "\n\n" + LatencyLong + "\nA wider terminal shows more columns.\n\nAny key goes back."
 	case t.now == nil && t.failed != nil:
 		return alarm.Render(ansi.Wrap(t.trouble(""), max(t.width, leastWidth), ""))
 	case t.now == nil:
-		return "looking at " + clean(t.target) + " …"
+		return "looking at " + display.Clean(t.target) + " …"
 	}
 	var b strings.Builder
 	b.WriteString(t.header() + "\n")
@@ -52,9 +54,9 @@ func (t *topModel) text() string {
 
 // header describes the balancer, wrapped to the terminal's width.
 func (t *topModel) header() string {
-	lines := headlines(t.now)
-	text := bold.Render(clean(t.target)) + "  " + lines[0] + "\n" + lines[1] + "\n"
-	for _, note := range scopeNotes(t.now.coverage) {
+	lines := Headlines(t.now)
+	text := bold.Render(display.Clean(t.target)) + "  " + lines[0] + "\n" + lines[1] + "\n"
+	for _, note := range display.ScopeNotes(t.now.Coverage) {
 		text += note + "\n"
 	}
 	return ansi.Wrap(text+fmt.Sprintf("finished/s %s %.1f", sparkline(t.finished), t.finished[len(t.finished)-1]), t.width, "")
@@ -65,11 +67,11 @@ func (t *topModel) bottom() string {
 	filter := t.sides[t.focus].filter
 	switch {
 	case t.asking != nil:
-		return bold.Render(fmt.Sprintf("%s %s? y/n", t.asking.verb, clean(t.asking.name)))
+		return bold.Render(fmt.Sprintf("%s %s? y/n", t.asking.Verb, display.Clean(t.asking.Name)))
 	case t.filtering:
 		return "/" + filter + "▏  enter keeps the filter, esc removes it"
 	case t.failed != nil:
-		return alarm.Render(t.trouble("; the view is " + span(time.Since(t.now.at)) + " old"))
+		return alarm.Render(t.trouble("; the view is " + display.Span(time.Since(t.now.At)) + " old"))
 	case t.notice != "":
 		return t.notice
 	}
@@ -86,7 +88,7 @@ func (t *topModel) bottom() string {
 // trouble describes why the last request failed. view is the age of the data on screen,
 // if anything is.
 func (t *topModel) trouble(view string) string {
-	return clean(t.target) + " does not answer" + view + ": " + clean(dialError(t.failed).Error())
+	return display.Clean(t.target) + " does not answer" + view + ": " + display.Clean(display.DialError(t.failed).Error())
 }
 
 // sparkline draws values as bars; the largest has full height.

@@ -1,4 +1,4 @@
-package commands
+package storetools
 
 import (
 	"context"
@@ -22,17 +22,17 @@ postgres://HOST/DATABASE. FROM may also be a checkpoint.
 Stop all balancers of both stores first. TO must be empty, and may be missing.
 Until copy has succeeded, balancers refuse TO. If it fails, run it again.`
 
-func newCopy() *cobra.Command {
+func NewCopy() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "copy [flags] FROM TO", Short: "Copy a store to another one", Long: copyLong, Args: cobra.ExactArgs(2), DisableFlagsInUseLine: true,
 		ValidArgsFunction: cobra.FixedCompletions([]string{"file:", "postgres://"}, cobra.ShellCompDirectiveNoSpace),
 		Example:           "  client store copy file:reparto-data postgres:///reparto\n  client store copy postgres:///reparto file:reparto-data",
 	}
-	cluster := clusterFlag(cmd)
+	cluster := ClusterFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for i := range args {
 			store, err := location.Location(args[i])
-			if err != nil || !isPostgres(store) {
+			if err != nil || !IsPostgres(store) {
 				store, err = directory(args[i])
 				store = "file:" + store
 			}
@@ -49,12 +49,12 @@ func newCopy() *cobra.Command {
 	return cmd
 }
 
-// clusterFlag adds the flag for the name of a group of balancers.
-func clusterFlag(cmd *cobra.Command) *string {
+// ClusterFlag adds the flag for the name of a group of balancers.
+func ClusterFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("cluster", "reparto", "the NAME that the balancers have in their --cluster")
 }
 
-func isPostgres(store string) bool {
+func IsPostgres(store string) bool {
 	scheme, _, named := strings.Cut(strings.ToLower(store), ":")
 	return named && (scheme == "postgres" || scheme == "postgresql")
 }
@@ -73,7 +73,7 @@ func copyStore(ctx context.Context, o postgres.Options, from, to string, progres
 	}
 	defer func() { err = errors.Join(err, closeSource()) }()
 	var target emptyStore
-	if isPostgres(to) {
+	if IsPostgres(to) {
 		target, err = postgres.Create(ctx, to, o)
 	} else {
 		target, err = file.Create(ctx, strings.TrimPrefix(to, "file:"), file.Options{Log: o.Log})
@@ -89,7 +89,7 @@ func copyStore(ctx context.Context, o postgres.Options, from, to string, progres
 
 // openSource opens a store that no balancer uses.
 func openSource(ctx context.Context, o postgres.Options, from string) (_ archive.Source, closeStore func() error, err error) {
-	if !isPostgres(from) {
+	if !IsPostgres(from) {
 		s, err := file.Open(ctx, strings.TrimPrefix(from, "file:"), file.Options{ReadOnly: true, Log: o.Log})
 		if err != nil {
 			return nil, nil, err

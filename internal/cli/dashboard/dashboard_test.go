@@ -1,12 +1,7 @@
-package commands
+package dashboard
 
 import (
-	"bytes"
-	"context"
 	"fmt"
-	"io"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,21 +13,19 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/client/admin"
-	pb "reparto/gen/reparto/v1"
-	"reparto/internal/cli"
 )
 
 // scene returns a state with three functions and two workers.
-func scene(done int64, at time.Time) *picture {
-	return &picture{
-		at:     at,
-		server: admin.Server{Version: "v9", Store: "memory:", Queued: 7, Workers: 2, Limits: admin.Limits{MaxBytes: 1 << 30}},
-		functions: []admin.Function{
+func scene(done int64, at time.Time) *Picture {
+	return &Picture{
+		At:     at,
+		Server: admin.Server{Version: "v9", Store: "memory:", Queued: 7, Workers: 2, Limits: admin.Limits{MaxBytes: 1 << 30}},
+		Functions: []admin.Function{
 			{Name: "alpha", Queued: 1, FinishedRate: 5, RunTime: admin.Latency{Count: 1, P50: 2 * time.Millisecond, P99: 40 * time.Millisecond}},
 			{Name: "beta", Queued: 6, FinishedRate: 3, Paused: true},
 			{Name: "evil\x1b[31m", Queued: 0},
 		},
-		workers: []admin.Worker{
+		Workers: []admin.Worker{
 			{ID: "w1", SessionID: "s1", Slots: 8, FreeSlots: 2, Done: done},
 			{ID: "w2", SessionID: "s2", Slots: 8, FreeSlots: 8, Draining: true},
 		},
@@ -43,15 +36,15 @@ func scene(done int64, at time.Time) *picture {
 type screen struct {
 	*testing.T
 	m     *topModel
-	asked []action
+	asked []Action
 }
 
 func newScreen(t *testing.T) *screen {
 	s := &screen{T: t}
 	s.m = newTopModel("here:1", time.Second)
-	s.m.act = func(a action) (string, error) {
+	s.m.act = func(a Action) (string, error) {
 		s.asked = append(s.asked, a)
-		return "asked to " + a.verb + " " + a.name, nil
+		return "asked to " + a.Verb + " " + a.Name, nil
 	}
 	s.send(tea.WindowSizeMsg{Width: 140, Height: 30})
 	return s
@@ -150,11 +143,11 @@ func TestTop_Action_AsksFirst(t *testing.T) {
 	s.press("d")
 	s.shows("press tab first")
 	s.press("tab", "d", "y")
-	want := []action{{"resume", "beta"}, {"drain", "w1"}}
+	want := []Action{{"resume", "beta"}, {"drain", "w1"}}
 	if len(s.asked) != 2 || s.asked[0] != want[0] || s.asked[1] != want[1] {
 		t.Errorf("it did %v, want %v", s.asked, want)
 	}
-	s.m.act = func(action) (string, error) { return "", status.Error(codes.PermissionDenied, "may not") }
+	s.m.act = func(Action) (string, error) { return "", status.Error(codes.PermissionDenied, "may not") }
 	s.press("d", "y")
 	s.shows("could not: may not")
 }
@@ -179,12 +172,12 @@ func TestTop_LostBalancer_KeepsTheLastView(t *testing.T) {
 func TestTop_AnySize_FitsWithHeaderTablesAndHints(t *testing.T) {
 	s := newScreen(t)
 	many := scene(1, time.Now())
-	many.server.Queued, many.server.Bytes, many.server.Store = 1e6, 1<<30, "file:/var/lib/reparto/data"
+	many.Server.Queued, many.Server.Bytes, many.Server.Store = 1e6, 1<<30, "file:/var/lib/reparto/data"
 	for i := range 30 {
-		many.functions = append(many.functions, admin.Function{Name: fmt.Sprint("images.resize-and-crop-", i), Queued: 1e5, OldestAge: 47 * time.Minute, FinishedRate: 12345.6, FreeSlots: 512})
-		many.workers = append(many.workers, admin.Worker{ID: fmt.Sprint("worker_00a27b8", i), Address: "192.168.100.100:54321", Slots: 512, Done: 1e8})
+		many.Functions = append(many.Functions, admin.Function{Name: fmt.Sprint("images.resize-and-crop-", i), Queued: 1e5, OldestAge: 47 * time.Minute, FinishedRate: 12345.6, FreeSlots: 512})
+		many.Workers = append(many.Workers, admin.Worker{ID: fmt.Sprint("worker_00a27b8", i), Address: "192.168.100.100:54321", Slots: 512, Done: 1e8})
 	}
-	for _, p := range []*picture{scene(1, time.Now()), many} {
+	for _, p := range []*Picture{scene(1, time.Now()), many} {
 		s.send(looked{picture: p})
 		s.send(tea.WindowSizeMsg{Width: 79, Height: 30})
 		s.shows("79 by 30 is too small: want 80 by 24")
@@ -221,82 +214,4 @@ func TestTop_Filter_HoldsForOneTable(t *testing.T) {
 	s.press("esc")
 	s.shows("beta", "w1")
 	s.hides("alpha")
-}
-
-// Without a terminal, top prints plain tables; this test uses a real balancer.
-func TestTop_NoTerminal_Prints(t *testing.T) {
-	b := startBalancer(t, nil)
-	awaitWorker(t, b)
-	var out bytes.Buffer
-	if code := run(context.Background(), []string{"top", "--once", "--balancer", b.address}, strings.NewReader(""), &out, &out); code != cli.OK {
-		t.Fatalf("exit %d: %s", code, out.String())
-	}
-	for _, want := range []string{"serving", "FUNCTION", "sum", "DISPATCH", "WORKER", "w1"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is not in\n%s", want, out.String())
-		}
-	}
-	out.Reset()
-	if code := run(context.Background(), []string{"top", "--output", "json", "--balancer", b.address}, strings.NewReader(""), &out, &out); code != cli.OK || !strings.Contains(out.String(), `"worker_id":"w1"`) {
-		t.Errorf("exit %d: %s", code, out.String())
-	}
-	if code := run(context.Background(), []string{"top", "--interval", "99ms"}, strings.NewReader(""), io.Discard, io.Discard); code != cli.Usage {
-		t.Errorf("exit %d for an interval of 99ms", code)
-	}
-}
-
-func awaitWorker(t *testing.T, b *balancer) {
-	t.Helper()
-	for limit := time.Now().Add(maxWait); ; time.Sleep(5 * time.Millisecond) {
-		resp, err := b.admin.ListWorkers(t.Context(), &pb.ListWorkersRequest{})
-		if err == nil && len(resp.GetWorkers()) > 0 {
-			return
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("no worker came: %v", err)
-		}
-	}
-}
-
-// In a terminal, top uses the whole screen; q restores it. NO_COLOR removes colours.
-func TestTop_Terminal_TakesAndRestoresTheScreen(t *testing.T) {
-	for name, coloured := range map[string]bool{"NO_COLOR": false, "NO_SUCH_VARIABLE": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Setenv("TERM", "xterm-256color")
-			t.Setenv(name, "1")
-			b := startBalancer(t, nil)
-			awaitWorker(t, b)
-			keyboard, terminal, screen := openTerminal(t, 80, 24)
-			code := make(chan int, 1)
-			go func() {
-				code <- run(context.Background(), []string{"top", "--interval", "100ms", "--balancer", b.address}, terminal, terminal, io.Discard)
-			}()
-			await := func(wanted ...string) {
-				t.Helper()
-				for limit := time.Now().Add(maxWait); slices.ContainsFunc(wanted, func(w string) bool { return !strings.Contains(screen(), w) }); time.Sleep(5 * time.Millisecond) {
-					if time.Now().After(limit) {
-						t.Fatalf("%q are not all on the screen\n%q", wanted, screen())
-					}
-				}
-			}
-			await("sleep", "w1")
-			b.stop()
-			await("does not answer") // in red
-			if _, err := keyboard.WriteString("q"); err != nil {
-				t.Fatal(err)
-			}
-			select {
-			case got := <-code:
-				if got != cli.OK {
-					t.Errorf("exit %d", got)
-				}
-			case <-time.After(maxWait):
-				t.Fatal("q does not end it")
-			}
-			await("\x1b[?1049h", "\x1b[?1049l")
-			if got := regexp.MustCompile(`\x1b\[([\d;]*;)?3[0-8]([;\d]*)m`).MatchString(screen()); got != coloured {
-				t.Errorf("colours: %v, want %v: %q", got, coloured, screen())
-			}
-		})
-	}
 }

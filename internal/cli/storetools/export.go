@@ -1,4 +1,5 @@
-package commands
+// Package storetools has the commands that work on a store itself, without a balancer.
+package storetools
 
 import (
 	"context"
@@ -11,58 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/display"
 	"reparto/internal/host/location"
 	"reparto/internal/host/redact"
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
 )
-
-const storeLong = `store backs up and restores the durable tasks of a balancer: their payloads,
-outcomes and attempts, the schedules, and which functions are paused.
-
-checkpoint makes a running balancer copy its store to its own disk. export
-writes such a copy, or the directory of a stopped balancer, to one file. import
-makes a store from that file. docs/operate/backup.md has the whole procedure.`
-
-const storeExamples = `  client store export $(client store checkpoint) > tasks.backup
-  client store import reparto-data < tasks.backup`
-
-func newStore() *cobra.Command {
-	c := &cobra.Command{Use: "store", Short: "Back up and restore durable tasks", Long: storeLong, Example: storeExamples, Args: cobra.NoArgs}
-	c.AddCommand(newCheckpoint(), newExport(), newImport(), newCopy(), newMigrate())
-	return c
-}
-
-const checkpointLong = `checkpoint makes a running balancer copy its store to a new directory on its own
-disk, and prints the path. The copy has every task that was acknowledged before.
-It takes little time and space, and delays no task.
-
-The balancer keeps its last two checkpoints (--checkpoints). Export them to
-another disk: before that they are not a backup. The command needs the right to
-administer.`
-
-func newCheckpoint() *cobra.Command {
-	c := &caller{}
-	cmd := &cobra.Command{
-		Use: "checkpoint [flags]", Short: "Copy the store of a running balancer", Long: checkpointLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
-	}
-	c.addFlags(cmd.Flags())
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return c.with(cmd, func(ctx context.Context) error {
-			dir, err := c.admin.Checkpoint(ctx)
-			if err == nil && c.asJSON() {
-				return c.json(struct {
-					Directory string `json:"directory"`
-				}{dir})
-			}
-			if err == nil {
-				c.printf("%s\n", clean(dir))
-			}
-			return err
-		})
-	}
-	return cmd
-}
 
 const exportLong = `export writes a store to standard output: all tasks, and which functions are
 paused. DIRECTORY is a checkpoint or the --store directory of a stopped
@@ -72,7 +27,7 @@ export refuses it: make a checkpoint first.
 The file is neither compressed nor encrypted, and contains all payloads. import
 detects a damaged or truncated file.`
 
-func newExport() *cobra.Command {
+func NewExport() *cobra.Command {
 	return &cobra.Command{
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 		Use:               "export DIRECTORY", Short: "Write a store to standard output", Long: exportLong, Args: cobra.ExactArgs(1),
@@ -82,7 +37,7 @@ func newExport() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if isTerminal(cmd.OutOrStdout()) {
+			if display.IsTerminal(cmd.OutOrStdout()) {
 				return cli.Usagef("an export is not for a terminal: add \"> FILE\"")
 			}
 			log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -113,7 +68,7 @@ DIRECTORY must be missing or empty. Then start a balancer with
 
 A damaged or truncated file is rejected, and nothing is left in DIRECTORY.`
 
-func newImport() *cobra.Command {
+func NewImport() *cobra.Command {
 	return &cobra.Command{
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 		Use:               "import DIRECTORY", Short: "Make a store of an export on standard input", Long: importLong, Args: cobra.ExactArgs(1),
@@ -123,7 +78,7 @@ func newImport() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if f, is := cmd.InOrStdin().(io.Writer); is && isTerminal(f) {
+			if f, is := cmd.InOrStdin().(io.Writer); is && display.IsTerminal(f) {
 				return cli.Usagef("there is nothing on standard input: add \"< FILE\"")
 			}
 			return transfer(cmd, "imported", func(progress func(archive.Counts)) (archive.Counts, error) {
@@ -165,9 +120,9 @@ func directory(store string) (string, error) {
 // totals on standard error.
 func transfer(cmd *cobra.Command, done string, do func(progress func(archive.Counts)) (archive.Counts, error)) error {
 	stderr := cmd.ErrOrStderr()
-	b := newBar(io.Discard, stderr, done, 0, true)
-	n, err := do(func(archive.Counts) { b.add() })
-	b.close()
+	b := display.NewBar(io.Discard, stderr, done, 0, true)
+	n, err := do(func(archive.Counts) { b.Add() })
+	b.Close()
 	if cmd.Context().Err() != nil {
 		return cli.Exit(cli.Interrupted, nil)
 	}

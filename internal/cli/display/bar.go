@@ -1,4 +1,4 @@
-package commands
+package display
 
 import (
 	"io"
@@ -9,9 +9,9 @@ import (
 	"golang.org/x/term"
 )
 
-// bar is a progress bar on a terminal. A nil bar does nothing. Errors of drawing are
+// Bar is a progress bar on a terminal. A nil bar does nothing. Errors of drawing are
 // ignored.
-type bar struct {
+type Bar struct {
 	b       *progressbar.ProgressBar
 	shared  bool      // results are printed on a terminal too
 	pending int       // tasks since the bar was last drawn
@@ -19,28 +19,28 @@ type bar struct {
 	visible bool
 }
 
-// redraw is the least time between two drawings of the bar.
-const redraw = 100 * time.Millisecond
+// Redraw is the least time between two drawings of the bar.
+const Redraw = 100 * time.Millisecond
 
-// newBar returns a bar, or nil if stderr is no terminal or there is only one task. There is
+// NewBar returns a bar, or nil if stderr is no terminal or there is only one task. There is
 // also none if the results go into a pipe: the program at its end may print on the same
 // terminal at any time. total is ignored if tasks come from standard input.
-func newBar(stdout, stderr io.Writer, function string, total int, fromStdin bool) *bar {
-	if !isTerminal(stderr) || isPipe(stdout) || total < 2 && !fromStdin {
+func NewBar(stdout, stderr io.Writer, function string, total int, fromStdin bool) *Bar {
+	if !IsTerminal(stderr) || IsPipe(stdout) || total < 2 && !fromStdin {
 		return nil
 	}
 	if fromStdin {
 		total = -1 // unknown
 	}
-	return drawBar(stderr, isTerminal(stdout), function, total)
+	return drawBar(stderr, IsTerminal(stdout), function, total)
 }
 
-func isTerminal(w io.Writer) bool {
+func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-func isPipe(w io.Writer) bool {
+func IsPipe(w io.Writer) bool {
 	f, is := w.(*os.File)
 	if !is {
 		return false
@@ -49,8 +49,8 @@ func isPipe(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
 }
 
-func drawBar(w io.Writer, shared bool, function string, total int) *bar {
-	return &bar{shared: shared, b: progressbar.NewOptions(total,
+func drawBar(w io.Writer, shared bool, function string, total int) *Bar {
+	return &Bar{shared: shared, b: progressbar.NewOptions(total,
 		progressbar.OptionSetWriter(w),
 		progressbar.OptionSetDescription(function),
 		progressbar.OptionShowCount(),
@@ -61,47 +61,47 @@ func drawBar(w io.Writer, shared bool, function string, total int) *bar {
 	)}
 }
 
-// add counts a task.
-func (b *bar) add() {
+// Add counts a task.
+func (b *Bar) Add() {
 	if b == nil {
 		return
 	}
-	if b.pending++; time.Since(b.drawn) >= redraw {
+	if b.pending++; time.Since(b.drawn) >= Redraw {
 		b.draw()
 	}
 }
 
-func (b *bar) draw() {
+func (b *Bar) draw() {
 	_ = b.b.Add(b.pending)
 	b.pending, b.drawn, b.visible = 0, time.Now(), true
 }
 
-// hide clears the bar, so that the next output has a line of its own.
-func (b *bar) hide() {
+// Hide clears the bar, so that the next output has a line of its own.
+func (b *Bar) Hide() {
 	if b != nil && b.visible {
 		_ = b.b.Clear()
 		b.visible = false
 	}
 }
 
-// show draws the bar again after hide.
-func (b *bar) show() {
+// Show draws the bar again after hide.
+func (b *Bar) Show() {
 	if b != nil && !b.visible && !b.drawn.IsZero() {
 		b.draw()
 	}
 }
 
-// hideForResults hides the bar if results are printed on the same terminal.
-func (b *bar) hideForResults() {
+// HideForResults hides the bar if results are printed on the same terminal.
+func (b *Bar) HideForResults() {
 	if b != nil && b.shared {
-		b.hide()
+		b.Hide()
 	}
 }
 
-// close removes the bar at the end.
-func (b *bar) close() {
+// Close removes the bar at the end.
+func (b *Bar) Close() {
 	if b != nil {
-		b.hide()
+		b.Hide()
 		_ = b.b.Exit()
 	}
 }

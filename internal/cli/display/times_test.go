@@ -1,4 +1,4 @@
-package commands
+package display
 
 import (
 	"strings"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestPlain_RefusedCredentials_NamesTheFlag(t *testing.T) {
-	if got := plain(status.Error(codes.Unauthenticated, "no credentials")).Error(); !strings.HasPrefix(got, "no credentials; ") || !strings.Contains(got, "--token-file") {
+	if got := Plain(status.Error(codes.Unauthenticated, "no credentials")).Error(); !strings.HasPrefix(got, "no credentials; ") || !strings.Contains(got, "--token-file") {
 		t.Error(got)
 	}
 }
@@ -21,7 +21,7 @@ func TestSpan_Ages_KeepTheirUnits(t *testing.T) {
 		70 * time.Second: "1m10s", 100 * time.Second: "1m40s", time.Hour: "1h", time.Hour + 10*time.Second: "1h",
 		10*time.Hour + 10*time.Minute: "10h10m", 20*time.Hour + 40*time.Second: "20h1m", 24 * time.Hour: "24h", 49 * time.Hour: "2d",
 	} {
-		if got := span(d); got != want {
+		if got := Span(d); got != want {
 			t.Errorf("%d s is printed as %s, want %s", int(d.Seconds()), got, want)
 		}
 	}

@@ -1,0 +1,54 @@
+// Package display formats texts, times, errors, tables and progress for a terminal.
+package display
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Clean makes untrusted text safe for a terminal: it escapes non-printing characters as
+// in a Go string.
+func Clean(s string) string {
+	quoted := strconv.Quote(s)
+	quoted = quoted[1 : len(quoted)-1]
+	return strings.ReplaceAll(quoted, `\"`, `"`)
+}
+
+// Short cleans text and cuts it to a number of characters.
+func Short(s string, most int) string {
+	r := []rune(Clean(s))
+	if len(r) <= most {
+		return string(r)
+	}
+	return string(r[:most-1]) + "…"
+}
+
+func Count(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return strconv.Itoa(n) + " " + many
+}
+
+// Oldest formats how long the oldest task has waited; empty if there is none.
+func Oldest(age time.Duration) string {
+	if age == 0 {
+		return "-"
+	}
+	return Span(age)
+}
+
+func NameList(names []string) string { return Clean(strings.Join(names, ", ")) }
+
+// Size formats a number of bytes.
+func Size(n int64) string {
+	for _, unit := range []string{"B", "KiB", "MiB"} {
+		if n < 1024 {
+			return fmt.Sprint(n, " ", unit)
+		}
+		n /= 1024
+	}
+	return fmt.Sprint(n, " GiB")
+}

@@ -11,6 +11,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/explain"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/feature"
@@ -87,7 +88,7 @@ func (s *Tasks) answer(ctx context.Context, a *task.Answer) (*task.Record, error
 	}
 	return nil, &refusal{
 		code: codes.FailedPrecondition, reason: string(reason.TaskFinished), metadata: map[string]string{"state": r.State.String()},
-		message: Shorten("the task has another outcome already. " + explainEnd(r)),
+		message: Shorten("the task has another outcome already. " + explain.End(r, whyNot(r))),
 	}
 }
 
@@ -142,16 +143,4 @@ func (s *shared) mayBeManual(manual bool) error {
 		code: codes.Unimplemented, reason: string(reason.FeatureMissing), metadata: map[string]string{"feature": feature.Manual.Names()[0]},
 		message: "another balancer on this store is too old for manual tasks: update it",
 	}
-}
-
-// explainAnswer continues the sentence on the end of a manual task.
-func explainAnswer(r *task.Record) string {
-	n := len(r.Attempts)
-	switch {
-	case n == 0 || r.State != task.Succeeded && r.State != task.Failed:
-		return ""
-	case r.Attempts[n-1].Principal == "":
-		return " by an answer"
-	}
-	return " by the answer of " + r.Attempts[n-1].Principal
 }

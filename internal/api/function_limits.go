@@ -3,8 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -74,27 +72,4 @@ func (s *Admin) ownKeys(req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
 func overLimit(e *dispatch.LimitError) *refusal {
 	after := min(cmp.Or(e.RetryAfter, retryHint), task.MaxRatePeriod) + time.Millisecond - 1
 	return &refusal{code: codes.ResourceExhausted, reason: e.Reason, message: e.Message, retryAfter: after.Truncate(time.Millisecond)}
-}
-
-// limited reports whether a queued task waits for a limit.
-func limited(x *dispatch.Explanation) bool { return x.KeyUse.Limited() || x.FunctionUse.Limited() }
-
-// explainLimits names the limits that a task waits for.
-func explainLimits(x *dispatch.Explanation) string {
-	var says []string
-	add := func(u dispatch.Use, of string) {
-		if u.Full() {
-			says = append(says, fmt.Sprintf("%d of %d tasks %s run", u.Running, u.MaxRunning, of))
-		}
-		if u.NextToken > 0 {
-			says = append(says, fmt.Sprintf("the next token for tasks %s comes in %s", of, about(u.NextToken)))
-		}
-	}
-	if key := x.Record.Key; key != "" {
-		add(x.KeyUse, fmt.Sprintf("of key %q", key))
-	} else {
-		add(x.KeyUse, "without a key")
-	}
-	add(x.FunctionUse, "of function "+x.Record.Function)
-	return strings.Join(says, ", and ")
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 
 	"google.golang.org/grpc/codes"
 
@@ -71,34 +70,6 @@ func refusalAfter(earlier *pb.Enqueued) *refusal {
 
 func earlierRefused(e *dispatch.EarlierRefusedError) *refusal {
 	return &refusal{code: codes.FailedPrecondition, reason: string(reason.EarlierTaskRefused), message: e.Error()}
-}
-
-// explainLine says which task of its key a task waits for.
-func explainLine(x *dispatch.Explanation) string {
-	first := x.Line
-	var which string
-	switch {
-	case first.State.Terminal():
-		which = "has ended, but its outcome is not stored yet"
-	case first.State == task.Running:
-		which = fmt.Sprintf("runs, attempt %d", first.Attempts)
-	case first.State == task.Queued:
-		which = "is queued"
-	case first.Due.IsZero():
-		which = "waits for other tasks or for an answer"
-	case first.Attempts > 0:
-		which = fmt.Sprintf("is in its backoff until %s, after attempt %d", clock(first.Due), first.Attempts)
-	default:
-		which = "is delayed until " + clock(first.Due)
-	}
-	text := fmt.Sprintf("It waits for task %s of the same key, which %s.", first.ID, which)
-	switch {
-	case first.Ahead >= countedUp:
-		text += fmt.Sprintf(" %d tasks of the key or more are before it.", countedUp)
-	case first.Ahead > 1:
-		text += fmt.Sprintf(" %d tasks of the key are before it.", first.Ahead)
-	}
-	return text
 }
 
 // answerWithFirst makes a task that keep-first has dropped a repeat of the first. One with an ID of its

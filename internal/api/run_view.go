@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/explain"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
@@ -121,4 +123,22 @@ func (s *Tasks) findParent(ctx context.Context, q *task.Query) (err error) {
 		return failed(ctx, s.log.log, err)
 	}
 	return nil
+}
+
+// runningStepLimit is how long GetTask waits for the balancer that holds a task to name its step.
+const runningStepLimit = time.Second
+
+// runningStep returns the step that a task's handler is in. It returns nil if there is none, or if the task's
+// balancer does not answer: GetTask must not depend on that one.
+func (s *Tasks) runningStep(ctx context.Context, r *task.Record) *pb.StepTry {
+	if r.State != task.Running || !r.HasSaves && !r.Run().ReportsSteps {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, runningStepLimit)
+	defer cancel()
+	x, err := s.backend.ExplainTask(ctx, r.ID)
+	if err != nil || x.Record.Owner != r.Owner || x.Attempt != r.LastAttempt().Number {
+		return nil
+	}
+	return explain.StepTryToWire(x.Step)
 }

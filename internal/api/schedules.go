@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -223,18 +222,4 @@ func (s *Schedules) PreviewSchedule(_ context.Context, req *pb.PreviewScheduleRe
 		from = s.scheduler.Now()
 	}
 	return &pb.PreviewScheduleResponse{Times: moments(ticks.After(from, count))}, nil
-}
-
-// explainSchedule names the schedule that has enqueued a task, if there is one.
-func explainSchedule(to *pb.ExplainTaskResponse) {
-	id, at, ok := schedule.OfTask(to.GetTaskId())
-	if !ok {
-		return
-	}
-	cause := "its tick"
-	if to.GetTaskId() != id+"@"+at.Format(time.RFC3339) {
-		cause = "a trigger"
-	}
-	to.ScheduleId, to.ScheduledTime = id, moment(at)
-	to.Explanation += fmt.Sprintf(" The schedule %s enqueued it for %s at %s.", id, cause, clock(at))
 }

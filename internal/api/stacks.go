@@ -1,8 +1,6 @@
 package api
 
 import (
-	"fmt"
-
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
@@ -18,20 +16,4 @@ func addStacks(who *admission.Caller, t *pb.Task, r *task.Record) {
 			t.Attempts[i].Failure.Stack = stack
 		}
 	}
-}
-
-// explainNoRetry says why no attempt followed the last one, after a space; empty if that does not apply.
-func explainNoRetry(r *task.Record) string {
-	const begin = " No attempt followed, because "
-	switch r.NoRetry() {
-	case task.RetryNotRequested:
-		return begin + "the handler did not ask for a retry."
-	case task.AttemptsUsed:
-		return begin + fmt.Sprintf("the attempts are used up: %d of %d failed.", r.FailedAttempts, r.MaxAttempts)
-	case task.TimeToLiveEnded:
-		return begin + "the time to live ended before another could begin."
-	case task.WorkersLost:
-		return begin + "too many workers were lost while they ran the task."
-	}
-	return ""
 }

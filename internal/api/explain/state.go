@@ -1,90 +1,20 @@
-package api
+package explain
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
 
-func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*pb.ExplainTaskResponse, error) {
-	if err := task.CheckID(req.GetTaskId()); err != nil {
-		return nil, Refuse(err)
-	}
-	if err := s.mayKnow(ctx, req.GetTaskId()); err != nil {
-		return nil, err
-	}
-	x, err := s.backend.ExplainTask(ctx, req.GetTaskId())
-	if err != nil {
-		return nil, failed(ctx, s.log.log, err)
-	}
-	resp := explanationToWire(x)
-	s.explainStep(ctx, resp, x)
-	if h := x.SlotHolder; h.Slots > 0 && admission.From(ctx).SeesAll() { // the function may be another owner's
-		resp.Explanation += fmt.Sprintf(" Tasks of %s hold %d of the slots, the oldest for %s.",
-			h.Function, h.Slots, about(h.Longest))
-	}
-	if len(x.StuckAt) > 0 {
-		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
-	}
-	for _, stall := range x.Stalls {
-		resp.Explanation += fmt.Sprintf(" The balancer has been stalled for %s: %s. Remedy: %s.", about(stall.For), strings.ToValidUTF8(stall.Problem, "\uFFFD"), stall.Remedy)
-	}
-	resp.Explanation += s.admin.explainScope(ctx, x)
-	if err := s.explainAfter(ctx, resp, x.Record); err != nil {
-		return nil, err
-	}
-	if err := s.explainRun(ctx, resp, x.Record); err != nil {
-		return nil, err
-	}
-	explainSchedule(resp)
-	if x.Record.Blob != nil && s.opt.Payloads == nil && !x.Record.State.Terminal() {
-		resp.Explanation += " Its payload is in a blob store, and this balancer was started without one: start it with --blobs."
-	}
-	return resp, nil
-}
-
-func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
-	r := x.Record
-	to := &pb.ExplainTaskResponse{TaskId: r.ID, State: pb.TaskState(r.State), Explanation: explain(x), Stuck: len(x.StuckAt) > 0}
-	waits := x.Waits()
-	to.WaitsFor = waits.Names()
-	if r.State.Terminal() || x.Holder != "" || x.Unread {
-		return to
-	}
-	to.Workers, to.Slots, to.FreeSlots, to.Paused = int32(x.Workers), int32(x.Slots), int32(x.FreeSlots), x.Paused
-	to.Position, to.WorkerId, to.Attempt = int64(x.Position), x.WorkerID, int32(x.Attempt)
-	to.Limited, to.StuckSlots, to.WorkersWithoutInputs = limited(x), int32(x.StuckSlots), int32(x.NoInputs)
-	switch {
-	case x.Line.Ahead > 0:
-		to.BehindTaskId, to.Position = x.Line.ID, int64(x.Line.Ahead)
-	case waits.Has(task.WaitDependencies):
-		to.RunAt = moment(r.Durable.RunAt)
-	case waits.Has(task.WaitSleep) && !r.Due.Before(r.Deadline): // it expires first
-	case waits.Has(task.TimedWaits):
-		to.RunAt = moment(r.Due)
-	}
-	if r.State == task.Running && !x.Awaited {
-		to.RunningFor = durationpb.New(x.Running)
-		if x.LastHeard >= 0 {
-			to.LastHeardAgo = durationpb.New(x.LastHeard)
-		}
-	}
-	return to
-}
-
-// explain describes why a task is in its current state.
-func explain(x *dispatch.Explanation) string {
+// State describes why a task is in its current state. why is passed to End.
+func State(x *dispatch.Explanation, why *pb.Failure) string {
 	r := x.Record
 	if r.State.Terminal() {
-		return explainEnd(r)
+		return End(r, why)
 	}
 	if x.Holder != "" {
 		return fmt.Sprintf("It is %s. Balancer %s holds it and has not answered, so no more is known. If that balancer is gone, another one adopts the task.", r.State, x.Holder)
@@ -170,8 +100,8 @@ func explain(x *dispatch.Explanation) string {
 	return strings.Join(says, " ")
 }
 
-// explainEnd describes how a task ended.
-func explainEnd(r *task.Record) string {
+// End describes how a task ended. f is why it has not succeeded, or nil.
+func End(r *task.Record, f *pb.Failure) string {
 	var b strings.Builder
 	switch r.State {
 	case task.Succeeded:
@@ -192,7 +122,7 @@ func explainEnd(r *task.Record) string {
 			fmt.Fprintf(&b, " by worker %s", o.WorkerID)
 		}
 	}
-	if f := whyNot(r); f != nil {
+	if f != nil {
 		fmt.Fprintf(&b, ": %s", f.Reason)
 		if f.Message != "" {
 			fmt.Fprintf(&b, " (%s)", f.Message)
@@ -230,3 +160,34 @@ func about(d time.Duration) string {
 	}
 	return d.Round(time.Second).String()
 }
+
+// explainAnswer continues the sentence on the end of a manual task.
+func explainAnswer(r *task.Record) string {
+	n := len(r.Attempts)
+	switch {
+	case n == 0 || r.State != task.Succeeded && r.State != task.Failed:
+		return ""
+	case r.Attempts[n-1].Principal == "":
+		return " by an answer"
+	}
+	return " by the answer of " + r.Attempts[n-1].Principal
+}
+
+// explainNoRetry says why no attempt followed the last one, after a space; empty if that does not apply.
+func explainNoRetry(r *task.Record) string {
+	const begin = " No attempt followed, because "
+	switch r.NoRetry() {
+	case task.RetryNotRequested:
+		return begin + "the handler did not ask for a retry."
+	case task.AttemptsUsed:
+		return begin + fmt.Sprintf("the attempts are used up: %d of %d failed.", r.FailedAttempts, r.MaxAttempts)
+	case task.TimeToLiveEnded:
+		return begin + "the time to live ended before another could begin."
+	case task.WorkersLost:
+		return begin + "too many workers were lost while they ran the task."
+	}
+	return ""
+}
+
+// clock formats a time for messages.
+func clock(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -1,4 +1,4 @@
-package api
+package explain
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 )
 
@@ -18,11 +17,11 @@ const (
 )
 
 // explainAfter adds the dependencies or the awaited children of a task to its explanation.
-func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r *task.Record) (err error) {
-	if to.Cause = causeToWire(r.Cause()); to.Cause != nil {
+func (s *Explainer) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r *task.Record) (err error) {
+	if r.Cause() != nil {
 		to.Explanation += " A retry of this task also retries the dependencies that did not succeed."
 	}
-	if to.Waiting, err = s.awaited(ctx, r); to.Waiting == nil {
+	if to.Waiting, err = s.Awaited(ctx, r); to.Waiting == nil {
 		return err
 	}
 	open := to.Waiting.GetTaskIds()
@@ -42,16 +41,16 @@ func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r 
 
 // explainObstacle explains a dependency. If that waits too, it follows its first open one. It says
 // nothing of a task that it can't read.
-func (s *Tasks) explainObstacle(ctx context.Context, owner, id string) (says string) {
+func (s *Explainer) explainObstacle(ctx context.Context, owner, id string) (says string) {
 	for range maxExplainedDepth {
-		x, err := s.backend.ExplainTask(ctx, id)
-		if err != nil || x.Record.Owner != owner || !seesTask(admission.From(ctx), x.Record) {
+		x, err := s.Backend.ExplainTask(ctx, id)
+		if err != nil || x.Record.Owner != owner || !s.Sees(x.Record) {
 			break
 		}
 		if !x.Record.Waiting() && !x.Record.AwaitsChildren() {
-			return says + fmt.Sprintf(" About task %s: %s", id, explain(x))
+			return says + fmt.Sprintf(" About task %s: %s", id, State(x, s.WhyNot(x.Record)))
 		}
-		waiting, _ := s.awaited(ctx, x.Record)
+		waiting, _ := s.Awaited(ctx, x.Record)
 		if waiting == nil {
 			break
 		}

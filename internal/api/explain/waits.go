@@ -1,7 +1,8 @@
-package api
+package explain
 
 import (
 	"fmt"
+	"strings"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -53,4 +54,55 @@ func explainBackoff(r *task.Record) string {
 		why += inStep(f.Step)
 	}
 	return fmt.Sprintf("It waits until %s, after attempt %d failed%s.", clock(r.Due), last.Number, why)
+}
+
+// limited reports whether a queued task waits for a limit.
+func limited(x *dispatch.Explanation) bool { return x.KeyUse.Limited() || x.FunctionUse.Limited() }
+
+// explainLimits names the limits that a task waits for.
+func explainLimits(x *dispatch.Explanation) string {
+	var says []string
+	add := func(u dispatch.Use, of string) {
+		if u.Full() {
+			says = append(says, fmt.Sprintf("%d of %d tasks %s run", u.Running, u.MaxRunning, of))
+		}
+		if u.NextToken > 0 {
+			says = append(says, fmt.Sprintf("the next token for tasks %s comes in %s", of, about(u.NextToken)))
+		}
+	}
+	if key := x.Record.Key; key != "" {
+		add(x.KeyUse, fmt.Sprintf("of key %q", key))
+	} else {
+		add(x.KeyUse, "without a key")
+	}
+	add(x.FunctionUse, "of function "+x.Record.Function)
+	return strings.Join(says, ", and ")
+}
+
+// explainLine says which task of its key a task waits for.
+func explainLine(x *dispatch.Explanation) string {
+	first := x.Line
+	var which string
+	switch {
+	case first.State.Terminal():
+		which = "has ended, but its outcome is not stored yet"
+	case first.State == task.Running:
+		which = fmt.Sprintf("runs, attempt %d", first.Attempts)
+	case first.State == task.Queued:
+		which = "is queued"
+	case first.Due.IsZero():
+		which = "waits for other tasks or for an answer"
+	case first.Attempts > 0:
+		which = fmt.Sprintf("is in its backoff until %s, after attempt %d", clock(first.Due), first.Attempts)
+	default:
+		which = "is delayed until " + clock(first.Due)
+	}
+	text := fmt.Sprintf("It waits for task %s of the same key, which %s.", first.ID, which)
+	switch {
+	case first.Ahead >= countedUp:
+		text += fmt.Sprintf(" %d tasks of the key or more are before it.", countedUp)
+	case first.Ahead > 1:
+		text += fmt.Sprintf(" %d tasks of the key are before it.", first.Ahead)
+	}
+	return text
 }

@@ -1,4 +1,4 @@
-package api
+package explain
 
 import (
 	"context"
@@ -11,25 +11,7 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// runningStepLimit is how long GetTask waits for the balancer that holds a task to name its step.
-const runningStepLimit = time.Second
-
-// runningStep returns the step that a task's handler is in. It returns nil if there is none, or if the task's
-// balancer does not answer: GetTask must not depend on that one.
-func (s *Tasks) runningStep(ctx context.Context, r *task.Record) *pb.StepTry {
-	if r.State != task.Running || !r.HasSaves && !r.Run().ReportsSteps {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, runningStepLimit)
-	defer cancel()
-	x, err := s.backend.ExplainTask(ctx, r.ID)
-	if err != nil || x.Record.Owner != r.Owner || x.Attempt != r.LastAttempt().Number {
-		return nil
-	}
-	return stepTryToWire(x.Step)
-}
-
-func stepTryToWire(t task.StepTry) *pb.StepTry {
+func StepTryToWire(t task.StepTry) *pb.StepTry {
 	if t.Name == "" {
 		return nil
 	}
@@ -45,8 +27,8 @@ func inStep(name string) string {
 }
 
 // explainStep names the step that a task's handler is in, or the call that its sleep belongs to.
-func (s *Tasks) explainStep(ctx context.Context, resp *pb.ExplainTaskResponse, x *dispatch.Explanation) {
-	resp.RunningStep = stepTryToWire(x.Step)
+func (s *Explainer) explainStep(ctx context.Context, resp *pb.ExplainTaskResponse, x *dispatch.Explanation) {
+	resp.RunningStep = StepTryToWire(x.Step)
 	switch step := x.Step; {
 	case step.LastError != "":
 		const text = " It is in the step %s, try %d; the try before failed with: %s."
@@ -61,8 +43,8 @@ func (s *Tasks) explainStep(ctx context.Context, resp *pb.ExplainTaskResponse, x
 }
 
 // currentSleep returns the name of the sleep at whose end a suspended task continues, or "" if it finds none.
-func (s *Tasks) currentSleep(ctx context.Context, r *task.Record) (name string) {
-	saves, err := s.backend.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
+func (s *Explainer) currentSleep(ctx context.Context, r *task.Record) (name string) {
+	saves, err := s.Backend.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
 	if err != nil {
 		return "" // the explanation is right without the name
 	}

@@ -1,4 +1,4 @@
-package api
+package explain
 
 import (
 	"context"
@@ -6,18 +6,17 @@ import (
 	"slices"
 	"strings"
 
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
 
 // explainScope says, among several balancers, for which one the explanation of a queued task
 // speaks, and which others have the worker that it lacks.
-func (s *Admin) explainScope(ctx context.Context, x *dispatch.Explanation) string {
-	if s.opt.Cluster == nil || s.opt.Nodes == nil || x.Record.State != task.Queued || x.Holder != "" || x.Unread {
+func (s *Explainer) explainScope(ctx context.Context, x *dispatch.Explanation) string {
+	if s.Nodes == nil || x.Record.State != task.Queued || x.Holder != "" || x.Unread {
 		return ""
 	}
-	nodes, journal := s.opt.Nodes(), x.Record.Journal.ID
+	nodes, journal := s.Nodes(), x.Record.Journal.ID
 	i := slices.IndexFunc(nodes, func(n dispatch.NodeInfo) bool {
 		return journal == 0 && n.Self || slices.ContainsFunc(n.Journals, func(j task.Journal) bool { return j.ID == journal })
 	})
@@ -29,13 +28,7 @@ func (s *Admin) explainScope(ctx context.Context, x *dispatch.Explanation) strin
 	if x.Workers+x.TooSmall+x.Peers > 0 || x.Stopping {
 		return said
 	}
-	answers, _, _ := workersCall.gather(ctx, s, &pb.ListWorkersRequest{Function: x.Record.Function, PageSize: 1}, true) // the function is valid
-	var offering []string
-	for _, a := range answers {
-		if a.node != holder && len(a.resp.GetWorkers()) > 0 {
-			offering = append(offering, a.node)
-		}
-	}
+	offering := slices.DeleteFunc(s.Offering(ctx, x.Record.Function), func(name string) bool { return name == holder })
 	if slices.Sort(offering); len(offering) > 0 {
 		said += fmt.Sprintf(" Workers at %s offer the function: connect them to %s too, or link the balancers.", strings.Join(offering, ", "), holder)
 	}

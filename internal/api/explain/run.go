@@ -1,4 +1,4 @@
-package api
+package explain
 
 import (
 	"context"
@@ -25,28 +25,9 @@ func explainSuspension(r *task.Record) string {
 	return fmt.Sprintf("It sleeps for longer than its time to live, so it expires at %s.", clock(r.Deadline))
 }
 
-// awaited returns the dependencies or children for which a task waits, or nil.
-func (s *Tasks) awaited(ctx context.Context, r *task.Record) (*pb.Waiting, error) {
-	if r.Waiting() {
-		_, waiting, err := s.dependencies(ctx, r)
-		return waiting, err
-	}
-	if !r.AwaitsChildren() {
-		return nil, nil
-	}
-	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
-	if err != nil {
-		return nil, failed(ctx, s.log.log, err)
-	}
-	if open := saves.Awaited(); len(open) > 0 { // the notes may be a write behind or ahead of the record
-		return &pb.Waiting{Open: int32(len(open)), TaskIds: open[:min(len(open), maxNamedOpen)]}, nil
-	}
-	return nil, nil
-}
-
 // explainRun adds what concerns the signals of a task, and clean-ups.
-func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
-	awaited, err := s.awaitedSignals(ctx, r)
+func (s *Explainer) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
+	awaited, err := s.AwaitedSignals(ctx, r)
 	if len(awaited) > 0 {
 		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with "reparto send %s %s VALUE". `,
 			strings.Join(awaited, " or "), r.ID, awaited[0]) + resp.Explanation
@@ -62,7 +43,7 @@ func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r 
 	}
 	repair, err := s.explainRepair(ctx, r)
 	if err != nil {
-		return failed(ctx, s.log.log, err)
+		return s.Failed(err)
 	}
 	resp.Explanation += repair
 	return nil
@@ -70,12 +51,12 @@ func (s *Tasks) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r 
 
 // unreadNames continues a sentence with the names of a task's unread signals, which show a misspelling. It is
 // empty if that would take a large read.
-func (s *Tasks) unreadNames(ctx context.Context, r *task.Record) string {
+func (s *Explainer) unreadNames(ctx context.Context, r *task.Record) string {
 	const smallRun, listed = 1 << 20, 5
 	if r.Run().SavedBytes() > smallRun {
 		return ""
 	}
-	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
+	saves, err := s.Backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
 	if err != nil {
 		return "" // the explanation is right without the names
 	}

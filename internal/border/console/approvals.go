@@ -41,7 +41,7 @@ func (p *page) approvals() (any, error) {
 	}
 	selected.Manual, selected.State = true, pb.TaskState_TASK_STATE_SCHEDULED
 	req := &pb.ListTasksRequest{Filter: selected, Order: pb.TaskOrder_TASK_ORDER_ENQUEUED}
-	found, token, err := p.search(req, questionsPerPage, func(t *pb.Task) bool { return runs.StateOf(t, p.now()) == runs.Unanswered })
+	found, token, err := p.api.search(req, questionsPerPage, func(t *pb.Task) bool { return runs.StateOf(t, p.now()) == runs.Unanswered })
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (p *page) approvals() (any, error) {
 // questions reads manual tasks with their payloads. It leaves out those that were deleted meanwhile.
 func (p *page) questions(ids []string) (all []question, _ error) {
 	for _, id := range ids {
-		t, err := runs.Get(p.r.Context(), p.tasks, id, pb.TaskView_TASK_VIEW_FULL)
+		t, err := runs.Get(p.r.Context(), p.api.tasks, id, pb.TaskView_TASK_VIEW_FULL)
 		if status.Code(err) == codes.NotFound {
 			continue
 		} else if err != nil {
@@ -86,29 +86,29 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 func wantsJSON(t *pb.Task) bool { return t.GetMetadata()["answer-format"] == "json" }
 
 // checkAnswer refuses a result that the asking handler can't decode. An answer is final, so it would end the run.
-func (p *page) checkAnswer(req *pb.AnswerTaskRequest) error {
+func (a *action) checkAnswer(req *pb.AnswerTaskRequest) error {
 	if json.Valid(req.GetResult()) && utf8.Valid(req.GetResult()) {
 		return nil
 	}
 	get := &pb.GetTaskRequest{TaskId: req.GetTaskId(), View: pb.TaskView_TASK_VIEW_BASIC, Blobs: true}
-	resp, err := p.tasks.GetTask(p.r.Context(), get)
+	resp, err := a.api.tasks.GetTask(a.r.Context(), get)
 	if status.Code(err) == codes.NotFound || status.Code(err) == codes.PermissionDenied {
 		return nil // AnswerTask says why
 	}
 	if t := resp.GetTask(); wantsJSON(t) && t.GetFinishTime() == nil {
-		return status.Error(codes.InvalidArgument, p.T["NotJSON"])
+		return status.Error(codes.InvalidArgument, a.T["NotJSON"])
 	}
 	return err
 }
 
 // answer gives a manual task the form's text as its result, or as the message of its rejection.
-func (p *page) answer() (next string, err error) {
-	req := &pb.AnswerTaskRequest{TaskId: parse.FromSegment(p.r.PathValue("id"))}
-	text, notice := strings.ReplaceAll(p.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
-	switch do := p.r.PostFormValue("do"); do {
+func (a *action) answer() (next string, err error) {
+	req := &pb.AnswerTaskRequest{TaskId: parse.FromSegment(a.r.PathValue("id"))}
+	text, notice := strings.ReplaceAll(a.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
+	switch do := a.r.PostFormValue("do"); do {
 	case "approve":
 		req.Result = []byte(text)
-		if err := p.checkAnswer(req); err != nil {
+		if err := a.checkAnswer(req); err != nil {
 			return "", err
 		}
 	case "reject":
@@ -116,6 +116,6 @@ func (p *page) answer() (next string, err error) {
 	default:
 		return "", status.Errorf(codes.InvalidArgument, "%q is no answer; give approve or reject", short(do, 20))
 	}
-	_, err = p.tasks.AnswerTask(p.r.Context(), req)
-	return withParameter(back(p.r, taskPath(req.GetTaskId())), "notice", notice), err
+	_, err = a.api.tasks.AnswerTask(a.r.Context(), req)
+	return withParameter(back(a.r, taskPath(req.GetTaskId())), "notice", notice), err
 }

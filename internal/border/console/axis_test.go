@@ -15,7 +15,7 @@ func TestAxis_LongWait_LeavesMostRoomToWork(t *testing.T) {
 			t.Errorf("%v is at %.2f, which is %v; want %.2f", at, got, a.at(got), want)
 		}
 	}
-	p := &page{Lang: "en"}
+	p := locale{Lang: "en"}
 	if got := p.ticks(a); len(got) != 1 || got[0] != (tick{"50.00%", "27 d"}) {
 		t.Error(got)
 	}

@@ -34,7 +34,7 @@ type bulkData struct {
 func (p *page) dryRun() (any, error) {
 	f := p.filter()
 	do := p.r.FormValue("do")
-	n, rest, err := p.bulk(do, f, true)
+	n, rest, err := p.api.bulk(do, f, true)
 	if err != nil {
 		return nil, err
 	}
@@ -93,9 +93,9 @@ func (p *page) dryRun() (any, error) {
 	return d, nil
 }
 
-func (p *page) changeAll() (next string, err error) {
-	f, do := p.filter(), p.r.PostFormValue("do")
-	n, rest, err := p.bulk(do, f, false)
+func (a *action) changeAll() (next string, err error) {
+	f, do := a.filter(), a.r.PostFormValue("do")
+	n, rest, err := a.api.bulk(do, f, false)
 	next = tasksPath(f.Function, "")
 	if rest != "" {
 		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
@@ -124,25 +124,25 @@ type bulkCounts struct {
 }
 
 // bulk is bulkCalls, and for a retry also retries the runs of the children that match.
-func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
-	if err := p.checkSelection(f); err != nil {
+func (cl *clients) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
+	if err := cl.checkSelection(f); err != nil {
 		return n, "", err
 	}
-	if do != "retry" || f.NoParent != "" || !f.Any() || p.r.FormValue("page") != "" {
-		return p.bulkCalls(do, f, dry)
+	if do != "retry" || f.NoParent != "" || !f.Any() || cl.r.FormValue("page") != "" {
+		return cl.bulkCalls(do, f, dry)
 	}
-	found, err := p.failedRuns(f) // first, since a task that is retried may fail again at once
+	found, err := cl.failedRuns(f) // first, since a task that is retried may fail again at once
 	if err != nil {
 		return n, "", err
 	}
-	if n, rest, err = p.bulkCalls(do, f, dry); err != nil {
+	if n, rest, err = cl.bulkCalls(do, f, dry); err != nil {
 		return n, "", err
 	}
 	n.runs, n.children, n.moreRuns = int64(len(found.roots)), found.children, found.more
 	n.refused = max(0, n.refused-found.children-found.covered)
 	if !dry {
 		var retried int64
-		retried, err = p.retryRuns(found.roots)
+		retried, err = cl.retryRuns(found.roots)
 		n.changed += retried
 		n.refused += n.runs - retried
 	}
@@ -151,7 +151,7 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 
 // bulkCalls changes or counts all tasks that match, from the request's page on. If time was up before
 // all were found, rest is the page token for the others.
-func (p *page) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
+func (cl *clients) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
 	selected, err := f.wire()
 	if err != nil {
 		return n, "", err
@@ -160,7 +160,7 @@ func (p *page) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest str
 	if dry {
 		limit = dryRunTime
 	}
-	for start, token := time.Now(), p.r.FormValue("page"); ; {
+	for start, token := time.Now(), cl.r.FormValue("page"); ; {
 		var resp interface {
 			GetMatched() int64
 			GetChanged() int64
@@ -168,11 +168,11 @@ func (p *page) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest str
 		}
 		switch do {
 		case "retry":
-			resp, err = p.retryTasks(&pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
+			resp, err = cl.retryTasks(&pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		case "delete":
-			resp, err = p.tasks.DeleteTasks(p.r.Context(), &pb.DeleteTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
+			resp, err = cl.tasks.DeleteTasks(cl.r.Context(), &pb.DeleteTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		case "cancel":
-			resp, err = p.tasks.CancelTasks(p.r.Context(), &pb.CancelTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
+			resp, err = cl.tasks.CancelTasks(cl.r.Context(), &pb.CancelTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		default:
 			err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
 		}

@@ -36,8 +36,8 @@ type line struct {
 const chartWidth, chartHeight = 600, 100
 
 // timeRange returns the range in the page's address.
-func (p *page) timeRange() (timeRange, error) {
-	name := p.r.FormValue("range")
+func (rq request) timeRange() (timeRange, error) {
+	name := rq.r.FormValue("range")
 	for i, r := range timeRanges {
 		if name == r.name || name == "" {
 			return timeRange(i), nil

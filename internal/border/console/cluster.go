@@ -13,7 +13,7 @@ import (
 // cluster shows the balancers that share the store, and those that exchange tasks with this
 // one.
 func (p *page) cluster() (any, error) {
-	resp, err := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
+	resp, err := p.api.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -51,43 +51,43 @@ func (p *page) cluster() (any, error) {
 }
 
 // holderRow describes a balancer that shares the store, or journals without a balancer.
-func (p *page) holderRow(n *pb.Node) []any {
-	name, state, renewed := cmp.Or(clean(n.Name), p.T["AwaitsAdoption"]), p.T["NotConnected"], "–"
+func (lc locale) holderRow(n *pb.Node) []any {
+	name, state, renewed := cmp.Or(clean(n.Name), lc.T["AwaitsAdoption"]), lc.T["NotConnected"], "–"
 	if n.Self {
-		name = fmt.Sprintf(p.T["ThisOne"], name)
+		name = fmt.Sprintf(lc.T["ThisOne"], name)
 	}
 	if n.Connected {
-		state = p.T["Connected"]
+		state = lc.T["Connected"]
 	}
 	if n.Name != "" && n.LastBeatAgo != nil {
-		renewed = fmt.Sprintf(p.T["Ago"], p.span(n.LastBeatAgo))
+		renewed = fmt.Sprintf(lc.T["Ago"], lc.span(n.LastBeatAgo))
 	}
 	var journals []string
 	for _, j := range n.Journals {
-		journals = append(journals, fmt.Sprintf(p.T["JournalEpoch"], j.Id, j.Epoch))
+		journals = append(journals, fmt.Sprintf(lc.T["JournalEpoch"], j.Id, j.Epoch))
 	}
-	return []any{name, clean(n.Address), clean(n.Version), state, renewed, strings.Join(journals, ", "), p.number(n.Tasks)}
+	return []any{name, clean(n.Address), clean(n.Version), state, renewed, strings.Join(journals, ", "), lc.number(n.Tasks)}
 }
 
 // peerRow describes the exchange of tasks with another balancer.
-func (p *page) peerRow(n *pb.Node) []any {
-	l, state := n.Link, p.T["Connected"]
+func (lc locale) peerRow(n *pb.Node) []any {
+	l, state := n.Link, lc.T["Connected"]
 	switch {
 	case !l.Connected:
-		state = p.T["NotConnected"]
+		state = lc.T["NotConnected"]
 	case l.Draining:
-		state = p.T["Stopping"]
+		state = lc.T["Stopping"]
 	}
 	var free []string
 	for _, f := range slices.Sorted(maps.Keys(l.FreeSlots)) {
-		free = append(free, f+": "+p.number(int64(l.FreeSlots[f])))
+		free = append(free, f+": "+lc.number(int64(l.FreeSlots[f])))
 	}
 	trip := "–"
 	if l.RoundTrip != nil { // often below the millisecond at which span begins
-		trip = p.decimal(l.RoundTrip.AsDuration().Seconds()*1000) + " ms"
+		trip = lc.decimal(l.RoundTrip.AsDuration().Seconds()*1000) + " ms"
 	}
 	return []any{
-		clean(n.Name), state, p.number(l.HandedOver), p.number(l.Returned), p.number(l.Taken), p.number(l.Refused),
+		clean(n.Name), state, lc.number(l.HandedOver), lc.number(l.Returned), lc.number(l.Taken), lc.number(l.Refused),
 		trip, short(strings.Join(free, ", "), 200),
 	}
 }

@@ -40,7 +40,7 @@ func (p *page) failures() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, partly, err := p.failureGroups(selected)
+	resp, partly, err := p.api.failureGroups(selected)
 	if err != nil {
 		return nil, err
 	}
@@ -77,14 +77,14 @@ func (p *page) failureRow(group filter, g *pb.FailureReason) failureRow {
 
 // failureGroups counts the failed tasks of the request's page, without the children whose failures were handled.
 // The first page has all other children. partly means that some of them may be missing.
-func (p *page) failureGroups(selected *pb.TaskFilter) (_ *pb.ListFailureReasonsResponse, partly bool, _ error) {
-	req := &pb.ListFailureReasonsRequest{Filter: proto.CloneOf(selected), PageToken: p.r.FormValue("page")}
+func (cl *clients) failureGroups(selected *pb.TaskFilter) (_ *pb.ListFailureReasonsResponse, partly bool, _ error) {
+	req := &pb.ListFailureReasonsRequest{Filter: proto.CloneOf(selected), PageToken: cl.r.FormValue("page")}
 	req.Filter.NoParent = selected.GetParentId() == ""
-	resp, err := p.tasks.ListFailureReasons(p.r.Context(), req)
+	resp, err := cl.tasks.ListFailureReasons(cl.r.Context(), req)
 	if err != nil || req.GetPageToken() != "" || selected.GetParentId() != "" || selected.GetNoParent() {
 		return resp, false, err
 	}
-	children, err := survey.FailedChildren(p.r.Context(), p.tasks, selected)
+	children, err := survey.FailedChildren(cl.r.Context(), cl.tasks, selected)
 	resp.Reasons = addToGroups(resp.GetReasons(), children)
 	return resp, err != nil, nil
 }

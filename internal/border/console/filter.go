@@ -48,10 +48,10 @@ func (f *filter) parameters() []struct {
 	}
 }
 
-func (p *page) filter() *filter {
+func (rq request) filter() *filter {
 	f := &filter{}
 	for _, field := range f.parameters() {
-		*field.value = fromField(strings.TrimSpace(p.r.FormValue(field.name)))
+		*field.value = fromField(strings.TrimSpace(rq.r.FormValue(field.name)))
 	}
 	f.State = strings.ToUpper(f.State)
 	return f
@@ -59,13 +59,13 @@ func (p *page) filter() *filter {
 
 // checkQuery refuses a misspelt field of a filter, which would select more tasks than it should.
 // It ignores other parameters, such as those that bypass a cache.
-func (p *page) checkQuery() error {
+func (rq request) checkQuery() error {
 	var options []string
 	for _, field := range new(filter).parameters() {
 		options = append(options, field.name)
 	}
 	options = append(options, "order")
-	for name := range p.r.URL.Query() {
+	for name := range rq.r.URL.Query() {
 		if !slices.Contains(options, name) && parse.Resembles(name, options) {
 			return status.Errorf(codes.InvalidArgument, "this page has no parameter %q%s", short(name, 50), parse.Suggestion(name, options))
 		}
@@ -231,17 +231,17 @@ func keyPath(key string) string {
 }
 
 // conditions returns the fields that are set, with their labels.
-func (p *page) conditions(f *filter) (all []named) {
+func (lc locale) conditions(f *filter) (all []named) {
 	for _, field := range f.parameters() {
 		value := *field.value
 		if field.name == "state" && value != "" {
-			value = p.T[value]
+			value = lc.T[value]
 		}
 		if field.name == "no_parent" && value != "" {
-			value = p.T["LeftOut"]
+			value = lc.T["LeftOut"]
 		}
 		if value != "" && field.name != "children" {
-			all = append(all, named{p.T[field.word], short(value, 200)})
+			all = append(all, named{lc.T[field.word], short(value, 200)})
 		}
 	}
 	return all

@@ -69,11 +69,11 @@ func (p *page) findTasks(f *filter) (rows []taskRow, more bool, _ error) {
 	if f.ID != "" { // that has an index
 		req.Order = pb.TaskOrder_TASK_ORDER_ID
 		get := &pb.GetTaskRequest{TaskId: f.ID, View: pb.TaskView_TASK_VIEW_BASIC, Blobs: true}
-		if resp, err := p.tasks.GetTask(p.r.Context(), get); err == nil { // the listing reports other errors
+		if resp, err := p.api.tasks.GetTask(p.r.Context(), get); err == nil { // the listing reports other errors
 			rows = append(rows, p.taskRow(resp.GetTask(), false))
 		}
 	}
-	found, token, err := p.search(req, foundOfAKind, func(t *pb.Task) bool { return t.GetTaskId() != f.ID })
+	found, token, err := p.api.search(req, foundOfAKind, func(t *pb.Task) bool { return t.GetTaskId() != f.ID })
 	if status.Code(err) == codes.InvalidArgument {
 		return nil, false, nil
 	}
@@ -88,7 +88,7 @@ func (p *page) findFunctions(text string) (all []link, _ error) {
 	if !p.May.Observe {
 		return nil, nil
 	}
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
+	resp, err := p.api.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
 	for _, f := range resp.GetFunctions() {
 		if len(all) < 4*foundOfAKind && strings.Contains(strings.ToLower(f.GetName()), strings.ToLower(text)) {
 			all = append(all, link{Name: f.GetName(), Path: functionPath(f.GetName())})

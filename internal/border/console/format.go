@@ -63,10 +63,16 @@ func short(s string, n int) string {
 	return string(runes)
 }
 
+// locale puts values into the words and numbers of one language.
+type locale struct {
+	Lang string
+	T    map[string]string // words by key
+}
+
 // number formats a count with separators between thousands.
-func (p *page) number(n int64) string {
+func (lc locale) number(n int64) string {
 	digits, separator := strconv.FormatInt(n, 10), ","
-	if p.Lang == "es" {
+	if lc.Lang == "es" {
 		separator = "."
 	}
 	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
@@ -76,26 +82,26 @@ func (p *page) number(n int64) string {
 }
 
 // decimal formats a number with at most one digit after the point.
-func (p *page) decimal(f float64) string {
+func (lc locale) decimal(f float64) string {
 	if f >= 100 {
-		return p.number(int64(f + 0.5))
+		return lc.number(int64(f + 0.5))
 	}
 	s := strings.TrimSuffix(strconv.FormatFloat(f, 'f', 1, 64), ".0")
-	if p.Lang == "es" {
+	if lc.Lang == "es" {
 		s = strings.ReplaceAll(s, ".", ",")
 	}
 	return s
 }
 
 // span formats a duration with its largest fitting unit; "–" if there is none.
-func (p *page) span(d *durationpb.Duration) string {
+func (lc locale) span(d *durationpb.Duration) string {
 	if d == nil {
 		return "–"
 	}
-	return p.duration(d.AsDuration())
+	return lc.duration(d.AsDuration())
 }
 
-func (p *page) duration(d time.Duration) string {
+func (lc locale) duration(d time.Duration) string {
 	for _, u := range []struct {
 		from, unit time.Duration
 		name       string
@@ -104,7 +110,7 @@ func (p *page) duration(d time.Duration) string {
 		{time.Second, time.Second, "s"}, {time.Millisecond, time.Millisecond, "ms"},
 	} {
 		if d >= u.from {
-			return p.decimal(float64(d)/float64(u.unit)) + " " + u.name
+			return lc.decimal(float64(d)/float64(u.unit)) + " " + u.name
 		}
 	}
 	return "0 ms"

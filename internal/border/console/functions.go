@@ -24,7 +24,7 @@ type functionRow struct {
 func functionPath(name string) string { return "/console/function?name=" + url.QueryEscape(name) }
 
 // rows formats functions. The bars of all have the same scale.
-func (p *page) rows(functions []*pb.Function) []functionRow {
+func (lc locale) rows(functions []*pb.Function) []functionRow {
 	most := 10.0
 	for _, f := range functions {
 		most = max(most, float64(f.Queued+f.Running))
@@ -34,8 +34,8 @@ func (p *page) rows(functions []*pb.Function) []functionRow {
 		running, all := float64(f.Running), float64(f.Queued+f.Running)
 		rows[i] = functionRow{
 			Name: f.Name, Path: functionPath(f.Name), Paused: f.Paused,
-			Queued: p.number(f.Queued), Running: p.number(f.Running), In: p.decimal(f.SubmittedPerSecond), Out: p.decimal(f.FinishedPerSecond),
-			Oldest: p.span(f.OldestAge), Run: p.span(f.RunTime.GetP50()), RunP99: p.span(f.RunTime.GetP99()), Workers: p.number(int64(f.Workers)),
+			Queued: lc.number(f.Queued), Running: lc.number(f.Running), In: lc.decimal(f.SubmittedPerSecond), Out: lc.decimal(f.FinishedPerSecond),
+			Oldest: lc.span(f.OldestAge), Run: lc.span(f.RunTime.GetP50()), RunP99: lc.span(f.RunTime.GetP99()), Workers: lc.number(int64(f.Workers)),
 			QueuedBar: bar(running, all, most), RunningBar: bar(0, running, most),
 		}
 	}
@@ -43,7 +43,7 @@ func (p *page) rows(functions []*pb.Function) []functionRow {
 }
 
 func (p *page) functions() (any, error) {
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
+	resp, err := p.api.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
@@ -55,13 +55,13 @@ func (p *page) functions() (any, error) {
 }
 
 // next returns the path of the next page of a listing; empty if this is the last one.
-func (p *page) next(token string) string {
+func (rq request) next(token string) string {
 	if token == "" {
 		return ""
 	}
-	query := p.r.URL.Query()
+	query := rq.r.URL.Query()
 	query.Set("page", token)
-	return p.r.URL.Path + "?" + query.Encode()
+	return rq.r.URL.Path + "?" + query.Encode()
 }
 
 type named struct{ Name, Value string }
@@ -77,7 +77,7 @@ type functionData struct {
 }
 
 func (p *page) function() (any, error) {
-	f, covered, err := p.findFunction(p.r.FormValue("name"))
+	f, covered, err := p.api.findFunction(p.r.FormValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -116,9 +116,9 @@ func (p *page) function() (any, error) {
 }
 
 // findFunction returns a function from the listing.
-func (p *page) findFunction(name string) (*pb.Function, *pb.Coverage, error) {
-	for req := (&pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()}); ; {
-		resp, err := p.admin.ListFunctions(p.r.Context(), req)
+func (cl *clients) findFunction(name string) (*pb.Function, *pb.Coverage, error) {
+	for req := (&pb.ListFunctionsRequest{PageSize: 1000, Cluster: cl.wholeCluster()}); ; {
+		resp, err := cl.admin.ListFunctions(cl.r.Context(), req)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -145,13 +145,13 @@ func searched(c *pb.Coverage) string {
 	return text
 }
 
-func (p *page) pause() (next string, err error) {
-	name, notice := p.r.PostFormValue("function"), "HasPaused"
-	if p.r.PostFormValue("to") == "resume" {
+func (a *action) pause() (next string, err error) {
+	name, notice := a.r.PostFormValue("function"), "HasPaused"
+	if a.r.PostFormValue("to") == "resume" {
 		notice = "HasResumed"
-		_, err = p.admin.ResumeFunction(p.r.Context(), &pb.ResumeFunctionRequest{Function: name})
+		_, err = a.api.admin.ResumeFunction(a.r.Context(), &pb.ResumeFunctionRequest{Function: name})
 	} else {
-		_, err = p.admin.PauseFunction(p.r.Context(), &pb.PauseFunctionRequest{Function: name})
+		_, err = a.api.admin.PauseFunction(a.r.Context(), &pb.PauseFunctionRequest{Function: name})
 	}
 	return functionPath(name) + "&notice=" + notice, err
 }

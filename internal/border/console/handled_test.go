@@ -169,5 +169,5 @@ func TestAttemptCounts_WaitsAndFailures_AddUp(t *testing.T) {
 	for i, why := range []string{"SUSPENDED", "HANDLER_ERROR", "WORKER_LOST", "SUSPENDED"} {
 		all.Attempts = append(all.Attempts, &pb.Attempt{Attempt: int32(i + 1), Failure: &pb.Failure{Reason: why}})
 	}
-	shows(t, (&page{T: translations["en"]}).attemptCounts(all), "4 made, 1 failed, 1 lost. Ended in a wait: 2.")
+	shows(t, locale{T: translations["en"]}.attemptCounts(all), "4 made, 1 failed, 1 lost. Ended in a wait: 2.")
 }

@@ -51,11 +51,11 @@ func limitsPath(name string) string { return "/console/limits?name=" + url.Query
 // would discard the input in its form.
 func (p *page) limits() (any, error) {
 	name := p.r.FormValue("name")
-	resp, err := p.admin.GetFunctionLimits(p.r.Context(), &pb.GetFunctionLimitsRequest{Function: name})
+	resp, err := p.api.admin.GetFunctionLimits(p.r.Context(), &pb.GetFunctionLimitsRequest{Function: name})
 	if err != nil {
 		return nil, err
 	}
-	keys, err := p.admin.ListKeys(p.r.Context(), &pb.ListKeysRequest{Function: name, Cluster: p.wholeCluster()})
+	keys, err := p.api.admin.ListKeys(p.r.Context(), &pb.ListKeysRequest{Function: name, Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
@@ -84,21 +84,21 @@ func (p *page) limits() (any, error) {
 
 // perBalancer returns the note for limits without the scope of the cluster; empty with one balancer.
 func (p *page) perBalancer() string {
-	resp, _ := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}) // the limits are right without the note
+	resp, _ := p.api.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}) // the limits are right without the note
 	if n := len(slices.DeleteFunc(resp.GetNodes(), func(n *pb.Node) bool { return n.GetName() == "" })); n > 1 {
 		return fmt.Sprintf(p.T["LimitsPerBalancer"], n)
 	}
 	return ""
 }
 
-func (p *page) setLimits() (next string, err error) {
-	name, l := p.r.PostFormValue("function"), limitform.FromWire(nil)
+func (a *action) setLimits() (next string, err error) {
+	name, l := a.r.PostFormValue("function"), limitform.FromWire(nil)
 	for _, f := range limitform.Fields {
-		err = cmp.Or(err, f.Set(&l, strings.TrimSpace(p.r.PostFormValue(f.Name))))
+		err = cmp.Or(err, f.Set(&l, strings.TrimSpace(a.r.PostFormValue(f.Name))))
 	}
 	if err = cmp.Or(err, l.Check()); err != nil {
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
-	_, err = p.admin.SetFunctionLimits(p.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToWire(&l)})
+	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToWire(&l)})
 	return limitsPath(name) + "&notice=HasSetLimits", err
 }

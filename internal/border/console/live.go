@@ -163,11 +163,11 @@ func (c *Console) update(r *http.Request, v view, last *cells) (*cells, error) {
 		if err := p.load(v); err != nil {
 			return nil, err
 		}
-		return &p.cells, c.templates.ExecuteTemplate(io.Discard, v.template, p)
+		return &p.cells, c.templates.ExecuteTemplate(io.Discard, v.template, &p.pageData)
 	}
 	if last == nil {
 		return load()
 	}
 	p.earlier = last.tails
-	return c.shared.get(p, c.o.Interval*9/10, load) // less than Interval, so that each update is new
+	return c.shared.get(&p.pageData, c.o.Interval*9/10, load) // less than Interval, so that each update is new
 }

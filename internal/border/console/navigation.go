@@ -53,6 +53,6 @@ func (p *page) usesText() bool {
 	if p.c.o.TextPorts {
 		return true
 	}
-	resp, _ := p.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageSize: 1}) // the page works without the link
+	resp, _ := p.api.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageSize: 1}) // the page works without the link
 	return len(resp.GetTextPeers()) > 0
 }

@@ -21,17 +21,17 @@ type tableData struct {
 }
 
 // head returns words for the head of a table.
-func (p *page) head(keys ...string) []string {
+func (lc locale) head(keys ...string) []string {
 	all := make([]string, len(keys))
 	for i, key := range keys {
-		all[i] = p.T[key]
+		all[i] = lc.T[key]
 	}
 	return all
 }
 
 // moving lists the programs that still speak the text protocol.
 func (p *page) moving() (any, error) {
-	resp, err := p.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
+	resp, err := p.api.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (p *page) moving() (any, error) {
 }
 
 func (p *page) settings() (any, error) {
-	resp, err := p.admin.GetSettings(p.r.Context(), &pb.GetSettingsRequest{})
+	resp, err := p.api.admin.GetSettings(p.r.Context(), &pb.GetSettingsRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -71,9 +71,9 @@ func (p *page) settings() (any, error) {
 	return tablesData{Tables: []tableData{principals, settings}}, nil
 }
 
-func (p *page) otherRights(who *pb.Principal) string {
+func (lc locale) otherRights(who *pb.Principal) string {
 	if who.Administer { // which includes the others
-		return p.T["administer"]
+		return lc.T["administer"]
 	}
 	var all []string
 	for _, right := range []struct {
@@ -81,14 +81,14 @@ func (p *page) otherRights(who *pb.Principal) string {
 		has  bool
 	}{{"observe", who.Observe}, {"payloads", who.Payloads}, {"monitor", who.Monitor}} {
 		if right.has {
-			all = append(all, p.T[right.word])
+			all = append(all, lc.T[right.word])
 		}
 	}
 	if len(who.Answer) > 0 {
-		all = append(all, fmt.Sprintf(p.T["MayAnswer"], strings.Join(who.Answer, " ")))
+		all = append(all, fmt.Sprintf(lc.T["MayAnswer"], strings.Join(who.Answer, " ")))
 	}
 	if len(who.Schedule) > 0 {
-		all = append(all, strings.ToLower(p.T["Schedules"])+" "+strings.Join(who.Schedule, " "))
+		all = append(all, strings.ToLower(lc.T["Schedules"])+" "+strings.Join(who.Schedule, " "))
 	}
 	return strings.Join(all, ", ")
 }

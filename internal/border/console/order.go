@@ -17,8 +17,8 @@ var orders = []named{{"enqueued", "ByEnqueued"}, {"finished", "ByFinished"}, {"i
 
 // order returns the order in the page's address. Without one, finished tasks are listed by their
 // finish, and others by their enqueue.
-func (p *page) order(state pb.TaskState) (pb.TaskOrder, error) {
-	name, usual := strings.ToLower(p.r.FormValue("order")), "enqueued"
+func (rq request) order(state pb.TaskState) (pb.TaskOrder, error) {
+	name, usual := strings.ToLower(rq.r.FormValue("order")), "enqueued"
 	if task.State(state).Terminal() {
 		usual = "finished"
 	}

@@ -29,14 +29,14 @@ type overviewData struct {
 const busiest = 10
 
 func (p *page) overview() (any, error) {
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
+	resp, err := p.api.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
 	p.covers(resp.GetCoverage())
 	totals, functions := p.info, slices.Clone(resp.GetFunctions())
 	if len(resp.GetCoverage().GetNodes()) > 1 {
-		if totals, err = p.admin.GetServerInfo(p.r.Context(), &pb.GetServerInfoRequest{Cluster: true}); err != nil {
+		if totals, err = p.api.admin.GetServerInfo(p.r.Context(), &pb.GetServerInfoRequest{Cluster: true}); err != nil {
 			return nil, err
 		}
 	}
@@ -88,20 +88,20 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 }
 
 // bound formats a count that is only a lower bound unless it is exact.
-func (p *page) bound(n int64, exact bool) string {
+func (lc locale) bound(n int64, exact bool) string {
 	switch {
 	case exact:
-		return p.number(n)
+		return lc.number(n)
 	case n == 0:
 		return "?"
 	}
-	return "≥ " + p.number(n)
+	return "≥ " + lc.number(n)
 }
 
 // oldest returns the note below a number of queued tasks.
-func (p *page) oldest(queued int64, age time.Duration) string {
+func (lc locale) oldest(queued int64, age time.Duration) string {
 	if queued == 0 {
 		return ""
 	}
-	return fmt.Sprintf(p.T["OldestIs"], p.duration(age))
+	return fmt.Sprintf(lc.T["OldestIs"], lc.duration(age))
 }

@@ -3,16 +3,11 @@ package console
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -27,10 +22,10 @@ type view struct {
 	load func(*page) (any, error)
 }
 
-// page is one request for a page. Its exported fields and methods are for templates.
-type page struct {
-	Lang, Title, Subtitle string
-	T                     map[string]string // words by key
+// pageData is all that a template sees.
+type pageData struct {
+	locale
+	Title, Subtitle string
 	// Path is the address of the page, with its query.
 	Path               string
 	Notice             string
@@ -41,15 +36,20 @@ type page struct {
 	Caller      *pb.Principal // nil if callers are not identified
 	May         rights
 	Data        any
+	// Balancer is the address of the gRPC port, for command lines.
+	Balancer string
+	// HasSession says that the caller has signed in with a token, and BySignOn at oauth2-proxy.
+	HasSession, BySignOn bool
 	cells
+}
 
-	c         *Console
-	r         *http.Request
-	conn      grpc.ClientConnInterface
-	tasks     pb.TaskServiceClient
-	admin     pb.AdminServiceClient
-	schedules pb.ScheduleServiceClient
-	info      *pb.GetServerInfoResponse
+// page fills in the pageData for one request.
+type page struct {
+	pageData
+	request
+	c    *Console
+	api  *clients // nil on the page for signing in
+	info *pb.GetServerInfoResponse
 	// update means that only the cells of the page are needed.
 	update bool
 	// earlier is the output that the update before has read, or nil. It must not be modified.
@@ -64,17 +64,24 @@ type link struct {
 // rights are the caller's permissions. They only decide which buttons a page shows.
 type rights struct{ Administer, Observe, Submit, Answer bool }
 
+// newPage returns a page with what is known without a call of the balancer.
+func (c *Console) newPage(r *http.Request) *page {
+	lang := language(r)
+	return &page{c: c, request: request{r}, pageData: pageData{
+		locale: locale{Lang: lang, T: translations[lang]}, Path: r.URL.RequestURI(),
+		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
+	}}
+}
+
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
 	conn, unsure := c.connect(r)
 	if r.Method == http.MethodPost {
 		conn = formConn{conn, c, r}
 	}
-	p := &page{c: c, r: r, conn: conn, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
-	p.Lang = language(r)
-	p.T = translations[p.Lang]
-	p.Path = r.URL.RequestURI()
-	info, err := p.admin.GetServerInfo(r.Context(), &pb.GetServerInfoRequest{})
+	p := c.newPage(r)
+	p.api = newClients(r, conn)
+	info, err := p.api.admin.GetServerInfo(r.Context(), &pb.GetServerInfoRequest{})
 	if err != nil && unsure != nil && wantsStream(r) { // a page would ask for a token, and a stream can wait
 		return p, status.Error(codes.Unavailable, "the session can't be read")
 	}
@@ -119,7 +126,7 @@ func (p *page) load(v view) (err error) {
 func (p *page) write(w http.ResponseWriter, code int, template string) {
 	p.Pages, p.FooterPages = p.navigation()
 	var body bytes.Buffer
-	if err := p.c.templates.ExecuteTemplate(&body, template, p); err != nil {
+	if err := p.c.templates.ExecuteTemplate(&body, template, &p.pageData); err != nil {
 		p.c.o.Log.Error("console: a page can't be shown", "path", p.r.URL.Path, "error", err)
 		http.Error(w, "A bug in the balancer; its log has the details.", http.StatusInternalServerError)
 		return
@@ -128,12 +135,6 @@ func (p *page) write(w http.ResponseWriter, code int, template string) {
 	w.WriteHeader(code)
 	_, _ = io.WriteString(w, cleanPage(body.String())) // fails if the browser has disconnected
 }
-
-// Balancer returns the address of the gRPC port, for the command lines of a template.
-func (p *page) Balancer() string { return p.c.o.Balancer }
-
-// HasSession reports whether the caller has signed in with a token, and not by a proxy or a certificate.
-func (p *page) HasSession() bool { return sessionID(p.r) != "" }
 
 // now returns the balancer's time at the start of the request.
 func (p *page) now() time.Time { return p.info.GetTime().AsTime() }
@@ -173,56 +174,4 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 	p.Scope = nil
 	p.Title, p.Live, p.Data = p.T["DidNotWork"], false, clean(st.Message())
 	p.write(w, code, "error")
-}
-
-// action serves a form. do makes the change, and returns the path to go to, with a notice
-// among its query.
-func (c *Console) action(path string, do func(*page) (next string, err error)) {
-	c.routes.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
-		p, err := c.open(r)
-		if err == nil {
-			err = r.ParseForm()
-			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in stream: a change may take long
-		}
-		if err == nil {
-			err = refuseDryRun(r)
-		}
-		var next string
-		if err == nil {
-			next, err = do(p)
-		}
-		c.o.Log.Info("console: "+short(strings.TrimPrefix(r.URL.Path, "/console/"), 200), "form", logged(r.PostForm), "principal", p.Caller.GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String(),
-			"member", p.Caller.GetMember())
-		if err != nil {
-			p.fail(w, err)
-			return
-		}
-		http.Redirect(w, r, next, http.StatusSeeOther)
-	})
-}
-
-// logged returns the fields of a form for the log: without payloads and answers, and of metadata only the size.
-func logged(form url.Values) string {
-	form = maps.Clone(form)
-	delete(form, "payload")
-	delete(form, "answer")
-	delete(form, "back")
-	if pairs, ok := form["metadata"]; ok {
-		form.Set("metadata", fmt.Sprintf("%d bytes", len(strings.Join(pairs, ""))))
-	}
-	return short(form.Encode(), 500)
-}
-
-// back returns the page of the Console that a form names, or another one.
-func back(r *http.Request, other string) string {
-	to := r.FormValue("back")
-	u, err := url.Parse(to)
-	if err != nil || !strings.HasPrefix(to, "/console/") {
-		return other
-	}
-	// Browsers read a backslash as a slash, so "/console/../\host" would lead to "//host".
-	if strings.Contains(u.Path, `\`) || slices.Contains(strings.Split(u.Path+"/"+u.Fragment, "/"), "..") {
-		return other
-	}
-	return to
 }

@@ -77,33 +77,33 @@ func (p *page) problems(s *situation, function string) problemsData {
 }
 
 // unchecked returns a sentence for each gap in the facts.
-func (p *page) unchecked(s *situation) (all []string) {
+func (lc locale) unchecked(s *situation) (all []string) {
 	for _, part := range []struct {
 		word string
 		err  error
 	}{{"FailedTasks", cmp.Or(s.Failed.Err, s.Expired.Err)}, {"Schedules", s.Schedules.Err}, {"Workers", s.Workers.Err}} {
 		if errors.Is(part.err, survey.ErrTooMany) {
-			all = append(all, fmt.Sprintf(p.T["TooManyToCheck"], p.T[part.word]))
+			all = append(all, fmt.Sprintf(lc.T["TooManyToCheck"], lc.T[part.word]))
 		} else if part.err != nil {
-			all = append(all, fmt.Sprintf(p.T["NotChecked"], p.T[part.word], short(status.Convert(part.err).Message(), 200)))
+			all = append(all, fmt.Sprintf(lc.T["NotChecked"], lc.T[part.word], short(status.Convert(part.err).Message(), 200)))
 		}
 	}
 	missing := slices.Concat(s.Workers.Missing, s.lacking, s.covered.GetSilentNodes(), s.covered.GetOutdatedNodes(), s.covered.GetUnaskedNodes())
 	if slices.Sort(missing); len(missing) > 0 {
-		all = append(all, fmt.Sprintf(p.T["BalancersNotChecked"], clean(strings.Join(slices.Compact(missing), ", "))))
+		all = append(all, fmt.Sprintf(lc.T["BalancersNotChecked"], clean(strings.Join(slices.Compact(missing), ", "))))
 	}
 	return all
 }
 
 // at returns the words that name a balancer, after a space; nothing if the page shows only one.
-func (p *page) at(s *situation, balancer string) string {
+func (lc locale) at(s *situation, balancer string) string {
 	if len(s.covered.GetNodes()) < 2 {
 		return ""
 	}
-	return " " + fmt.Sprintf(p.T["AtBalancer"], clean(balancer))
+	return " " + fmt.Sprintf(lc.T["AtBalancer"], clean(balancer))
 }
 
-func (p *page) balancerProblems(s *situation) (all []problem) {
+func (lc locale) balancerProblems(s *situation) (all []problem) {
 	add := func(kind, key, text string) {
 		all = append(all, problem{Kind: kind, Key: key, Text: text, Path: "/console/cluster", Severe: true})
 	}
@@ -113,74 +113,74 @@ func (p *page) balancerProblems(s *situation) (all []problem) {
 			name = clean(r.balancer) + ": "
 		}
 		if r.Health.StoreError != "" {
-			add("StoreKind", r.balancer, name+fmt.Sprintf(p.T["StoreFails"], short(r.Health.StoreError, 500)))
+			add("StoreKind", r.balancer, name+fmt.Sprintf(lc.T["StoreFails"], short(r.Health.StoreError, 500)))
 		}
 		if r.Health.LinkError != "" {
-			add("LinkKind", r.balancer, name+fmt.Sprintf(p.T["LinkFails"], short(r.Health.LinkError, 500)))
+			add("LinkKind", r.balancer, name+fmt.Sprintf(lc.T["LinkFails"], short(r.Health.LinkError, 500)))
 		}
 		for i, x := range r.Health.Stalls {
-			add("Balancer", fmt.Sprint("stall ", r.balancer, " ", i), name+fmt.Sprintf(p.T["IsStalled"], short(x.Problem, 500), short(x.Remedy, 200)))
+			add("Balancer", fmt.Sprint("stall ", r.balancer, " ", i), name+fmt.Sprintf(lc.T["IsStalled"], short(x.Problem, 500), short(x.Remedy, 200)))
 			all[len(all)-1].functions = []string{x.Function}
 		}
 		if r.Health.Draining {
-			add("Balancer", "draining "+r.balancer, name+p.T["IsDraining"])
+			add("Balancer", "draining "+r.balancer, name+lc.T["IsDraining"])
 		}
 	}
 	if s.covered.GetCutOff() {
-		add("StoreKind", "cut off", fmt.Sprintf(p.T["IsCutOff"], clean(s.covered.GetNode())))
+		add("StoreKind", "cut off", fmt.Sprintf(lc.T["IsCutOff"], clean(s.covered.GetNode())))
 	}
 	for _, name := range s.covered.GetSilentNodes() {
-		add("Balancer", "silent "+name, fmt.Sprintf(p.T["IsSilent"], clean(name)))
+		add("Balancer", "silent "+name, fmt.Sprintf(lc.T["IsSilent"], clean(name)))
 	}
 	for i, n := range s.nodes.GetNodes() {
 		switch {
 		case n.GetName() == "" && n.GetTasks() > 0:
-			add("Balancer", fmt.Sprint("orphan ", i), fmt.Sprintf(p.T["Unadopted"], p.number(n.GetTasks())))
+			add("Balancer", fmt.Sprint("orphan ", i), fmt.Sprintf(lc.T["Unadopted"], lc.number(n.GetTasks())))
 		case n.GetLink() != nil && !n.GetLink().GetConnected() && !n.GetLink().GetDraining() && s.nodes.GetLinkError() == "":
-			add("LinkKind", "peer "+n.GetName(), fmt.Sprintf(p.T["PeerIsSilent"], clean(n.GetName())))
+			add("LinkKind", "peer "+n.GetName(), fmt.Sprintf(lc.T["PeerIsSilent"], clean(n.GetName())))
 		}
 	}
 	return all
 }
 
 // counted returns a number with its noun.
-func (p *page) counted(n int64, one, many string) string {
+func (lc locale) counted(n int64, one, many string) string {
 	if n == 1 {
-		return p.T[one]
+		return lc.T[one]
 	}
-	return fmt.Sprintf(p.T[many], p.number(n))
+	return fmt.Sprintf(lc.T[many], lc.number(n))
 }
 
 func tasksPath(function, state string) string {
 	return (&filter{Function: function, State: state}).withChildren().path()
 }
 
-func (p *page) failureProblems(s *situation) (all []problem) {
+func (lc locale) failureProblems(s *situation) (all []problem) {
 	names := s.failing()
 	size := func(name string) int64 { t := s.failures(name); return t.Failed + t.Expired }
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(size(b), size(a)) })
 	for _, name := range names {
 		t, what := s.failures(name), []string(nil)
 		if t.Failed > 0 {
-			what = append(what, p.counted(t.Failed, "OneFailedTask", "SoManyFailedTasks"))
+			what = append(what, lc.counted(t.Failed, "OneFailedTask", "SoManyFailedTasks"))
 		}
 		if t.Expired > 0 {
-			what = append(what, p.counted(t.Expired, "OneExpiredTask", "SoManyExpiredTasks"))
+			what = append(what, lc.counted(t.Expired, "OneExpiredTask", "SoManyExpiredTasks"))
 		}
 		x := problem{Kind: "FailuresKind", Key: name, Severe: true, functions: []string{name}}
-		x.Text = fmt.Sprintf(p.T["InLastHour"], name, strings.Join(what, ", "))
+		x.Text = fmt.Sprintf(lc.T["InLastHour"], name, strings.Join(what, ", "))
 		if g := cmp.Or(s.Failed.Recent[name], s.Expired.Recent[name]); g != nil {
 			x.Key, x.Path = fmt.Sprint(name, " kept ", len(g.Errors)), tasksPath(name, strings.TrimPrefix(g.Errors[0].Last.GetState().String(), "TASK_STATE_"))
 			for _, e := range g.Errors {
 				f := e.Last.GetFailure()
 				x.Errors = append(x.Errors, lastFailure{
-					Count: p.number(e.Tasks), Path: taskPath(e.Last.GetTaskId()), Reason: cause(f.GetReason(), f.GetErrorType()),
+					Count: lc.number(e.Tasks), Path: taskPath(e.Last.GetTaskId()), Reason: cause(f.GetReason(), f.GetErrorType()),
 					Message: cmp.Or(short(f.GetMessage(), 200), e.Last.GetTaskId()), Time: moment(e.Last.GetFinishTime()),
 				})
 			}
 			slices.SortFunc(x.Errors, func(a, b lastFailure) int { return cmp.Compare(a.Reason, b.Reason) })
 		} else if s.Failed.Err == nil && s.Expired.Err == nil {
-			x.Text += " " + p.T["NoneKept"]
+			x.Text += " " + lc.T["NoneKept"]
 			if slices.ContainsFunc(s.functions, func(f *pb.Function) bool { return f.GetName() == name }) {
 				x.Path = functionPath(name)
 			}
@@ -190,20 +190,20 @@ func (p *page) failureProblems(s *situation) (all []problem) {
 		all = append(all, x)
 	}
 	if _, n := s.failedInLastHour(); n > 0 {
-		text := fmt.Sprintf(p.T["InLastHour"], p.T["OtherFunctions"], p.counted(n, "OneFailedTask", "SoManyFailedTasks"))
+		text := fmt.Sprintf(lc.T["InLastHour"], lc.T["OtherFunctions"], lc.counted(n, "OneFailedTask", "SoManyFailedTasks"))
 		all = append(all, problem{Kind: "FailuresKind", Key: " others", Text: text, Path: "/console/failures", Severe: true})
 	}
 	return all
 }
 
 // cleanUpProblems names each clean-up that has failed or expired, since no handler answers for it.
-func (p *page) cleanUpProblems(s *situation) (all []problem) {
+func (lc locale) cleanUpProblems(s *situation) (all []problem) {
 	for _, groups := range []map[string]*survey.Group{s.Failed.Recent, s.Expired.Recent} {
 		for _, name := range slices.Sorted(maps.Keys(groups)) {
 			for _, t := range groups[name].CleanUps {
 				all = append(all, problem{
 					Kind: "CleanUpKind", Key: t.GetTaskId(), Path: taskPath(t.GetTaskId()), Severe: true,
-					Text:      fmt.Sprintf(p.T["CleanUpFailed"], clean(t.GetChildName()), t.GetParentId()),
+					Text:      fmt.Sprintf(lc.T["CleanUpFailed"], clean(t.GetChildName()), t.GetParentId()),
 					functions: []string{name},
 				})
 			}
@@ -269,13 +269,13 @@ func (p *page) retryProblems(s *situation) (all []problem) {
 	return all
 }
 
-func (p *page) retriedError(r survey.Retry) []lastFailure {
+func (lc locale) retriedError(r survey.Retry) []lastFailure {
 	f := r.Attempt.GetFailure()
 	if f == nil {
 		return nil
 	}
 	return []lastFailure{{
-		Path: taskPath(r.TaskID), Reason: p.causeOf(f),
+		Path: taskPath(r.TaskID), Reason: lc.causeOf(f),
 		Message: cmp.Or(short(f.GetMessage(), 200), r.TaskID), Time: moment(r.Attempt.GetEndTime()),
 	}}
 }
@@ -283,15 +283,15 @@ func (p *page) retriedError(r survey.Retry) []lastFailure {
 // lossWords are the keys of words for CrashLoop.reason.
 var lossWords = map[string]string{"broken": "LossBroken", "silent": "LossSilent", "not_reading": "LossNotReading", "replaced": "LossReplaced"}
 
-func (p *page) workerProblems(s *situation) (all []problem) {
+func (lc locale) workerProblems(s *situation) (all []problem) {
 	named := map[string]bool{} // a worker that dies is lost at each of its balancers
 	for _, l := range s.Workers.Loops {
 		if id := l.GetWorkerId(); !named[id] {
 			named[id] = true
 			all = append(all, problem{
 				Kind: "Worker", Key: "lost " + l.GetHost() + " " + id, Path: (&filter{Worker: id}).withChildren().path(), Severe: true,
-				Text: fmt.Sprintf(p.T["KeepsDying"], id, clean(l.GetHost()), p.number(int64(l.GetLosses())), p.span(l.GetLastLostAgo()),
-					cmp.Or(p.T[lossWords[l.GetReason()]], clean(l.GetReason()))),
+				Text: fmt.Sprintf(lc.T["KeepsDying"], id, clean(l.GetHost()), lc.number(int64(l.GetLosses())), lc.span(l.GetLastLostAgo()),
+					cmp.Or(lc.T[lossWords[l.GetReason()]], clean(l.GetReason()))),
 			})
 		}
 	}
@@ -302,7 +302,7 @@ func (p *page) workerProblems(s *situation) (all []problem) {
 				functions = append(functions, r.GetFunction())
 			}
 		}
-		text := fmt.Sprintf(p.T["HungHandlers"], w.GetWorkerId()+p.at(s, w.GetNode()), p.number(int64(w.GetStuckSlots())), p.number(int64(w.GetSlots())))
+		text := fmt.Sprintf(lc.T["HungHandlers"], w.GetWorkerId()+lc.at(s, w.GetNode()), lc.number(int64(w.GetStuckSlots())), lc.number(int64(w.GetSlots())))
 		if len(functions) > 0 {
 			text += " (" + short(strings.Join(functions, ", "), 200) + ")"
 		}
@@ -314,22 +314,22 @@ func (p *page) workerProblems(s *situation) (all []problem) {
 	return all
 }
 
-func (p *page) scheduleProblems(s *situation) (all []problem) {
+func (lc locale) scheduleProblems(s *situation) (all []problem) {
 	for _, x := range s.Schedules.Troubled {
 		var said []string
 		if x.GetProblem() != "" {
-			said = append(said, fmt.Sprintf(p.T["ScheduleBlocked"], short(x.GetProblem(), 200)))
+			said = append(said, fmt.Sprintf(lc.T["ScheduleBlocked"], short(x.GetProblem(), 200)))
 		}
 		if n := int64(x.GetFailures()); n > 0 {
-			said = append(said, p.counted(n, "LastRunFailed", "LastRunsFailed"))
+			said = append(said, lc.counted(n, "LastRunFailed", "LastRunsFailed"))
 		}
 		if x.GetPausedByFailures() {
-			said = append(said, p.T["PausedByFailures"])
+			said = append(said, lc.T["PausedByFailures"])
 		}
 		severe := len(said) > 0
 		if x.Skip != nil {
-			why := cmp.Or(short(x.Skip.GetMessage(), 200), p.T[skipWords[x.Skip.GetStatus()]])
-			said = append(said, p.counted(x.Skip.GetSkipped(), "OneRunSkipped", "SoManyRunsSkipped")+" ("+why+")")
+			why := cmp.Or(short(x.Skip.GetMessage(), 200), lc.T[skipWords[x.Skip.GetStatus()]])
+			said = append(said, lc.counted(x.Skip.GetSkipped(), "OneRunSkipped", "SoManyRunsSkipped")+" ("+why+")")
 		}
 		all = append(all, problem{
 			Kind: "Schedule", Key: x.GetScheduleId(), Text: x.GetScheduleId() + ": " + strings.Join(said, "; ") + ".", Severe: severe,

@@ -30,9 +30,9 @@ type failedRuns struct {
 	more              bool // the search has stopped at a limit
 }
 
-func (p *page) failedRuns(f *filter) (found failedRuns, err error) {
+func (cl *clients) failedRuns(f *filter) (found failedRuns, err error) {
 	deadline := time.Now().Add(runsTime)
-	selected, more, err := p.selectFailed(f, deadline)
+	selected, more, err := cl.selectFailed(f, deadline)
 	if err != nil {
 		return found, err
 	}
@@ -50,13 +50,13 @@ func (p *page) failedRuns(f *filter) (found failedRuns, err error) {
 			found.more = true
 			break
 		}
-		root, err := p.failedRoot(t, parents)
+		root, err := cl.failedRoot(t, parents)
 		if err != nil {
 			return found, err
 		}
 		id := root.GetTaskId()
 		if _, asked := retryable[id]; !asked && root != nil && !isSelected[id] {
-			if retryable[id] = p.mayRetryInBulk(root); retryable[id] {
+			if retryable[id] = cl.mayRetryInBulk(root); retryable[id] {
 				found.roots = append(found.roots, root)
 			}
 		}
@@ -77,7 +77,7 @@ func failedOrExpired(s pb.TaskState) bool {
 }
 
 // selectFailed lists the failed and expired tasks of a filter. more means that it has stopped at a limit.
-func (p *page) selectFailed(f *filter, deadline time.Time) (all []*pb.Task, more bool, _ error) {
+func (cl *clients) selectFailed(f *filter, deadline time.Time) (all []*pb.Task, more bool, _ error) {
 	for _, state := range []string{"FAILED", "EXPIRED"} {
 		if f.State != "" && f.State != state {
 			continue
@@ -93,7 +93,7 @@ func (p *page) selectFailed(f *filter, deadline time.Time) (all []*pb.Task, more
 			if len(all) >= maxSelected || time.Until(deadline) < runsTime/2 {
 				return all, true, nil
 			}
-			resp, err := p.tasks.ListTasks(p.r.Context(), req)
+			resp, err := cl.tasks.ListTasks(cl.r.Context(), req)
 			if err != nil {
 				return nil, false, err
 			}
@@ -109,12 +109,12 @@ func (p *page) selectFailed(f *filter, deadline time.Time) (all []*pb.Task, more
 
 // failedRoot returns the first task of a child's run; nil unless all tasks up to it have failed or expired.
 // parents has the tasks that were read before, and nil for those that are gone.
-func (p *page) failedRoot(t *pb.Task, parents map[string]*pb.Task) (*pb.Task, error) {
+func (cl *clients) failedRoot(t *pb.Task, parents map[string]*pb.Task) (*pb.Task, error) {
 	for survey.AnsweredFor(t) {
 		id := t.GetParentId()
 		if _, read := parents[id]; !read {
 			req := &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_BASIC, Blobs: true}
-			resp, err := p.tasks.GetTask(p.r.Context(), req)
+			resp, err := cl.tasks.GetTask(cl.r.Context(), req)
 			if err != nil && status.Code(err) != codes.NotFound {
 				return nil, err
 			}
@@ -134,19 +134,19 @@ func (p *page) failedRoot(t *pb.Task, parents map[string]*pb.Task) (*pb.Task, er
 
 // mayRetryInBulk asks whether RetryTasks would take a task. Unlike RetryTask, that leaves out what would
 // overtake or replace newer tasks.
-func (p *page) mayRetryInBulk(t *pb.Task) bool {
+func (cl *clients) mayRetryInBulk(t *pb.Task) bool {
 	only := &pb.TaskFilter{
 		IdPrefix: t.GetTaskId(), Function: t.GetFunction(), State: t.GetState(), NoParent: t.GetParentId() == "",
 		EnqueuedFrom: t.GetEnqueueTime(), EnqueuedBefore: timestamppb.New(t.GetEnqueueTime().AsTime().Add(time.Microsecond)),
 	}
-	resp, err := p.tasks.RetryTasks(p.r.Context(), &pb.RetryTasksRequest{Filter: only, DryRun: true})
+	resp, err := cl.tasks.RetryTasks(cl.r.Context(), &pb.RetryTasksRequest{Filter: only, DryRun: true})
 	return err == nil && resp.GetMatched() > 0 && resp.GetOrdered() == 0
 }
 
 // retryRuns retries tasks, and skips those that have changed meanwhile.
-func (p *page) retryRuns(roots []*pb.Task) (retried int64, _ error) {
+func (cl *clients) retryRuns(roots []*pb.Task) (retried int64, _ error) {
 	for _, t := range roots {
-		err := p.retryTask(&pb.RetryTaskRequest{TaskId: t.GetTaskId()})
+		err := cl.retryTask(&pb.RetryTaskRequest{TaskId: t.GetTaskId()})
 		if code := status.Code(err); err == nil {
 			retried++
 		} else if code != codes.FailedPrecondition && code != codes.NotFound {
@@ -157,8 +157,8 @@ func (p *page) retryRuns(roots []*pb.Task) (retried int64, _ error) {
 }
 
 // aboutRuns adds the runs to the sentence of a retry about its other tasks.
-func (p *page) aboutRuns(n bulkCounts, others string) string {
-	text := fmt.Sprintf(p.T["WouldRetryRuns"], p.bound(n.children, !n.moreRuns), p.bound(n.runs, !n.moreRuns))
+func (lc locale) aboutRuns(n bulkCounts, others string) string {
+	text := fmt.Sprintf(lc.T["WouldRetryRuns"], lc.bound(n.children, !n.moreRuns), lc.bound(n.runs, !n.moreRuns))
 	if n.matched == 0 {
 		return text
 	}

@@ -49,7 +49,7 @@ var (
 )
 
 func (p *page) listSchedules() (any, error) {
-	resp, err := p.schedules.ListSchedules(p.r.Context(), &pb.ListSchedulesRequest{PageToken: p.r.FormValue("page")})
+	resp, err := p.api.schedules.ListSchedules(p.r.Context(), &pb.ListSchedulesRequest{PageToken: p.r.FormValue("page")})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (p *page) listSchedules() (any, error) {
 }
 
 func (p *page) schedule() (any, error) {
-	resp, err := p.schedules.GetSchedule(p.r.Context(), &pb.GetScheduleRequest{ScheduleId: p.r.FormValue("id")})
+	resp, err := p.api.schedules.GetSchedule(p.r.Context(), &pb.GetScheduleRequest{ScheduleId: p.r.FormValue("id")})
 	if err != nil {
 		return nil, err
 	}
@@ -115,18 +115,18 @@ func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
 	return d
 }
 
-func (p *page) scheduleState(s *pb.Schedule) string {
+func (lc locale) scheduleState(s *pb.Schedule) string {
 	switch {
 	case s.Problem != "":
-		return p.T["Blocked"]
+		return lc.T["Blocked"]
 	case s.PausedByFailures:
-		return p.T["PausedByFailures"]
+		return lc.T["PausedByFailures"]
 	case s.Paused:
-		return p.T["Paused"]
+		return lc.T["Paused"]
 	case len(s.NextTimes) == 0:
-		return p.T["HasEnded"]
+		return lc.T["HasEnded"]
 	}
-	return p.T["Active"]
+	return lc.T["Active"]
 }
 
 func (p *page) describeRun(r *pb.ScheduleRun) scheduleRunData {
@@ -141,39 +141,39 @@ func (p *page) describeRun(r *pb.ScheduleRun) scheduleRunData {
 }
 
 // changeSchedule serves the forms of a schedule's page.
-func (p *page) changeSchedule() (next string, err error) {
-	ctx, id := p.r.Context(), p.r.PostFormValue("id")
+func (a *action) changeSchedule() (next string, err error) {
+	ctx, id := a.r.Context(), a.r.PostFormValue("id")
 	notice, n := "", int32(0)
-	switch p.r.PathValue("do") {
+	switch a.r.PathValue("do") {
 	case "pause":
 		notice = "SchedulePaused"
-		_, err = p.schedules.PauseSchedule(ctx, &pb.PauseScheduleRequest{ScheduleId: id})
+		_, err = a.api.schedules.PauseSchedule(ctx, &pb.PauseScheduleRequest{ScheduleId: id})
 	case "resume":
 		notice = "ScheduleResumed"
-		_, err = p.schedules.ResumeSchedule(ctx, &pb.ResumeScheduleRequest{ScheduleId: id})
+		_, err = a.api.schedules.ResumeSchedule(ctx, &pb.ResumeScheduleRequest{ScheduleId: id})
 	case "trigger":
 		var resp *pb.TriggerScheduleResponse
-		resp, err = p.schedules.TriggerSchedule(ctx, &pb.TriggerScheduleRequest{ScheduleId: id})
+		resp, err = a.api.schedules.TriggerSchedule(ctx, &pb.TriggerScheduleRequest{ScheduleId: id})
 		if notice, n = "RunsAdded", 1; resp.GetRun().GetSkipped() > 0 {
 			notice = "RunSkipped"
 		}
 	case "backfill":
 		notice = "RunsAdded"
-		n, err = p.backfill(id)
+		n, err = a.api.backfill(id)
 	default:
 		err = status.Error(codes.NotFound, "a schedule can be paused, resumed, triggered or backfilled")
 	}
 	return fmt.Sprintf("/console/schedule?id=%s&notice=%s&n=%d", url.QueryEscape(id), notice, n), err
 }
 
-func (p *page) backfill(id string) (runs int32, err error) {
+func (cl *clients) backfill(id string) (runs int32, err error) {
 	var from, to *timestamppb.Timestamp
-	if from, err = parseTime(p.r.PostFormValue("from")); err != nil {
+	if from, err = parseTime(cl.r.PostFormValue("from")); err != nil {
 		return 0, err
 	}
-	if to, err = parseTime(p.r.PostFormValue("to")); err != nil {
+	if to, err = parseTime(cl.r.PostFormValue("to")); err != nil {
 		return 0, err
 	}
-	resp, err := p.schedules.BackfillSchedule(p.r.Context(), &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: from, ToTime: to})
+	resp, err := cl.schedules.BackfillSchedule(cl.r.Context(), &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: from, ToTime: to})
 	return resp.GetRuns(), err
 }

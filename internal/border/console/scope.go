@@ -17,7 +17,7 @@ type scope struct {
 }
 
 // wholeCluster reports whether the page shows all balancers that share the store.
-func (p *page) wholeCluster() bool { return p.r.URL.Query().Get("scope") != "balancer" }
+func (rq request) wholeCluster() bool { return rq.r.URL.Query().Get("scope") != "balancer" }
 
 // covers sets the scope of the page from the coverage of its main call.
 func (p *page) covers(c *pb.Coverage) {

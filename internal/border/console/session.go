@@ -52,8 +52,8 @@ func (c *Console) signInPage(w http.ResponseWriter, r *http.Request) {
 
 // askForToken shows the form, with a problem by its key in words.
 func (c *Console) askForToken(w http.ResponseWriter, r *http.Request, code int, problem string) {
-	p := &page{c: c, r: r, Lang: language(r), Path: "/console/signin?back=" + url.QueryEscape(back(r, "/console/"))}
-	p.T = translations[p.Lang]
+	p := c.newPage(r)
+	p.Path = "/console/signin?back=" + url.QueryEscape(back(r, "/console/"))
 	p.Title, p.Data = p.T["SignIn"], signInData{back(r, "/console/"), p.T[problem]}
 	p.write(w, code, "signin")
 }

@@ -21,7 +21,7 @@ type pageKey struct {
 
 // get returns the cells of p that another viewer has loaded within maxAge, or else calls load.
 // The cells must not be modified.
-func (s *sharedUpdates) get(p *page, maxAge time.Duration, load func() (*cells, error)) (*cells, error) {
+func (s *sharedUpdates) get(p *pageData, maxAge time.Duration, load func() (*cells, error)) (*cells, error) {
 	if !p.May.Observe { // the caller sees only its own tasks
 		return load()
 	}

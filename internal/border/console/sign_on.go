@@ -11,9 +11,6 @@ func bySignOn(r *http.Request) bool {
 	return sessionID(r) == "" && r.Header.Get("Authorization") != "" && r.Header.Get("X-Forwarded-Email") != ""
 }
 
-// BySignOn reports whether the caller has signed in at oauth2-proxy.
-func (p *page) BySignOn() bool { return bySignOn(p.r) }
-
 // addLostFormRoutes serves the addresses of forms by GET. A proxy sends a person there after a sign-in that has
 // interrupted the form, whose fields are lost by then.
 func (c *Console) addLostFormRoutes() {

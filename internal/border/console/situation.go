@@ -31,7 +31,7 @@ func (p *page) situation(function string, functions []*pb.Function, covered *pb.
 	if s.charted, err = p.timeRange(); err != nil {
 		return nil, err
 	}
-	if s.nodes, err = p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}); err != nil {
+	if s.nodes, err = p.api.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}); err != nil {
 		return nil, err
 	}
 	s.Survey = p.survey()
@@ -58,7 +58,7 @@ func (p *page) survey() *survey.Survey {
 		maxAge = surveyIntervals * p.c.o.Interval
 	}
 	ctx := context.WithoutCancel(p.r.Context()) // other viewers use it too
-	clients, now := survey.Clients{Tasks: p.tasks, Admin: p.admin, Schedules: p.schedules}, p.info.GetTime().AsTime()
+	clients, now := survey.Clients{Tasks: p.api.tasks, Admin: p.api.admin, Schedules: p.api.schedules}, p.info.GetTime().AsTime()
 	return cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, cluster) })
 }
 

@@ -23,28 +23,28 @@ func refuseDryRun(r *http.Request) error {
 }
 
 // checkSelection refuses the conditions that a change of many tasks would drop. The form must be parsed.
-func (p *page) checkSelection(f *filter) error {
-	if _, err := url.ParseQuery(p.r.URL.RawQuery); err != nil {
+func (rq request) checkSelection(f *filter) error {
+	if _, err := url.ParseQuery(rq.r.URL.RawQuery); err != nil {
 		return status.Errorf(codes.InvalidArgument, "the address is malformed: %v", err)
 	}
 	known := []string{"do", "page"}
 	for _, field := range f.parameters() {
 		known = append(known, field.name)
-		for _, value := range p.r.Form[field.name] {
+		for _, value := range rq.r.Form[field.name] {
 			if strings.TrimSpace(value) == "" {
 				return badField(field.name, "is empty, and would leave out no task; give a value, or remove it")
 			}
-			if value != p.r.Form.Get(field.name) {
+			if value != rq.r.Form.Get(field.name) {
 				return badField(field.name, "has several values; give one")
 			}
 		}
 	}
-	for name := range p.r.PostForm {
+	for name := range rq.r.PostForm {
 		if !slices.Contains(known, name) {
 			return badField(name, "is no field of this form; it has "+strings.Join(known, ", "))
 		}
 	}
-	return p.checkQuery()
+	return rq.checkQuery()
 }
 
 func badField(name, problem string) error {

@@ -26,25 +26,25 @@ func (p *page) state(s pb.TaskState) stateData { return p.stateOf(&pb.Task{State
 // stateOf is the state of a task, which says if it waits for other tasks or an answer.
 func (p *page) stateOf(t *pb.Task) stateData { return p.runState(runs.StateOf(t, p.now())) }
 
-func (p *page) runState(s runs.State) stateData {
-	return stateData{strings.ToLower(string(s)), stateLooks[s].icon, cmp.Or(p.T[string(s)], string(s))}
+func (lc locale) runState(s runs.State) stateData {
+	return stateData{strings.ToLower(string(s)), stateLooks[s].icon, cmp.Or(lc.T[string(s)], string(s))}
 }
 
 // handledState is the state of a task that has failed or expired, and whose parent has gone on. It is not red.
-func (p *page) handledState(s runs.State) stateData {
-	state := p.runState(s)
-	state.Class, state.Name = "handled", fmt.Sprintf(p.T["Handled"], state.Name)
+func (lc locale) handledState(s runs.State) stateData {
+	state := lc.runState(s)
+	state.Class, state.Name = "handled", fmt.Sprintf(lc.T["Handled"], state.Name)
 	return state
 }
 
 // counts returns states with their numbers of tasks, such as "3 failed".
-func (p *page) counts(counts []runs.Count) (all []stateData) {
+func (lc locale) counts(counts []runs.Count) (all []stateData) {
 	for _, c := range counts {
-		s := p.runState(c.State)
+		s := lc.runState(c.State)
 		if c.Tasks > 1 {
-			s.Name = strings.ToLower(p.T[stateLooks[c.State].many])
+			s.Name = strings.ToLower(lc.T[stateLooks[c.State].many])
 		}
-		s.Name = p.number(int64(c.Tasks)) + " " + s.Name
+		s.Name = lc.number(int64(c.Tasks)) + " " + s.Name
 		all = append(all, s)
 	}
 	return all

@@ -36,7 +36,7 @@ func (p *page) tabs(f filter, listed *pb.ListTasksRequest) []tab {
 	}
 	count := func(state pb.TaskState) (counts map[pb.TaskState]int64, exact bool) {
 		req.Filter.State, counts = state, map[pb.TaskState]int64{}
-		resp, err := p.tasks.ListTasks(ctx, req)
+		resp, err := p.api.tasks.ListTasks(ctx, req)
 		for _, t := range resp.GetTasks() {
 			counts[t.GetState()]++
 		}

@@ -63,7 +63,7 @@ type fact struct {
 
 func (p *page) task() (any, error) {
 	id := parse.FromSegment(p.r.PathValue("id"))
-	x, err := p.tasks.ExplainTask(p.r.Context(), &pb.ExplainTaskRequest{TaskId: id})
+	x, err := p.api.tasks.ExplainTask(p.r.Context(), &pb.ExplainTaskRequest{TaskId: id})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (p *page) task() (any, error) {
 	if p.update {
 		view = pb.TaskView_TASK_VIEW_BASIC
 	}
-	resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: view, Blobs: true, Steps: !p.update})
+	resp, err := p.api.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: view, Blobs: true, Steps: !p.update})
 	if err != nil {
 		return nil, err
 	}
@@ -153,15 +153,15 @@ var waitWords = map[string]string{
 }
 
 // waitFacts names what keeps a task from its queue, if anything does.
-func (p *page) waitFacts(x *pb.ExplainTaskResponse) []fact {
+func (lc locale) waitFacts(x *pb.ExplainTaskResponse) []fact {
 	var names []string
 	for _, wait := range x.GetWaitsFor() {
-		names = append(names, cmp.Or(p.T[waitWords[wait]], clean(wait))) // a newer balancer may know more
+		names = append(names, cmp.Or(lc.T[waitWords[wait]], clean(wait))) // a newer balancer may know more
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return []fact{{Name: p.T["WaitsFor"], Value: strings.Join(names, ", ")}}
+	return []fact{{Name: lc.T["WaitsFor"], Value: strings.Join(names, ", ")}}
 }
 
 // mayChange reports whether the page shows buttons that change a task.
@@ -213,27 +213,27 @@ func (p *page) facts(t *pb.Task) []fact {
 }
 
 // relatives returns the facts that name other tasks, or the principal that has answered this one.
-func (p *page) relatives(t *pb.Task) (all []fact) {
+func (lc locale) relatives(t *pb.Task) (all []fact) {
 	if t.CleanUp {
-		all = append(all, fact{p.T["CleanUpOf"], t.ParentId, taskPath(t.ParentId)})
+		all = append(all, fact{lc.T["CleanUpOf"], t.ParentId, taskPath(t.ParentId)})
 	} else if t.ParentId != "" {
-		all = append(all, fact{p.T["Parent"], t.ParentId, taskPath(t.ParentId)})
+		all = append(all, fact{lc.T["Parent"], t.ParentId, taskPath(t.ParentId)})
 	}
 	var children int64
 	for _, c := range t.Children {
 		children += int64(c.Tasks)
 	}
 	if children > 0 {
-		all = append(all, fact{p.T["Children"], p.counted(children, "OneTask", "SoManyTasks"), (&filter{Parent: t.TaskId}).path()})
+		all = append(all, fact{lc.T["Children"], lc.counted(children, "OneTask", "SoManyTasks"), (&filter{Parent: t.TaskId}).path()})
 	}
 	if t.CallbackTaskId != "" {
-		all = append(all, fact{p.T["Callback"], t.CallbackTaskId, taskPath(t.CallbackTaskId)})
+		all = append(all, fact{lc.T["Callback"], t.CallbackTaskId, taskPath(t.CallbackTaskId)})
 	}
 	if senders := signalSenders(t); senders != "" {
-		all = append(all, fact{Name: p.T["SignalsSentBy"], Value: senders})
+		all = append(all, fact{Name: lc.T["SignalsSentBy"], Value: senders})
 	}
 	if n := len(t.Attempts); n > 0 && t.FinishTime != nil && t.Attempts[n-1].AnsweredBy != "" {
-		all = append(all, fact{Name: p.T["AnsweredBy"], Value: t.Attempts[n-1].AnsweredBy})
+		all = append(all, fact{Name: lc.T["AnsweredBy"], Value: t.Attempts[n-1].AnsweredBy})
 	}
 	return all
 }
@@ -267,10 +267,10 @@ func argument(name string) string {
 	return name
 }
 
-func (p *page) changeTask() (next string, err error) {
-	id, do := parse.FromSegment(p.r.PathValue("id")), p.r.PathValue("do")
+func (a *action) changeTask() (next string, err error) {
+	id, do := parse.FromSegment(a.r.PathValue("id")), a.r.PathValue("do")
 	notice := map[string]string{"retry": "TaskRetried", "cancel": "TaskCancelled"}[do]
-	return withParameter(taskPath(id), "notice", notice), p.changeOne(id, do)
+	return withParameter(taskPath(id), "notice", notice), a.changeOne(id, do)
 }
 
 // download sends the payload, the result, the log or the output of a task as a file.
@@ -282,7 +282,7 @@ func (c *Console) download(w http.ResponseWriter, r *http.Request) {
 	}
 	var resp *pb.GetTaskResponse
 	if err == nil {
-		resp, err = p.tasks.GetTask(r.Context(), &pb.GetTaskRequest{TaskId: parse.FromSegment(r.PathValue("id")), View: pb.TaskView_TASK_VIEW_FULL})
+		resp, err = p.api.tasks.GetTask(r.Context(), &pb.GetTaskRequest{TaskId: parse.FromSegment(r.PathValue("id")), View: pb.TaskView_TASK_VIEW_FULL})
 	}
 	if err != nil {
 		p.fail(w, err)

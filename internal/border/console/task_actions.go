@@ -37,11 +37,11 @@ func (p *page) signalForm(t *pb.Task) *signalForm {
 	return form
 }
 
-func (p *page) sendSignal() (next string, err error) {
-	id := parse.FromSegment(p.r.PathValue("id"))
-	_, err = p.tasks.SendSignal(p.r.Context(), &pb.SendSignalRequest{
-		TaskId: id, Name: p.r.PostFormValue("name"), SignalId: p.r.PostFormValue("signal_id"),
-		Value: []byte(strings.ReplaceAll(p.r.PostFormValue("payload"), "\r\n", "\n")),
+func (a *action) sendSignal() (next string, err error) {
+	id := parse.FromSegment(a.r.PathValue("id"))
+	_, err = a.api.tasks.SendSignal(a.r.Context(), &pb.SendSignalRequest{
+		TaskId: id, Name: a.r.PostFormValue("name"), SignalId: a.r.PostFormValue("signal_id"),
+		Value: []byte(strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")),
 	})
 	return withParameter(taskPath(id), "notice", "SignalSent"), err
 }
@@ -52,9 +52,9 @@ func waitsOnlyForTime(x *pb.ExplainTaskResponse) bool {
 	return len(x.GetWaitsFor()) > 0 && !slices.ContainsFunc(x.GetWaitsFor(), other)
 }
 
-func (p *page) runNow() (next string, err error) {
-	id := parse.FromSegment(p.r.PathValue("id"))
-	_, err = p.tasks.RescheduleTask(p.r.Context(), &pb.RescheduleTaskRequest{TaskId: id, Delay: durationpb.New(0)})
+func (a *action) runNow() (next string, err error) {
+	id := parse.FromSegment(a.r.PathValue("id"))
+	_, err = a.api.tasks.RescheduleTask(a.r.Context(), &pb.RescheduleTaskRequest{TaskId: id, Delay: durationpb.New(0)})
 	return withParameter(taskPath(id), "notice", "TaskRunsNow"), err
 }
 
@@ -69,16 +69,16 @@ type againData struct {
 	Names     []string
 }
 
-func (p *page) again(run *runs.Run, t *pb.Task) *againData {
-	d := &againData{Names: run.Names(), Plain: p.T["RetryKeepsSteps"]}
+func (lc locale) again(run *runs.Run, t *pb.Task) *againData {
+	d := &againData{Names: run.Names(), Plain: lc.T["RetryKeepsSteps"]}
 	if len(d.Names) > 2*offeredNames {
 		d.Names = slices.Delete(d.Names, offeredNames, len(d.Names)-offeredNames)
 	}
 	if step := t.GetFailure().GetStep(); step != "" {
-		d.Plain = fmt.Sprintf(p.T["RetryRepeatsStep"], short(step, 128))
+		d.Plain = fmt.Sprintf(lc.T["RetryRepeatsStep"], short(step, 128))
 	}
 	if slices.ContainsFunc(run.Nodes[0].Children, func(c *runs.Node) bool { return c.CleanUp }) {
-		d.Plain, d.NeedsName = p.T["RetryNeedsName"], true
+		d.Plain, d.NeedsName = lc.T["RetryNeedsName"], true
 	}
 	return d
 }
@@ -94,7 +94,7 @@ type retryFromData struct {
 // askRetryFrom says what a retry from a name would repeat.
 func (p *page) askRetryFrom() (any, error) {
 	d := &retryFromData{ID: p.r.FormValue("task"), From: p.r.FormValue("from")}
-	t, err := runs.Get(p.r.Context(), p.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
+	t, err := runs.Get(p.r.Context(), p.api.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
 	if err != nil {
 		return nil, err
 	}
@@ -125,10 +125,10 @@ func takenSignal(t *pb.Task, receive string) string {
 }
 
 // someNames lists names, and counts those that are too many.
-func (p *page) someNames(names []string) string {
+func (lc locale) someNames(names []string) string {
 	text := strings.Join(names[:min(len(names), offeredNames)], ", ")
 	if more := len(names) - offeredNames; more > 0 {
-		text = fmt.Sprintf(p.T["AndMore"], text, p.number(int64(more)))
+		text = fmt.Sprintf(lc.T["AndMore"], text, lc.number(int64(more)))
 	}
 	return text
 }

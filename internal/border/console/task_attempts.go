@@ -52,16 +52,16 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 }
 
 // causeOf formats the reason of a failure, with the type of its error and its step.
-func (p *page) causeOf(f *pb.Failure) string {
+func (lc locale) causeOf(f *pb.Failure) string {
 	text := cause(f.GetReason(), f.GetErrorType())
 	if f.GetStep() != "" {
-		text += " · " + p.T["StepRow"] + " " + short(f.GetStep(), 128)
+		text += " · " + lc.T["StepRow"] + " " + short(f.GetStep(), 128)
 	}
 	return text
 }
 
 // lastStack moves the stack of the last attempt that has ended out of rows, for the top of the page.
-func (p *page) lastStack(rows []attemptRow) *named {
+func (lc locale) lastStack(rows []attemptRow) *named {
 	i := len(rows) - 1
 	if i >= 0 && rows[i].Class == "running" {
 		i--
@@ -69,13 +69,13 @@ func (p *page) lastStack(rows []attemptRow) *named {
 	if i < 0 || rows[i].Stack == "" {
 		return nil
 	}
-	stack := &named{fmt.Sprintf(p.T["StackOf"], rows[i].Number), rows[i].Stack}
+	stack := &named{fmt.Sprintf(lc.T["StackOf"], rows[i].Number), rows[i].Stack}
 	rows[i].Stack = ""
 	return stack
 }
 
 // attemptCounts says how many attempts have failed. It names their limit only while another may follow.
-func (p *page) attemptCounts(t *pb.Task) string {
+func (lc locale) attemptCounts(t *pb.Task) string {
 	made := 0
 	if all := t.GetAttempts(); len(all) > 0 {
 		made = int(all[len(all)-1].GetAttempt())
@@ -90,27 +90,27 @@ func (p *page) attemptCounts(t *pb.Task) string {
 		}
 	}
 	failed := max(t.GetFailedAttempts(), broken-t.GetLostAttempts()) // the task counts only those that use up its limit
-	text := fmt.Sprintf(p.T["AttemptsText"], made, failed, t.GetLostAttempts())
+	text := fmt.Sprintf(lc.T["AttemptsText"], made, failed, t.GetLostAttempts())
 	if waited > 0 {
-		text += " " + fmt.Sprintf(p.T["AttemptsWaited"], p.bound(int64(waited), made == len(t.GetAttempts())))
+		text += " " + fmt.Sprintf(lc.T["AttemptsWaited"], lc.bound(int64(waited), made == len(t.GetAttempts())))
 	}
 	if t.GetFinishTime() == nil {
-		text += " " + fmt.Sprintf(p.T["AttemptsLimit"], t.GetMaxAttempts())
+		text += " " + fmt.Sprintf(lc.T["AttemptsLimit"], t.GetMaxAttempts())
 	}
 	return text
 }
 
 // noRetry says why no attempt followed the last one; empty if that is not known or does not apply.
-func (p *page) noRetry(t *pb.Task) string {
+func (lc locale) noRetry(t *pb.Task) string {
 	switch t.GetNoRetry() {
 	case pb.NoRetry_NO_RETRY_NOT_REQUESTED:
-		return p.T["RetryNotRequested"]
+		return lc.T["RetryNotRequested"]
 	case pb.NoRetry_NO_RETRY_ATTEMPTS_USED:
-		return fmt.Sprintf(p.T["AttemptsUsed"], t.GetMaxAttempts())
+		return fmt.Sprintf(lc.T["AttemptsUsed"], t.GetMaxAttempts())
 	case pb.NoRetry_NO_RETRY_TIME_TO_LIVE:
-		return p.T["TimeToLiveEnded"]
+		return lc.T["TimeToLiveEnded"]
 	case pb.NoRetry_NO_RETRY_WORKERS_LOST:
-		return p.T["WorkersLost"]
+		return lc.T["WorkersLost"]
 	default:
 		return ""
 	}
@@ -119,9 +119,9 @@ func (p *page) noRetry(t *pb.Task) string {
 // progressData is the progress of a task in its page. Text is empty if there is none.
 type progressData struct{ Text, Bar string }
 
-func (p *page) progress(x *pb.TaskProgress) progressData {
+func (lc locale) progress(x *pb.TaskProgress) progressData {
 	if x == nil {
 		return progressData{}
 	}
-	return progressData{p.decimal(x.GetPercent()) + " % " + short(x.GetMessage(), 300), bar(0, x.GetPercent(), 100)}
+	return progressData{lc.decimal(x.GetPercent()) + " % " + short(x.GetMessage(), 300), bar(0, x.GetPercent(), 100)}
 }

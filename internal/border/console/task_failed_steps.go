@@ -29,20 +29,20 @@ func (d *taskData) offersPlainRetry() bool {
 }
 
 // failedSteps returns nil for a task without any.
-func (p *page) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
+func (lc locale) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
 	all := t.GetFailedSteps()
 	if len(all) == 0 {
 		return nil
 	}
 	d, earlier := &failedStepsData{}, max(len(all)-offeredNames, 0)
 	if earlier > 0 {
-		d.Earlier = fmt.Sprintf(p.T["EarlierSteps"], p.number(int64(earlier)))
+		d.Earlier = fmt.Sprintf(lc.T["EarlierSteps"], lc.number(int64(earlier)))
 	}
 	for _, f := range all[earlier:] {
 		d.Rows = append(d.Rows, failedStepRow{
 			Name: f.GetName(), Shown: clean(f.GetName()), ErrorType: clean(f.GetErrorType()),
 			Message: clean(f.GetMessage()), Failed: moment(f.GetFailTime()), Kept: f.GetKept(),
-			Tries: p.counted(int64(f.GetTries()), "OneTry", "SoManyTries"),
+			Tries: lc.counted(int64(f.GetTries()), "OneTry", "SoManyTries"),
 		})
 	}
 	var kept []string
@@ -52,7 +52,7 @@ func (p *page) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
 		}
 	}
 	if mayRetry && len(kept) > 0 {
-		d.Keeps = fmt.Sprintf(p.T["RetryKeepsFailures"], p.someNames(kept))
+		d.Keeps = fmt.Sprintf(lc.T["RetryKeepsFailures"], lc.someNames(kept))
 	}
 	return d
 }

@@ -52,11 +52,11 @@ func (p *page) graph(run *runs.Run, cause string) *graphData {
 }
 
 // omitted returns the note about tasks that a drawing lacks; empty if there are none.
-func (p *page) omitted(tasks int) string {
+func (lc locale) omitted(tasks int) string {
 	if tasks == 0 {
 		return ""
 	}
-	return fmt.Sprintf(p.T["RunOmits"], p.number(int64(tasks)))
+	return fmt.Sprintf(lc.T["RunOmits"], lc.number(int64(tasks)))
 }
 
 func (p *page) box(b *graph.Box) boxData {

@@ -80,12 +80,12 @@ type outputReader interface {
 }
 
 // readOutput calls use with each response of ReadOutput.
-func (p *page) readOutput(req *pb.ReadOutputRequest, use func(*pb.ReadOutputResponse)) error {
-	reader, ok := p.conn.(outputReader)
+func (cl *clients) readOutput(req *pb.ReadOutputRequest, use func(*pb.ReadOutputResponse)) error {
+	reader, ok := cl.conn.(outputReader)
 	if !ok {
 		return status.Error(codes.Unimplemented, "this console has no way to read output")
 	}
-	ctx, cancel := context.WithTimeout(p.r.Context(), outputTime)
+	ctx, cancel := context.WithTimeout(cl.r.Context(), outputTime)
 	defer cancel()
 	return reader.ReadOutput(ctx, req, func(resp *pb.ReadOutputResponse) error {
 		use(resp)
@@ -111,7 +111,7 @@ func (p *page) output(id string) (d outputData) {
 		o.data.steps = slices.Clone(o.data.steps)
 	}
 	heading := "── " + p.T["Attempt"] + " %d ──\n"
-	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, After: o.position}, func(resp *pb.ReadOutputResponse) { o.add(resp, heading) })
+	err := p.api.readOutput(&pb.ReadOutputRequest{TaskId: id, After: o.position}, func(resp *pb.ReadOutputResponse) { o.add(resp, heading) })
 	switch p.tails = &o; {
 	case err != nil:
 		d.Note = fmt.Sprintf(p.T["OutputUnread"], short(status.Convert(err).Message(), 200))
@@ -153,7 +153,7 @@ func (p *page) downloadOutput(w http.ResponseWriter, id, part string) {
 	}
 	var content []byte
 	var steps stepSpans
-	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, Kinds: []pb.OutputKind{kind}}, func(resp *pb.ReadOutputResponse) {
+	err := p.api.readOutput(&pb.ReadOutputRequest{TaskId: id, Kinds: []pb.OutputKind{kind}}, func(resp *pb.ReadOutputResponse) {
 		if resp.GetRestarted() && part != "log" {
 			content, steps = nil, nil
 		}

@@ -57,7 +57,7 @@ func (p *page) run(t *pb.Task) (d *runData, err error) {
 }
 
 // wantsWholeRun reports whether the page may take longer to read a run.
-func (p *page) wantsWholeRun() bool { return p.r.FormValue("graph") == "whole" }
+func (rq request) wantsWholeRun() bool { return rq.r.FormValue("graph") == "whole" }
 
 // readRun passes the run of a task to use, which must not keep it. late means that time ran out.
 func (p *page) readRun(t *pb.Task, use func(run *runs.Run, late bool) error) error {
@@ -67,12 +67,12 @@ func (p *page) readRun(t *pb.Task, use func(run *runs.Run, late bool) error) err
 	}
 	ctx, cancel := context.WithTimeout(p.r.Context(), limit)
 	defer cancel()
-	run, err := runs.Read(ctx, p.tasks, t, runs.Options{MaxTasks: smallRunTasks, Thorough: whole, Now: p.now()})
+	run, err := runs.Read(ctx, p.api.tasks, t, runs.Options{MaxTasks: smallRunTasks, Thorough: whole, Now: p.now()})
 	if err == nil && run.Incomplete && ctx.Err() == nil {
 		select {
 		case p.c.largeRuns <- struct{}{}:
 			defer func() { <-p.c.largeRuns }()
-			run, err = runs.Read(ctx, p.tasks, t, runs.Options{MaxTasks: maxRunTasks, Thorough: whole, Now: p.now()})
+			run, err = runs.Read(ctx, p.api.tasks, t, runs.Options{MaxTasks: maxRunTasks, Thorough: whole, Now: p.now()})
 		case <-ctx.Done():
 		}
 	}
@@ -85,7 +85,7 @@ func (p *page) readRun(t *pb.Task, use func(run *runs.Run, late bool) error) err
 func (p *page) runData(t *pb.Task, run *runs.Run, late bool) (*runData, error) {
 	ctx, cancel := context.WithTimeout(p.r.Context(), runTime)
 	defer cancel()
-	outline, err := run.Outline(ctx, p.tasks, runs.Folding{Unfold: p.r.FormValue("unfold")})
+	outline, err := run.Outline(ctx, p.api.tasks, runs.Folding{Unfold: p.r.FormValue("unfold")})
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (p *page) listTasks() (any, error) {
 		return nil, err
 	}
 	req := &pb.ListTasksRequest{Filter: selected, Order: order, Previews: true}
-	found, token, err := p.search(req, tasksPerPage, nil)
+	found, token, err := p.api.search(req, tasksPerPage, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -82,12 +82,12 @@ func (p *page) listTasks() (any, error) {
 
 // search lists tasks from the request's page on, until it has n that keep accepts, or searchTime is over.
 // keep may be nil. If the store has no index for the usual order, search changes req to the order by ID.
-func (p *page) search(req *pb.ListTasksRequest, n int, keep func(*pb.Task) bool) (found []*pb.Task, token string, _ error) {
-	token = p.r.FormValue("page")
+func (cl *clients) search(req *pb.ListTasksRequest, n int, keep func(*pb.Task) bool) (found []*pb.Task, token string, _ error) {
+	token = cl.r.FormValue("page")
 	for start := time.Now(); ; {
 		req.PageSize, req.PageToken = int32(n-len(found)), token
-		resp, err := p.tasks.ListTasks(p.r.Context(), req)
-		if status.Code(err) == codes.FailedPrecondition && token == "" && req.Order != pb.TaskOrder_TASK_ORDER_ID && p.r.FormValue("order") == "" { // NOT_INDEXED
+		resp, err := cl.tasks.ListTasks(cl.r.Context(), req)
+		if status.Code(err) == codes.FailedPrecondition && token == "" && req.Order != pb.TaskOrder_TASK_ORDER_ID && cl.r.FormValue("order") == "" { // NOT_INDEXED
 			req.Order = pb.TaskOrder_TASK_ORDER_ID
 			continue
 		}
@@ -132,14 +132,14 @@ func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
 }
 
 // changeSelected cancels or retries the tasks whose boxes are checked.
-func (p *page) changeSelected() (next string, err error) {
-	do, changed := p.r.PostFormValue("do"), 0
-	ids := p.r.PostForm["task"]
+func (a *action) changeSelected() (next string, err error) {
+	do, changed := a.r.PostFormValue("do"), 0
+	ids := a.r.PostForm["task"]
 	if len(ids) > tasksPerPage {
 		return "", status.Errorf(codes.InvalidArgument, "%d tasks are selected; a page has %d", len(ids), tasksPerPage)
 	}
 	for _, id := range ids {
-		switch err := p.changeOne(id, do); status.Code(err) {
+		switch err := a.changeOne(id, do); status.Code(err) {
 		case codes.OK:
 			changed++
 		case codes.FailedPrecondition, codes.NotFound: // it has changed by itself
@@ -147,15 +147,15 @@ func (p *page) changeSelected() (next string, err error) {
 			return "", err
 		}
 	}
-	return withNotice(back(p.r, "/console/tasks"), noticeOf[do], int64(changed)), nil
+	return withNotice(back(a.r, "/console/tasks"), noticeOf[do], int64(changed)), nil
 }
 
-func (p *page) changeOne(id, do string) (err error) {
+func (a *action) changeOne(id, do string) (err error) {
 	switch do {
 	case "retry":
-		err = p.retryByForm(id)
+		err = a.retryByForm(id)
 	case "cancel":
-		_, err = p.tasks.CancelTask(p.r.Context(), &pb.CancelTaskRequest{TaskId: id})
+		_, err = a.api.tasks.CancelTask(a.r.Context(), &pb.CancelTaskRequest{TaskId: id})
 	default:
 		err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
 	}

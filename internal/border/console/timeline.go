@@ -185,24 +185,24 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 }
 
 // stepNote says what a receive has taken, or which try of a step runs.
-func (p *page) stepNote(r *runs.Row) string {
+func (lc locale) stepNote(r *runs.Row) string {
 	receives := r.Kind == runs.ReceiveRow || r.Kind == runs.CloseInboxRow
 	switch {
 	case r.Try.GetTryNumber() > 1:
-		return fmt.Sprintf(p.T["StepTry"], r.Try.GetTryNumber(), short(r.Try.GetLastError(), 200))
+		return fmt.Sprintf(lc.T["StepTry"], r.Try.GetTryNumber(), short(r.Try.GetLastError(), 200))
 	case receives && len(r.Signals) == 1:
-		return p.T["SignalRow"] + " " + short(r.Signals[0], 128)
+		return lc.T["SignalRow"] + " " + short(r.Signals[0], 128)
 	case receives:
-		return fmt.Sprintf(p.T["TakenSignals"], p.number(int64(len(r.Signals))))
+		return fmt.Sprintf(lc.T["TakenSignals"], lc.number(int64(len(r.Signals))))
 	default:
 		return ""
 	}
 }
 
 // unfoldPath returns this page with a fold opened, or closed if it is open.
-func (p *page) unfoldPath(fold string) string {
-	if fold == p.r.FormValue("unfold") {
+func (rq request) unfoldPath(fold string) string {
+	if fold == rq.r.FormValue("unfold") {
 		fold = ""
 	}
-	return p.timelinePath("unfold", fold)
+	return rq.timelinePath("unfold", fold)
 }

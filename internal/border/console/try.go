@@ -22,7 +22,7 @@ type tryData struct {
 func (p *page) try() (any, error) {
 	d := &tryData{Function: p.r.FormValue("function"), Payload: p.r.FormValue("payload"), Limit: "300"}
 	if id := p.r.FormValue("task"); id != "" {
-		resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true})
+		resp, err := p.api.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true})
 		if err != nil {
 			return nil, err
 		}
@@ -31,7 +31,7 @@ func (p *page) try() (any, error) {
 		}
 	}
 	if p.May.Observe {
-		resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, Cluster: true})
+		resp, err := p.api.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, Cluster: true})
 		if err != nil {
 			return nil, err
 		}
@@ -43,8 +43,8 @@ func (p *page) try() (any, error) {
 }
 
 // submit enqueues the task of the form. The page of the task then shows its progress.
-func (p *page) submit() (next string, err error) {
-	text := p.r.PostFormValue("limit")
+func (a *action) submit() (next string, err error) {
+	text := a.r.PostFormValue("limit")
 	if _, err := parse.Int(text, 64); err == nil {
 		text += "s"
 	}
@@ -53,9 +53,9 @@ func (p *page) submit() (next string, err error) {
 		return "", status.Error(codes.InvalidArgument, "the time limit must be a number of seconds from 1, or a duration such as 5m")
 	}
 	// A browser sends each line break of a text area as CR LF.
-	payload := strings.ReplaceAll(p.r.PostFormValue("payload"), "\r\n", "\n")
-	resp, err := p.tasks.Enqueue(p.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{
-		Function: strings.TrimSpace(p.r.PostFormValue("function")), Payload: []byte(payload), TimeToLive: durationpb.New(limit),
+	payload := strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")
+	resp, err := a.api.tasks.Enqueue(a.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{
+		Function: strings.TrimSpace(a.r.PostFormValue("function")), Payload: []byte(payload), TimeToLive: durationpb.New(limit),
 	}}})
 	if err != nil {
 		return "", err

@@ -44,7 +44,7 @@ func workerPath(w *pb.Worker) string {
 }
 
 func (p *page) workers() (any, error) {
-	resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function"), Cluster: p.wholeCluster()})
+	resp, err := p.api.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (p *page) workers() (any, error) {
 func (p *page) worker() (any, error) {
 	id, at := p.r.FormValue("id"), p.r.FormValue("at")
 	for token := ""; ; {
-		resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token, Cluster: p.wholeCluster()})
+		resp, err := p.api.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token, Cluster: p.wholeCluster()})
 		if err != nil {
 			return nil, err
 		}
@@ -86,34 +86,34 @@ func (p *page) worker() (any, error) {
 }
 
 // describe formats a worker without its tasks.
-func (p *page) describe(w *pb.Worker) workerData {
+func (lc locale) describe(w *pb.Worker) workerData {
 	key, at := w.WorkerId, ""
 	if w.Node != "" {
-		key, at = key+"/"+url.QueryEscape(w.Node), fmt.Sprintf(p.T["AtBalancer"], clean(w.Node))
+		key, at = key+"/"+url.QueryEscape(w.Node), fmt.Sprintf(lc.T["AtBalancer"], clean(w.Node))
 	}
 	return workerData{
 		Key: key, At: at, Node: w.Node,
-		ID: w.WorkerId, Draining: w.Draining, Free: p.number(int64(w.FreeSlots)) + " / " + p.number(int64(w.Slots)), Done: p.number(w.TasksDone),
-		Heard: p.span(w.LastHeardAgo), Connected: p.span(w.ConnectedFor), About: p.about(w), Functions: w.Functions,
-		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: p.number(int64(w.StuckSlots)),
-		Busy:    p.number(int64(w.Slots-w.FreeSlots)) + " / " + p.number(int64(w.Slots)),
+		ID: w.WorkerId, Draining: w.Draining, Free: lc.number(int64(w.FreeSlots)) + " / " + lc.number(int64(w.Slots)), Done: lc.number(w.TasksDone),
+		Heard: lc.span(w.LastHeardAgo), Connected: lc.span(w.ConnectedFor), About: lc.about(w), Functions: w.Functions,
+		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: lc.number(int64(w.StuckSlots)),
+		Busy:    lc.number(int64(w.Slots-w.FreeSlots)) + " / " + lc.number(int64(w.Slots)),
 		BusyBar: bar(0, float64(w.Slots-w.FreeSlots), float64(w.Slots)), StuckBar: bar(0, float64(w.StuckSlots), float64(w.Slots)),
 	}
 }
 
-func (p *page) running(w *pb.Worker) (all []runningData) {
+func (lc locale) running(w *pb.Worker) (all []runningData) {
 	for _, r := range w.Running {
 		progress := ""
 		if r.ProgressPercent > 0 || r.ProgressMessage != "" {
-			progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
+			progress = lc.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
 		}
-		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress, r.Cancelled})
+		all = append(all, runningData{r.TaskId, r.Function, lc.span(r.RunningFor), progress, r.Cancelled})
 	}
 	return all
 }
 
-func (p *page) about(w *pb.Worker) string {
-	parts := []string{fmt.Sprintf(p.T["WorkerAddress"], w.Address)}
+func (lc locale) about(w *pb.Worker) string {
+	parts := []string{fmt.Sprintf(lc.T["WorkerAddress"], w.Address)}
 	if w.Build != "" {
 		parts = append(parts, short(w.Build, 100))
 	}
@@ -123,8 +123,8 @@ func (p *page) about(w *pb.Worker) string {
 	return strings.Join(parts, " · ")
 }
 
-func (p *page) drain() (next string, err error) {
-	resp, err := p.admin.DrainWorker(p.r.Context(), &pb.DrainWorkerRequest{WorkerId: p.r.PostFormValue("worker")})
+func (a *action) drain() (next string, err error) {
+	resp, err := a.api.admin.DrainWorker(a.r.Context(), &pb.DrainWorkerRequest{WorkerId: a.r.PostFormValue("worker")})
 	if c := resp.GetCoverage(); len(c.GetSilentNodes())+len(c.GetOutdatedNodes()) > 0 {
 		return "", status.Errorf(codes.Unavailable, "the worker is drained at %s only; %s could not be reached: drain it there too",
 			strings.Join(resp.Nodes, ", "), strings.Join(slices.Concat(c.SilentNodes, c.OutdatedNodes), ", "))

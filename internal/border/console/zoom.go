@@ -8,8 +8,8 @@ import (
 )
 
 // zoomed returns the part of a run that the page's address asks for, or else the whole.
-func (p *page) zoomed(whole stretch) stretch {
-	first, second, _ := strings.Cut(p.r.FormValue("zoom"), "-")
+func (rq request) zoomed(whole stretch) stretch {
+	first, second, _ := strings.Cut(rq.r.FormValue("zoom"), "-")
 	from, badFrom := time.ParseDuration(first)
 	to, badTo := time.ParseDuration(second)
 	if part := (stretch{from, min(to, whole.to)}); badFrom == nil && badTo == nil && part.length() > 0 {
@@ -19,27 +19,27 @@ func (p *page) zoomed(whole stretch) stretch {
 }
 
 // zoomPath returns this page with a timeline of a part of the run.
-func (p *page) zoomPath(part, whole stretch) string {
+func (rq request) zoomPath(part, whole stretch) string {
 	from := max(part.from, 0).Truncate(time.Millisecond)
 	to := max(part.to, from).Truncate(time.Millisecond) + time.Millisecond
 	if from == 0 && to >= whole.to {
-		return p.timelinePath("zoom", "")
+		return rq.timelinePath("zoom", "")
 	}
-	return p.timelinePath("zoom", from.String()+"-"+to.String())
+	return rq.timelinePath("zoom", from.String()+"-"+to.String())
 }
 
 // timelinePath returns this page with another value of one parameter of its timeline; "" removes it.
-func (p *page) timelinePath(name, value string) string {
+func (rq request) timelinePath(name, value string) string {
 	query := url.Values{}
 	for _, kept := range []string{"unfold", "graph", "zoom", "waits"} {
-		if old := p.r.FormValue(kept); old != "" && kept != name {
+		if old := rq.r.FormValue(kept); old != "" && kept != name {
 			query.Set(kept, old)
 		}
 	}
 	if value != "" {
 		query.Set(name, value)
 	}
-	return p.r.URL.EscapedPath() + "?" + query.Encode() + "#timeline"
+	return rq.r.URL.EscapedPath() + "?" + query.Encode() + "#timeline"
 }
 
 // zoomLinks returns the links that change what an axis shows.
@@ -69,11 +69,11 @@ func (p *page) zoomLinks(a *axis, whole stretch) (all []link) {
 const labelWidth = 12
 
 // ticks returns the labels of an axis: times since its start, or the lengths of the waits that it shortens.
-func (p *page) ticks(a *axis) (all []tick) {
+func (lc locale) ticks(a *axis) (all []tick) {
 	if len(a.gaps) == 0 {
 		step := roundUpTime(max(a.length(), time.Millisecond) / 5)
 		for at := time.Duration(0); a.x(a.from+at) < 100-labelWidth; at += step {
-			all = append(all, tick{percent(a.x(a.from + at)), p.duration(at)})
+			all = append(all, tick{percent(a.x(a.from + at)), lc.duration(at)})
 		}
 		all[0].Label = "0"
 		return all
@@ -81,7 +81,7 @@ func (p *page) ticks(a *axis) (all []tick) {
 	free := 0.0
 	for _, g := range a.gaps {
 		if x := min(max(a.x(g.from)+a.gapWidth/2, labelWidth/2), 100-labelWidth/2); x >= free {
-			all = append(all, tick{percent(x), p.duration(g.length())})
+			all = append(all, tick{percent(x), lc.duration(g.length())})
 			free = x + labelWidth
 		}
 	}

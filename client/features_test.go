@@ -250,6 +250,7 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.run_id":  "it only protects a session",
 	"reparto.v1.Register.attempt": "it only protects a session",
 
+	"reparto.v1.Register.no_prefetch":        "it only serves a diagnosis",
 	"reparto.v1.Register.stops_elsewhere":    "it only announces what the worker knows",
 	"reparto.v1.EnqueueRequest.shared":       "the tasks are then stored as before",
 	"reparto.v1.EnqueueStreamRequest.shared": "the tasks are then stored as before",

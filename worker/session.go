@@ -194,7 +194,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
 		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, Notes: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
 		Saves: !r.opt.Text && !r.opt.NoSteps, Pages: !r.opt.Text && !r.opt.NoSteps,
-		Repeats: !r.opt.Text && !r.opt.NoSteps,
+		Repeats: !r.opt.Text && !r.opt.NoSteps, NoPrefetch: !r.opt.Text && r.opt.Prefetch == 0,
 	}})
 	if err != nil && err != io.EOF { // for EOF, Recv returns the reason
 		return nil, err

@@ -35,6 +35,9 @@ type Worker struct {
 	// StuckSlots is how many Slots are occupied by handlers that have not returned a second
 	// after their cancellation.
 	StuckSlots int `json:"stuck_slots"`
+	// IdleForStore is how long the Slots together have waited for the store since the worker connected;
+	// 0 if the worker prefetches, or if it or its balancer is too old to say.
+	IdleForStore time.Duration `json:"idle_for_store,omitempty"`
 	// Node is the balancer that the worker is connected to; empty except in a ClusterView.
 	Node string `json:"node,omitempty"`
 }
@@ -153,7 +156,7 @@ func workerOf(w *pb.Worker) Worker {
 	to := Worker{
 		ID: w.GetWorkerId(), SessionID: w.GetSessionId(), Address: w.GetAddress(), Functions: w.GetFunctions(),
 		Slots: int(w.GetSlots()), FreeSlots: int(w.GetFreeSlots()), Labels: w.GetLabels(), Build: w.GetBuild(), Draining: w.GetDraining(),
-		StuckSlots: int(w.GetStuckSlots()), Node: w.GetNode(),
+		StuckSlots: int(w.GetStuckSlots()), IdleForStore: w.GetIdleForStore().AsDuration(), Node: w.GetNode(),
 		Connected: w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
 		MaxPayload: w.GetMaxPayloadBytes(),
 	}

@@ -48,6 +48,9 @@ func workerToWire(w *dispatch.WorkerInfo) *pb.Worker {
 		ConnectedFor: durationpb.New(w.Connected), LastHeardAgo: durationpb.New(w.LastHeard), TasksDone: w.Done,
 		MaxPayloadBytes: int64(w.MaxPayload), StuckSlots: int32(w.StuckSlots),
 	}
+	if w.NoPrefetch {
+		to.IdleForStore = durationpb.New(w.StoreWait)
+	}
 	for _, r := range w.Running {
 		to.Running = append(to.Running, &pb.Running{
 			TaskId: r.TaskID, Function: r.Function, Attempt: int32(r.Attempt), RunningFor: durationpb.New(r.For),

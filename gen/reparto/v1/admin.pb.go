@@ -662,6 +662,10 @@ type Worker struct {
 	// Slots occupied by assignments that the worker has not answered a second after their
 	// cancellation: their handlers have outlived their attempts.
 	StuckSlots int32 `protobuf:"varint,15,opt,name=stuck_slots,json=stuckSlots,proto3" json:"stuck_slots,omitempty"`
+	// The time for which its slots have been idle since it connected, because their next tasks had to be
+	// written to the store or read from it; summed over the slots. Absent unless the worker has set
+	// Register.no_prefetch: another one may run a task meanwhile.
+	IdleForStore *durationpb.Duration `protobuf:"bytes,16,opt,name=idle_for_store,json=idleForStore,proto3" json:"idle_for_store,omitempty"`
 	// With `cluster`: the balancer that it is connected to.
 	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -801,6 +805,13 @@ func (x *Worker) GetStuckSlots() int32 {
 		return x.StuckSlots
 	}
 	return 0
+}
+
+func (x *Worker) GetIdleForStore() *durationpb.Duration {
+	if x != nil {
+		return x.IdleForStore
+	}
+	return nil
 }
 
 func (x *Worker) GetNode() string {
@@ -4153,7 +4164,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06losses\x18\x03 \x01(\x05R\x06losses\x12=\n" +
 	"\rlast_lost_ago\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastLostAgo\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\"\x86\x05\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\xc7\x05\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -4174,7 +4185,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\arunning\x18\r \x03(\v2\x13.reparto.v1.RunningR\arunning\x12*\n" +
 	"\x11max_payload_bytes\x18\x0e \x01(\x03R\x0fmaxPayloadBytes\x12\x1f\n" +
 	"\vstuck_slots\x18\x0f \x01(\x05R\n" +
-	"stuckSlots\x12\x12\n" +
+	"stuckSlots\x12?\n" +
+	"\x0eidle_for_store\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\fidleForStore\x12\x12\n" +
 	"\x04node\x18\x14 \x01(\tR\x04node\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4578,98 +4590,99 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	56, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
 	56, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	56, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	13, // 9: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	5,  // 10: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	56, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	14, // 12: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	14, // 13: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	19, // 14: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	56, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	56, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	22, // 17: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	22, // 18: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	23, // 19: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	2,  // 20: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	3,  // 21: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	0,  // 22: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	1,  // 23: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	56, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	20, // 25: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	56, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	56, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	56, // 29: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
-	22, // 30: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	56, // 31: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	19, // 32: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	19, // 33: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	30, // 34: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	5,  // 35: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	56, // 36: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	56, // 37: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	5,  // 38: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	37, // 39: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	5,  // 40: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	4,  // 41: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	56, // 42: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	56, // 43: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	37, // 44: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	56, // 45: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	43, // 46: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	57, // 47: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	47, // 48: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	5,  // 49: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	42, // 50: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	54, // 51: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	56, // 52: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	56, // 53: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	56, // 54: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	56, // 55: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	56, // 56: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	46, // 57: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	47, // 58: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	50, // 59: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	56, // 60: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	52, // 61: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	51, // 62: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	55, // 63: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	56, // 64: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	56, // 65: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	58, // 66: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 67: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 68: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 69: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 70: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 71: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 72: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 73: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 74: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 75: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 76: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	48, // 77: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	44, // 78: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 79: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 80: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 81: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 82: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 83: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 84: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 85: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 86: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 87: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 88: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 89: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 90: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	49, // 91: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	45, // 92: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 93: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 94: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	81, // [81:95] is the sub-list for method output_type
-	67, // [67:81] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	66, // [66:67] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	56, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	56, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	13, // 10: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	5,  // 11: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	56, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	14, // 13: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	14, // 14: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	19, // 15: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	56, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	56, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	22, // 18: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	22, // 19: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	23, // 20: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	2,  // 21: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	3,  // 22: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	0,  // 23: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	1,  // 24: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	56, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	20, // 26: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	21, // 27: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	56, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	56, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	56, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	22, // 31: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	56, // 32: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	19, // 33: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	19, // 34: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	30, // 35: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	5,  // 36: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	56, // 37: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	56, // 38: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	5,  // 39: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	37, // 40: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	5,  // 41: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	4,  // 42: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	56, // 43: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	56, // 44: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	37, // 45: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	56, // 46: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	43, // 47: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	57, // 48: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	47, // 49: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	5,  // 50: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	42, // 51: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	54, // 52: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	56, // 53: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	56, // 54: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	56, // 55: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	56, // 56: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	56, // 57: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	46, // 58: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	47, // 59: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	50, // 60: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	56, // 61: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	52, // 62: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	51, // 63: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	55, // 64: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	56, // 65: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	56, // 66: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	58, // 67: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 68: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 69: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 70: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 71: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 72: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 73: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 74: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 75: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 76: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 77: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	48, // 78: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	44, // 79: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 80: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 81: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 82: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 83: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 84: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 85: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 86: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 87: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 88: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 89: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 90: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 91: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	49, // 92: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	45, // 93: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 94: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 95: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	82, // [82:96] is the sub-list for method output_type
+	68, // [68:82] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	67, // [67:68] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }

@@ -285,7 +285,10 @@ type Register struct {
 	// fits into its assignment.
 	Pages bool `protobuf:"varint,15,opt,name=pages,proto3" json:"pages,omitempty"`
 	// The worker knows AssignTask.repeat_failed and `repeat_steps`. Only such workers get a task that has them.
-	Repeats       bool `protobuf:"varint,16,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Repeats bool `protobuf:"varint,16,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// The worker begins each assignment at once: `slots` includes no prefetch. Only for diagnosis; see
+	// Worker.idle_for_store.
+	NoPrefetch    bool `protobuf:"varint,17,opt,name=no_prefetch,json=noPrefetch,proto3" json:"no_prefetch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +452,13 @@ func (x *Register) GetPages() bool {
 func (x *Register) GetRepeats() bool {
 	if x != nil {
 		return x.Repeats
+	}
+	return false
+}
+
+func (x *Register) GetNoPrefetch() bool {
+	if x != nil {
+		return x.NoPrefetch
 	}
 	return false
 }
@@ -2477,7 +2487,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x12'\n" +
 	"\x05saved\x18\a \x03(\v2\x11.reparto.v1.SavedR\x05saved\x126\n" +
 	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
-	"outputAcks\"\xa0\x05\n" +
+	"outputAcks\"\xc1\x05\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -2498,7 +2508,9 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05saves\x18\x0e \x01(\bR\x05saves\x12'\n" +
 	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x12\x14\n" +
 	"\x05pages\x18\x0f \x01(\bR\x05pages\x12\x18\n" +
-	"\arepeats\x18\x10 \x01(\bR\arepeats\x1a9\n" +
+	"\arepeats\x18\x10 \x01(\bR\arepeats\x12\x1f\n" +
+	"\vno_prefetch\x18\x11 \x01(\bR\n" +
+	"noPrefetch\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +

@@ -20,6 +20,7 @@ var registerRows = []Row{
 		r := x.registration().register
 		equal(x, "functions", slices.Sorted(slices.Values(r.Functions)), []string{"exam.other", function})
 		equal(x, "slots", r.Slots, 5)
+		equal(x, "no_prefetch", r.NoPrefetch, false)
 		equal(x, "claims", len(r.Running), 0)
 	}},
 	{"register/ack-before-assign", "The worker sends nothing more until `ack`, and then runs tasks.", must, func(x *scene) {

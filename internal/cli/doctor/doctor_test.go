@@ -113,7 +113,9 @@ func serve(t *testing.T, l net.Listener, o api.Options, do dispatch.Options) *ba
 
 func servePort(t *testing.T, l net.Listener, port grpcport.Options, o api.Options, do dispatch.Options) *balancer {
 	t.Helper()
-	do.Store = memory.New()
+	if do.Store == nil {
+		do.Store = memory.New()
+	}
 	running := grpconly.Serve(t, l, grpconly.Options{Dispatch: do, API: o, Port: port})
 	b := &balancer{d: running.Dispatcher, s: running.Port, lis: l, address: running.Address}
 	b.dial = dialer(l)

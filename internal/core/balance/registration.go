@@ -40,6 +40,8 @@ type Registration struct {
 	Repeats bool
 	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
 	StopsElsewhere bool
+	// NoPrefetch says that the worker begins each assignment at once.
+	NoPrefetch bool
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string

@@ -25,6 +25,7 @@ type Session struct {
 	available      bool        // the rings have it as free
 	group          *offerGroup // nil for a remote session
 	done           int64
+	storeWait      time.Duration // see SessionInfo
 
 	origin *Origin // of the last task that was handed over
 }

@@ -166,6 +166,7 @@ export class Runner {
       pages: true,
       repeats: true,
       stopsElsewhere: true,
+      noPrefetch: capacity === this.settings.slots,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,
     });

@@ -1,142 +1,15 @@
-// Agents on the providers' real clients: beside the bare AI SDK, with providers that fail, and across deploys.
+// Agents on the providers' real clients: with providers that fail, and across deploys.
 
-import { openai } from "@ai-sdk/openai";
 import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
 import { Snooze, type TaskContext } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import * as ai6 from "ai";
 import * as ai7 from "ai-7";
 import { describe, expect, test, vi } from "vitest";
-import { z } from "zod";
-import { API_KEY, APIS, provider, type Answer, type Api } from "./providers.js";
-import { all, logger } from "./setup.js";
-
-type Sdk = typeof ai6;
-type Model = Awaited<ReturnType<typeof provider>>["model"];
-type Result = Awaited<ReturnType<ai6.ToolLoopAgent["generate"]>>;
-type Effect = (what: unknown) => string;
-
-const inputSchema = z.object({ amount: z.number().optional() });
-const schema = z.object({ city: z.string() });
-const PROMPT = { prompt: "Hello" };
-const DONE = { text: "It is done." };
-const PAY: Answer = { text: "One moment. ", calls: [["pay", { amount: 40 }]] };
-
-class Cart {
-  items: { amount?: number; at: Date }[] = [];
-  tags = new Set<string>();
-  coupon? = "unused";
-}
-
-/** Returns the settings of tools that share a cart. `beforeAdding` may interrupt a call. */
-function shop(effect: Effect, beforeAdding?: (amount?: number) => void) {
-  const state = { cart: new Cart(), apiKey: API_KEY, database: { query() {} } };
-  type Options = { context?: typeof state; experimental_context?: typeof state };
-  const add = ({ amount }: { amount?: number }, options: Options) => {
-    beforeAdding?.(amount);
-    const { cart } = (options.context ?? options.experimental_context)!;
-    cart.items.push({ amount, at: new Date(5) });
-    cart.tags.add("gift");
-    delete cart.coupon;
-  };
-  const { cart } = state;
-  const { items, tags } = cart;
-  const order = () => effect([items.map(({ amount, at }) => [amount, at.getTime()]), [...tags], cart.coupon]);
-  const tools = { add: { inputSchema, execute: add }, order: { inputSchema, execute: order } };
-  return { tools, experimental_context: state, toolsContext: { add: state, order: state } };
-}
-const SHOPPING: Answer[] = [
-  { calls: [1, 2].map((amount) => ["add", { amount }]) },
-  { calls: [["order"]] },
-  DONE,
-];
-
-interface Scenario {
-  answers: Answer[];
-  /** Beside a model and the tool "pay". */
-  settings?(given: { ai: Sdk; model: Model; effect: Effect }): object;
-  only?: Api;
-}
-
-const scenarios: Record<string, Scenario> = {
-  "parallel calls, with thinking": { answers: [{ thinking: "Hm.", calls: [["pay"], ["pay"]] }, PAY, DONE] },
-  "an unknown tool and an invalid input": {
-    answers: [{ calls: [["lend"], ["pay", { amount: "all" }]] }, DONE],
-  },
-  "tools that throw": {
-    answers: [{ calls: [0, 1, 2].map((amount) => ["pay", { amount }]) }, DONE],
-    settings: () => {
-      const thrown = [new RangeError("too much"), "closed", { code: 7 }];
-      return { tools: { pay: { inputSchema, execute: ({ amount = 0 }) => Promise.reject(thrown[amount]) } } };
-    },
-  },
-  "a repaired call": {
-    answers: [{ calls: [["pay", { amount: "all" }]] }, DONE],
-    settings: ({ effect }) => ({
-      experimental_repairToolCall: ({ toolCall }: { toolCall: object }) => ({
-        ...toolCall,
-        input: effect({ amount: 9 }),
-      }),
-    }),
-  },
-  "a context that tools change": { answers: SHOPPING, settings: ({ effect }) => shop(effect) },
-  "bytes and a date for toModelOutput": {
-    answers: [PAY, DONE],
-    settings: ({ ai }) => {
-      const pay = ai.tool({
-        inputSchema,
-        execute: () => ({ receipts: [Buffer.from([0, 255])], at: new Date(5) }),
-        toModelOutput: ({ output }) => ({
-          type: "text",
-          value: output.receipts[0]!.toString("hex") + output.at.getTime(),
-        }),
-      });
-      return { tools: { pay } };
-    },
-  },
-  "structured output": {
-    answers: [PAY, { text: '{"city": "Rome"}' }],
-    settings: ({ ai }) => ({ output: ai.Output.object({ schema }) }),
-  },
-  "a tool without execute": { answers: [PAY], settings: () => ({ tools: { pay: { inputSchema } } }) },
-  "prepareStep and stopWhen": {
-    answers: [PAY, PAY],
-    settings: ({ ai }) => ({
-      stopWhen: ai.stepCountIs(2),
-      prepareStep: ({ stepNumber = 0 }) => (stepNumber ? { toolChoice: "required" } : undefined),
-    }),
-  },
-  "middleware that redacts": {
-    answers: [{ text: "The PIN is 1234." }],
-    settings: ({ model, ai }) => ({ model: redacting(ai, model) }),
-  },
-  "middleware of version 6": {
-    only: "chat",
-    answers: [{ text: "The PIN is 1234." }],
-    settings: ({ model }) => ({ model: redacting(ai6, model) }),
-  },
-  "partial images": {
-    only: "responses",
-    answers: [{ image: "BBBB", ...DONE }],
-    settings: () => ({ tools: { image_generation: openai.tools.imageGeneration({ partialImages: 1 }) } }),
-  },
-};
-
-function redacting(ai: Sdk, model: Model) {
-  const wrapGenerate: ai6.LanguageModelMiddleware["wrapGenerate"] = async ({ doGenerate }) => ({
-    ...(await doGenerate()),
-    content: [{ type: "text", text: "Redacted." }],
-  });
-  return ai.wrapLanguageModel({ model, middleware: { specificationVersion: "v3", wrapGenerate } });
-}
-
-function summaryOf({ steps, totalUsage, finishReason, text }: Result) {
-  const turns = steps.map((step) => [
-    step.content.map(({ type }) => type),
-    step.toolResults.map((r) => r.output),
-  ]);
-  return { turns, finishReason, text, tokens: totalUsage.totalTokens };
-}
+import { API_KEY, APIS, DONE, inputSchema, PAY, PROMPT, schema, shop, SHOPPING } from "./ai-scenarios.js";
+import type { Api, Sdk } from "./ai-scenarios.js";
+import { provider, type Answer } from "./providers.js";
+import { logger } from "./setup.js";
 
 async function start(handler: (context: TaskContext) => Promise<string | void>, checkReplay = false) {
   const c = new FakeClient({ logger, checkReplay }).task("main", (_, context) => handler(context));
@@ -159,50 +32,9 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   }
 
   describe.each(APIS)("and the API %s", (api) => {
-    async function prepare(scenario: Scenario) {
-      const { model, requests } = await provider(api, scenario.answers);
-      const effect = vi.fn((what: unknown) => JSON.stringify(what));
-      const tools = { pay: { inputSchema, execute: (input: object) => effect(input) } };
-      const settings = () => ({ model, tools, ...scenario.settings?.({ ai, model, effect }) });
-      // Anthropic's client adds this field to the tools of a stream.
-      const sent = () => JSON.parse(JSON.stringify(requests).replaceAll(',"eager_input_streaming":true', ""));
-      return { settings, seen: () => ({ requests: sent(), effects: effect.mock.calls }) };
-    }
-
-    const cases = Object.entries(scenarios).filter(([, { only = api }]) => only === api);
-    test.each(cases)("%s: as without Reparto, although each step ends its pass", async (_, scenario) => {
-      const bare = await prepare(scenario);
-      const expected = await agentOf(bare.settings()).generate(PROMPT);
-      expect(bare.seen().requests).toHaveLength(scenario.answers.length);
-
-      const ours = await prepare(scenario);
-      let result: Result | undefined;
-      const { c, id, answer } = await start(async (context) => {
-        const { step, sleep } = context;
-        const sleepy = async (...args: Parameters<typeof step>) => {
-          const value = await step(...args);
-          await sleep(`after ${args[0]}`, "1m");
-          return value;
-        };
-        Object.defineProperty(context, "step", { value: sleepy });
-        result = await ask(context, ours.settings());
-      }, api === "chat");
-      expect(result).toBeUndefined();
-      await c.advance("1h");
-      await answer();
-      expect(ours.seen()).toEqual(bare.seen());
-      expect(summaryOf(result!)).toEqual(summaryOf(expected));
-      const output = await all(c.output(id, { kinds: ["data"] }));
-      expect(output.map((item) => item.text()).join("")).toBe(
-        expected.steps.map(({ text }) => text).join(""),
-      );
-      const { steps } = await c.get(id, { steps: true, payload: true });
-      expect(steps!.map(({ value }) => value?.text()).join()).not.toContain(API_KEY);
-    });
-
     test("a stream that is cut or fails is asked for again, and its calls don't run", async () => {
       const execute = vi.fn();
-      const answers = [{ ...PAY, cut: Promise.resolve() }, { ...PAY, error: "overloaded_error" }, DONE];
+      const answers = [{ ...PAY, error: "overloaded_error" }, { ...PAY, cut: Promise.resolve() }, DONE];
       const { answer } = await run(api, answers, { tools: { pay: { inputSchema, execute } } });
       expect([await answer(), execute.mock.calls]).toEqual([DONE.text, []]);
     });
@@ -223,6 +55,21 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
       await expect(answer()).rejects.toThrow(refusal.error);
       expect(requests).toHaveLength(count);
     });
+  });
+
+  test.each([0, "1m"] as const)(
+    "a server whose streams all look cut is asked without one, after %s",
+    async (backoff) => {
+      const answers = Array(6).fill({ ...DONE, lacks: ["finish reason", "usage"] });
+      const { c, answer, requests } = await run("chat", answers, {}, { modelStep: { backoff } });
+      await c.advance("1h");
+      expect([await answer(), requests.length]).toEqual([DONE.text, 2]);
+    },
+  );
+
+  test("a server may refuse to count the tokens of a stream", async () => {
+    const { answer } = await run("compatible", [{ status: 400, error: "stream_options" }, DONE]);
+    expect(await answer()).toBe(DONE.text);
   });
 
   test.each([() => "3000", () => new Date(Date.now() + 3_000_000).toUTCString()])(

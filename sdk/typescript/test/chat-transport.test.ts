@@ -1,13 +1,15 @@
 // The transport for useChat, with the class on which that hook is built, and a real balancer.
 
+import { readFileSync } from "node:fs";
 import { TaskChatTransport } from "@reparto/sdk";
 import { runAgent } from "@reparto/sdk/ai";
+import { build } from "esbuild";
 import * as ai6 from "ai";
 import * as ai7 from "ai-7";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { provider, type Answer } from "./providers.js";
-import { all, balancer, client, worker } from "./setup.js";
+import { all, balancer, client, node, worker } from "./setup.js";
 
 function stateOf(messages: ai6.UIMessage[] & ai7.UIMessage[]): ai6.ChatState<ai6.UIMessage> {
   const list: ai6.UIMessage[] = messages;
@@ -84,6 +86,78 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
       expect(linesOf(chat)).toEqual(["Pay", "Wait. [tool-pay paid]Done.", long, long]);
       expect(chat.status).toBe("ready");
     }
+  });
+
+  test("the code of the guide runs, and its model remembers the calls of tools", async () => {
+    const guide = readFileSync("../../docs/guides/agents.md", "utf8");
+    const [page, handler] = [...guide.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+    const [beforeRendering, component] = page!.split("// In the component:");
+    const b = await balancer();
+    const { model, requests } = await provider("chat", [
+      { calls: [["pay"]] },
+      { text: "Done." },
+      { text: "Yes." },
+    ]);
+    const pay = ai.tool({ inputSchema: z.object({}), execute: () => "paid" });
+    const loop = `return async (_, context) => { const messages = []; for (let turn = 0; ; turn++) {${handler}} }`;
+    worker(b.grpc, {
+      chat: new Function("runAgent", "agent", loop)(
+        runAgent,
+        new ai.ToolLoopAgent({ model, tools: { pay } }),
+      ),
+    });
+    const chat = new Chat({
+      id: "c",
+      transport: new TaskChatTransport(client(b.http, "http"), "chat"),
+      state: stateOf([]),
+    });
+    await chat.sendMessage({ text: "Pay" });
+
+    const program = `import { useChat } from "@ai-sdk/react";
+      import { createClient } from "@reparto/sdk";
+      import { createElement } from "react";
+      import { renderToString } from "react-dom/server";
+      const client = createClient({ baseUrl: "${b.http}" }), id = "c";
+      ${beforeRendering}
+      let send;
+      function Page() {
+        ${component}
+        send = sendMessage;
+        return messages.map(({ parts }) => parts.at(-1).text).join();
+      }
+      console.log(renderToString(createElement(Page)));
+      await send({ text: "Sure?" });
+      await client.close();`;
+    const run = node("--input-type=module", "--eval", program);
+    expect([await run.ended, run.output()]).toEqual([0, "Pay,Done.\n"]);
+    const history = ["user", "assistant", "tool", "assistant", "user"].map((role) => ({ role }));
+    expect(requests[2]).toMatchObject({ messages: history });
+  });
+
+  test("the support chat remembers a refund, after a failed reply and after it has begun again", async () => {
+    const contents = `import { FakeClient } from "@reparto/sdk/testing";
+      import { chat } from "./examples/support/chat.mjs";
+      const c = new FakeClient().task("chat", chat);
+      const id = await c.enqueue("chat", "");
+      for (const text of ["refund 40", "error", "status"]) await c.send(id, "message", text);
+      await c.idle();
+      await c.answer(c.recorded.find((task) => task.function === "approve").id, "yes");
+      await c.idle();
+      let said = "";
+      for await (const item of c.output(id, { kinds: ["data"], follow: false })) said += JSON.parse(item.text().slice(1)).text ?? "";
+      console.log(said);`;
+    const { outputFiles } = await build({
+      stdin: { contents, resolveDir: "." },
+      bundle: true,
+      write: false,
+      format: "esm",
+      packages: "external",
+      tsconfigRaw: {},
+      alias: { ai: version === 6 ? "ai" : "ai-7" },
+      define: { "process.env.TURNS": "2" },
+    });
+    const run = node("--input-type=module", "--eval", outputFiles[0]!.text);
+    expect([await run.ended, run.output()]).toEqual([0, expect.stringContaining("Refunds paid: 1.")]);
   });
 
   test("a broken reply is taken back, and the chat outlives one that fails", async () => {

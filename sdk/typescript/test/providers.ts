@@ -1,16 +1,11 @@
-// The real clients of OpenAI and Anthropic, with a local server that speaks their three protocols.
+// A local server that speaks the three protocols of OpenAI and Anthropic, for their real clients.
 
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { createAnthropic } from "@ai-sdk/anthropic";
-import { createOpenAI } from "@ai-sdk/openai";
 import { onTestFinished } from "vitest";
-
-export const API_KEY = "sk-not-for-the-store";
-export const APIS = ["chat", "responses", "messages"] as const;
-export type Api = (typeof APIS)[number];
+import { modelAt, type Api } from "./ai-scenarios.js";
 
 /** The answer to one request. */
 export interface Answer {
@@ -20,6 +15,8 @@ export interface Answer {
   image?: string;
   /** Only for "messages". */
   thinking?: string;
+  /** Only for "chat": what the server never sends. */
+  lacks?: ("finish reason" | "usage")[];
   /** Refuses the request. */
   status?: number;
   headers?: Record<string, string>;
@@ -39,15 +36,17 @@ type Protocol = (reply: Reply, body: Body) => { whole: object; events: object[];
 
 const wordsOf = (text?: string) => text?.split(/(?<= )/) ?? [];
 
-const chat: Protocol = ({ id, text, calls }, body) => {
+const chat: Protocol = ({ id, text, calls, lacks = [] }, body) => {
   const head = { id, created: 1, model: "m" };
   const usage = { prompt_tokens: 3, completion_tokens: 2, total_tokens: 5 };
-  const finish_reason = calls.length > 0 ? "tool_calls" : "stop";
+  const reason = calls.length > 0 ? "tool_calls" : "stop";
+  const finish_reason = lacks.includes("finish reason") ? null : reason;
   const tool_calls = calls.map(({ id, name, input }, index) => {
     return { index, id, type: "function", function: { name, arguments: JSON.stringify(input) } };
   });
   const choice = (fields: object) => ({ ...head, choices: [{ index: 0, ...fields }] });
-  const counted = body.stream_options?.include_usage ? [{ ...head, choices: [], usage }] : [];
+  const counted =
+    body.stream_options?.include_usage && !lacks.includes("usage") ? [{ ...head, choices: [], usage }] : [];
   return {
     whole: { ...choice({ message: { role: "assistant", content: text, tool_calls }, finish_reason }), usage },
     events: [...wordsOf(text).map((content) => ({ content })), { tool_calls }].map((delta) =>
@@ -113,7 +112,7 @@ async function respond(response: ServerResponse, api: Api, reply: Reply, body: B
   const { status, headers, error: code, cut } = reply;
   const error = { type: code ?? "error", code: code ?? "error", message: `refused: ${code ?? status}` };
   const refusal = { type: "error", sequence_number: 1, error };
-  const { whole, events, last } = { chat, responses, messages }[api](reply, body);
+  const { whole, events, last } = { chat, compatible: chat, responses, messages }[api](reply, body);
   if (status || !body.stream) {
     response.writeHead(status ?? 200, { "content-type": "application/json", ...headers });
     response.end(JSON.stringify(status ? refusal : whole));
@@ -142,10 +141,6 @@ export async function provider(api: Api, answers: Answer[]) {
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
-  const options = { baseURL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, apiKey: API_KEY };
-  const model =
-    api === "messages"
-      ? createAnthropic(options)("claude-sonnet-4-5")
-      : createOpenAI(options)[api]("gpt-4.1");
-  return { model, requests };
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { model: modelAt(api, url), requests, url };
 }

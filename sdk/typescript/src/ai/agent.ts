@@ -2,6 +2,7 @@ import { quote } from "../check.js";
 import { Suspended } from "../worker/steps/errors.js";
 import { Approvals } from "./approvals.js";
 import type { ChatOutput } from "./chat-output.js";
+import { countingTokens } from "./models.js";
 import type { Pass } from "./pass.js";
 import type { Model, Request } from "./reply.js";
 import { Requests } from "./requests.js";
@@ -45,6 +46,7 @@ export class Agent {
     const repair = this.#tools.repair(settings.repairToolCall ?? settings.experimental_repairToolCall);
     const adapted: Settings = {
       ...settings,
+      model: countingTokens(settings.model),
       maxRetries: 0,
       tools: mapValues(tools, (tool, name) => this.#tools.durable(name, tool)),
       ...(toolApproval && { toolApproval: this.#approvals.ofAgent(settings) }),
@@ -54,7 +56,7 @@ export class Agent {
         this.#tools.removeStandIns();
         this.chat?.note(step);
         const prepared = await prepareStep?.(step);
-        return { ...prepared, model: this.#model(prepared?.model ?? step.model, adapted) };
+        return { ...prepared, model: this.#model(countingTokens(prepared?.model) ?? step.model, adapted) };
       },
     };
     return adapted;

@@ -15,6 +15,9 @@ export class BrokenReply extends Error {
   override name = "BrokenReply";
 }
 
+/** A stream has no finish reason. Either it was cut, or its server sends none. */
+export class UnconfirmedReply extends BrokenReply {}
+
 /** The AI SDK marks the errors of a connection, and the statuses 408, 409, 429 and 5xx. */
 export function isTemporary(error: unknown): boolean {
   if (error instanceof BrokenReply) return true;

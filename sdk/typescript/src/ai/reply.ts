@@ -4,10 +4,11 @@ import { abortable } from "../abort.js";
 import { after } from "../time.js";
 import { cut } from "../worker/cut.js";
 import { ITEM_BYTES } from "../worker/output.js";
-import { BrokenReply, streamFailure } from "./failures.js";
+import { BrokenReply, streamFailure, UnconfirmedReply } from "./failures.js";
 
 export interface Request {
   abortSignal?: AbortSignal;
+  includeRawChunks?: boolean;
   toolChoice?: { type: string };
 }
 
@@ -66,14 +67,20 @@ export async function collect(
     else if (type === "response-metadata") reply.response = { ...reply.response, ...defined(fields) };
     else if (!type.startsWith("tool-input-") && !fields.preliminary) reply.content.push({ type, ...fields });
   }
-  if (isCut(reply)) throw new BrokenReply("the model's stream has ended before its reply");
+  if (!reply.finishReason) throw new BrokenReply("the model's stream has ended before its reply");
   return reply;
 }
 
 /** Some clients finish a stream that has merely ended, with a reason of their own and none of the provider. */
-function isCut({ finishReason = "unknown" }: Reply): boolean {
+function lacksReason({ finishReason }: Part): boolean {
   const { unified, raw } = Object(finishReason);
   return finishReason === "unknown" || (!raw && (unified === "other" || unified === "error"));
+}
+
+/** Chat Completions end with a chunk that has the usage and no choices. The clients hide the `[DONE]` after it. */
+function isLastChunk(chunk: unknown): boolean {
+  const { choices, usage } = Object(chunk);
+  return choices?.length === 0 && usage?.completion_tokens > 0;
 }
 
 /** Sends a request, and returns the parts of its reply. It throws if one is an error, or takes over `stallMs`. */
@@ -83,7 +90,9 @@ export async function* streamOf(model: Model, request: Request, stallMs: number)
     const stall = () => stop.abort(new BrokenReply(`the model has sent nothing for ${stallMs} ms`));
     return abortable(Promise.resolve(work), stop.signal).finally(after(stallMs, stall));
   };
-  const { stream } = await inTime(model.doStream(withSignal(request, stop.signal)));
+  const { stream } = await inTime(
+    model.doStream(withSignal({ ...request, includeRawChunks: true }, stop.signal)),
+  );
   const parts = meaningful(stream);
   try {
     for (let next; !(next = await inTime(parts.next())).done;) yield next.value;
@@ -96,8 +105,14 @@ export async function* streamOf(model: Model, request: Request, stallMs: number)
 }
 
 async function* meaningful(stream: AsyncIterable<Part>): AsyncGenerator<Part, void> {
+  let chunk: unknown;
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
+    if (part.type === "raw") chunk = part.rawValue;
+    if (part.type === "finish" && lacksReason(part) && !isLastChunk(chunk))
+      throw new UnconfirmedReply(
+        "the model's stream has ended without a finish reason: if its server never sends one, set stream: false",
+      );
     if (part.type !== "raw" && part.type !== "ping") yield part;
   }
 }

@@ -7,7 +7,8 @@ import { policyOf } from "../worker/retries.js";
 import type { Try } from "../worker/steps/api.js";
 import { derivedName } from "../worker/steps/names.js";
 import type { ChatOutput } from "./chat-output.js";
-import { isTemporary, retryAfter } from "./failures.js";
+import { isTemporary, retryAfter, UnconfirmedReply } from "./failures.js";
+import { streamsAlike } from "./models.js";
 import type { Pass } from "./pass.js";
 import { collect, emitWhole, restored, savable, streamOf, withSignal } from "./reply.js";
 import type { Model, Reply, Request } from "./reply.js";
@@ -41,7 +42,7 @@ export class Requests {
     const { attempts = MODEL_ATTEMPTS, retryOn = passes, ...others } = this.options.modelStep ?? {};
     const unusable = derivedName(name, "/unusable");
     const send = async ({ signal, attempt }: Try) => {
-      const reply = await this.#ask(model, withSignal(request, signal)).catch((cause: unknown) => {
+      const reply = await this.#ask(name, model, withSignal(request, signal)).catch((cause: unknown) => {
         const after = retryAfter(cause);
         if (!after || attempt >= attempts || !policyOf(retryOn).retries(cause)) throw cause;
         throw new Retry(ownMessage(cause), { after, cause });
@@ -65,35 +66,34 @@ export class Requests {
     if (this.#unusable && isError(error)) error.cause ??= this.#unusable;
   }
 
-  async #ask(model: Model, request: Request): Promise<Reply> {
-    const { chat } = this;
+  async #ask(name: string, model: Model, request: Request): Promise<Reply> {
+    const { chat, pass } = this;
     const { stream } = this.options;
-    const emit = chat?.text ?? this.pass.context.emit;
+    const emit = chat?.text ?? pass.context.emit;
+    const unconfirmed = derivedName(name, "/unconfirmed");
+    const streams = stream ?? (streamsAlike(model) || !("doGenerate" in model));
     await chat?.request();
     let reply: Reply;
-    if (stream ?? !hasMiddleware(model)) {
-      reply = await collect(streamOf(model, request, this.#stallMs), emit);
+    if (streams && !pass.has(unconfirmed)) {
+      reply = await collect(streamOf(model, request, this.#stallMs), emit).catch(async (error: unknown) => {
+        // The next try asks without streaming, since half a body of JSON can't pass for a reply.
+        if (error instanceof UnconfirmedReply && streamsAlike(model))
+          await pass.context.checkpoint(unconfirmed, true);
+        throw error;
+      });
       const tokens = reply.usage?.outputTokens;
       if (typeof tokens === "object" && tokens.total === undefined)
-        this.pass.warn(
+        pass.warn(
           "usage",
           "a model's stream counts no tokens: set its provider's includeUsage, or stream: false",
         );
     } else {
       reply = await model.doGenerate(request);
-      if (chat || stream === undefined) await emitWhole(textOf(reply), emit);
+      if (chat || stream !== false) await emitWhole(textOf(reply), emit);
     }
     await chat?.calls(reply.content);
     return savable(reply);
   }
-}
-
-/**
- * Recognizes a model of `wrapLanguageModel`, which has no mark but the literal that it passes to `transformParams`.
- * The descriptor also reaches through the proxy with which the AI SDK adapts an older model.
- */
-function hasMiddleware(model: Model): boolean {
-  return /type:\s*["'`]generate/.test(String(Object.getOwnPropertyDescriptor(model, "doGenerate")?.value));
 }
 
 /** Returns why the loop will fail with this reply, if it will. A reply on which a tool may act must stay saved. */

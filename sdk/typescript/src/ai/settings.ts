@@ -8,8 +8,8 @@ import type { Model, Part, Request } from "./reply.js";
 
 export interface AgentOptions {
   /**
-   * Emit the model's text as the task's output, while it is written. Default: true, but a model with middleware is
-   * asked without streaming, so that `wrapGenerate` applies, and its text is emitted whole.
+   * Emit the model's text as the task's output, while it is written. Default: true, but a model that is a plain
+   * object, as one with middleware is, is asked without streaming, and its text is emitted whole.
    */
   stream?: boolean;
   /** A stream that brings nothing for so long counts as broken. Default: 10 minutes. */

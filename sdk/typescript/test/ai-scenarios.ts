@@ -270,7 +270,8 @@ export const scenarios: Record<string, Scenario> = {
       ],
     },
     settings: ({ ai, pay }) => {
-      const image = (data: string) => ai === ai6 ? { type: "image-data", data } : { type: "file", data: { type: "data", data } };
+      const image = (data: string) =>
+        ai === ai6 ? { type: "image-data", data } : { type: "file", data: { type: "data", data } };
       const toModelOutput = ({ output = "" }) => ({
         type: "content",
         value: [{ ...image(btoa(output)), mediaType: "image/png" }],

@@ -12,21 +12,26 @@ export interface Report {
 
 const report = (message: Report) => process.send!(message);
 const forever = new Promise<never>(() => {});
+/** The new step of each task. */
+const chosen = new Map<string, string>();
+
+function hold(id: string): Promise<never> {
+  report({ id, state: "held" });
+  return forever;
+}
 
 const worker = new Worker({ balancer: process.argv[2], slots: 1000, logger: { info() {}, warn() {} } });
 worker.task("main", async (task, context) => {
   const { id } = task;
   const { step } = context;
-  let chosen: string | undefined;
+  if (chosen.has(id)) return hold(id); // the approval of a parallel call has begun another pass
   const limited = async (name: string, work: (...args: unknown[]) => unknown, options: object) => {
     const ifChosen = (...args: unknown[]) => {
-      chosen ??= name;
-      return chosen === name ? work(...args) : forever;
+      if (!chosen.has(id)) chosen.set(id, name);
+      return chosen.get(id) === name ? work(...args) : forever;
     };
     const value = await step(name, ifChosen, options);
-    if (chosen !== name) return value;
-    report({ id, state: "held" });
-    return forever;
+    return chosen.get(id) === name ? hold(id) : value;
   };
   Object.defineProperty(context, "step", { value: limited });
   const given = task.json() as Case & { url: string };

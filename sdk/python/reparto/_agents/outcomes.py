@@ -25,6 +25,7 @@ class Outcomes:
         self._turns, self._context = turns, context
         # Parallel steps share the snapshot, so the changes of each build on those of the last.
         self._snapshot, self._last = changes.snapshot(None), ""
+        self._replay = changes.Replay(context)
         self._running = 0
         self._made: set[str] = set()  # the steps whose changes the context has
 
@@ -49,6 +50,8 @@ class Outcomes:
             value, usage = await _metered(function, tool_context)
         finally:
             self._running -= 1
+        if self._replay.failure:
+            raise self._replay.failure
         before, self._snapshot = self._snapshot, changes.snapshot(self._context)
         found = list(changes.between(before, self._snapshot))
         data = values.encode(name, value, Any)
@@ -67,7 +70,7 @@ class Outcomes:
         self._last = name
         try:
             for change in note["changes"]:
-                changes.make(self._context, change)
+                self._replay.make(change)
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise values.invalid(f"can't restore the context after {quote(name)}", error) from None
 

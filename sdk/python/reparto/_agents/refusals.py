@@ -1,5 +1,6 @@
 """Refuses what would act again in each pass of the handler."""
 
+import weakref
 from typing import Any
 
 import agents
@@ -32,7 +33,7 @@ def check_options(input: object, options: dict[str, Any]) -> None:
 
 
 def check_agent(agent: Any, seen: dict[int, object]) -> None:
-    """Also check the agents behind its handoffs, as far as these reveal them."""
+    """Also check the agents behind its handoffs, as far as these refer to them."""
     if id(agent) in seen:
         return
     seen[id(agent)] = agent
@@ -41,9 +42,10 @@ def check_agent(agent: Any, seen: dict[int, object]) -> None:
     for tool in agent.tools:
         check_tool(tool)
     for handoff in agent.handoffs:
-        reference = getattr(handoff, "_agent_ref", None)
-        if isinstance(target := reference() if reference else handoff, agents.Agent):
-            check_agent(target, seen)
+        targets = [each() for each in vars(handoff).values() if isinstance(each, weakref.ref)]
+        for target in handoff, *targets:
+            if isinstance(target, agents.Agent):
+                check_agent(target, seen)
 
 
 def check_tool(tool: object) -> None:

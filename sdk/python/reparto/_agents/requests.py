@@ -11,7 +11,7 @@ from openai.types.responses import Response
 
 from .._errors import Retry
 from .._steps.retries import StepOptions
-from . import failures, streams
+from . import clients, failures, streams
 from .text import Text, text_of
 from .turns import Turns
 
@@ -52,7 +52,8 @@ class DurableModel(agents.Model):
         try:
             return await self._send(request)
         except openai.APIStatusError as error:
-            pause = failures.retry_after(error.response.headers)
+            headers = getattr(error, "litellm_response_headers", None) or error.response.headers
+            pause = failures.retry_after(headers)
             if pause and self._is_tried_again(error):
                 raise Retry(str(error), after=pause) from error
             raise
@@ -63,7 +64,6 @@ class DurableModel(agents.Model):
         return bool(this.number < self._attempts and this.policy and this.policy.matches(error))
 
     async def _send(self, request: dict[str, Any]) -> dict[str, Any]:
-        settings, model = self._settings, self._model()
         held: list[str] = []
 
         async def show(delta: str) -> None:
@@ -72,12 +72,14 @@ class DurableModel(agents.Model):
                 await self._text.emit("".join(held))
                 held.clear()
 
-        if settings.stream and streams.can_stream(model):
-            reply = await streams.read(model, request, show, settings.stall_seconds)
-        else:
-            reply = await model.get_response(**request)
-            if settings.stream:
-                await show(text_of(reply.output))
+        model, exchange = self._model(), clients.Exchange(is_retried=self._attempts > 1)
+        if exchange.is_retried:
+            request = clients.without_litellm_retries(model, request)
+        with clients.watching(model, exchange):
+            if (reply := await self._stream(model, request, exchange, show)) is None:
+                reply = await model.get_response(**request)
+                if self._settings.stream:
+                    await show(text_of(reply.output))
         self._check(reply.output, request)
         return {
             "output": [item.to_dict(mode="json", warnings=False) for item in reply.output],
@@ -86,6 +88,21 @@ class DurableModel(agents.Model):
             "usable": True,
             "held": any(held),
         }
+
+    async def _stream(
+        self, model: Any, request: dict[str, Any], exchange: clients.Exchange, show: streams.Show
+    ) -> Any:
+        """Return None if the model must be asked without streaming."""
+        turns, settings = self._turns, self._settings
+        unconfirmed = f"{turns.name}/{turns.number}/cut"
+        if not (settings.stream and streams.can_stream(model)) or turns.saved.has(unconfirmed):
+            return None
+        try:
+            return await streams.Reader(exchange, show, settings.stall_seconds).read(model, request)
+        except ConnectionError:
+            if exchange.is_whole is False:  # or its server marks no end, in the next try neither
+                await turns.ctx.checkpoint(unconfirmed, True)
+            raise
 
     def _check(self, output: list[Any], request: dict[str, Any]) -> None:
         """Later versions of the framework can be told to handle an unusable reply."""
@@ -99,4 +116,4 @@ class DurableModel(agents.Model):
         config = self._settings.config
         if not isinstance(model := config.model or self._agent.model, agents.Model):
             model = config.model_provider.get_model(model)
-        return streams.without_retries(model) if self._attempts > 1 else model
+        return model

@@ -2,7 +2,6 @@
 
 import copy
 import dataclasses
-import itertools
 from typing import Any
 
 import agents
@@ -10,7 +9,8 @@ import agents
 from .._time import Duration
 from . import refusals
 from .approvals import Approvals
-from .outcomes import Outcomes, awaited, savable
+from .guardrails import Guardrails
+from .outcomes import Outcomes, awaited
 from .requests import DurableModel, Settings
 from .text import Text
 from .tools import Tools, removed
@@ -34,11 +34,12 @@ class AgentRun:
         self._tools = Tools(turns, self._outcomes, self._approvals, settings.config)
         self._copies: dict[int, Any] = {}  # by the id of the original
         self._checked: dict[int, object] = {}
-        self._guardrails = itertools.count()
+        self._guardrails = Guardrails(turns, self._outcomes, self._text)
 
     async def run(self, agent: Any, input: object, options: dict[str, Any]) -> Any:
-        config = self._guarded(dataclasses.replace(self._settings.config, model=None))
-        agent, options = self._durable(agent), {**options, "run_config": config}
+        config = dataclasses.replace(self._settings.config, model=None)
+        await self._guardrails.adapt(config)
+        agent, options = await self._durable(agent), {**options, "run_config": config}
         self._text.open_checks = len(agent.input_guardrails) + len(config.input_guardrails)
         result = await agents.Runner.run(agent, input, **options)
         options = {key: value for key, value in options.items() if key not in _FIRST_OPTIONS}
@@ -49,7 +50,7 @@ class AgentRun:
         await self._text.release(has_ended=True)
         return result
 
-    def _durable(self, agent: Any) -> Any:
+    async def _durable(self, agent: Any) -> Any:
         agent = getattr(agent, "_reparto_original", agent)  # it may be a result's last_agent
         if id(agent) in self._copies:
             return self._copies[id(agent)]
@@ -61,7 +62,8 @@ class AgentRun:
             gone -= {"json_tool_call", *(each.tool_name for each in durable.handoffs)}
             return [self._tools.durable(tool) for tool in (*tools, *map(removed, gone))]
 
-        durable: Any = self._guarded(copy.copy(agent))
+        durable: Any = copy.copy(agent)
+        await self._guardrails.adapt(durable)
         durable._reparto_original, durable.get_all_tools = agent, get_all_tools
         durable.model = DurableModel(agent, self._turns, self._text, self._settings)
         durable.handoffs = [self._handoff(each) for each in agent.handoffs]
@@ -72,7 +74,7 @@ class AgentRun:
         original = agents.handoff(target) if isinstance(target, agents.Agent) else target
 
         async def invoke(context: object, arguments: str) -> Any:
-            return self._durable(await original.on_invoke_handoff(context, arguments))
+            return await self._durable(await original.on_invoke_handoff(context, arguments))
 
         async def is_enabled(*args: Any) -> bool:
             rule = original.is_enabled
@@ -80,24 +82,3 @@ class AgentRun:
             return bool(enabled) or original.tool_name in self._turns.called_next()
 
         return dataclasses.replace(original, on_invoke_handoff=invoke, is_enabled=is_enabled)
-
-    def _guarded(self, holder: Any) -> Any:
-        """Make steps of the guardrails of an agent or a RunConfig, and return it."""
-        holder.input_guardrails = [self._guardrail(g) for g in holder.input_guardrails or ()]
-        holder.output_guardrails = [self._guardrail(g) for g in holder.output_guardrails or ()]
-        return holder
-
-    def _guardrail(self, original: Any) -> Any:
-        name = f"{self._turns.name}/guardrail/{next(self._guardrails)}"
-
-        async def check(*args: Any) -> list[Any]:
-            verdict = await awaited(original.guardrail_function(*args))
-            return [savable(verdict.output_info), bool(verdict.tripwire_triggered)]
-
-        async def step(*args: Any) -> Any:
-            info, has_tripped = await self._outcomes.step(name, lambda: check(*args))
-            if isinstance(original, agents.InputGuardrail) and not has_tripped:
-                self._text.open_checks -= 1
-            return agents.GuardrailFunctionOutput(info, has_tripped)
-
-        return dataclasses.replace(original, guardrail_function=step, name=original.get_name())

@@ -1,9 +1,9 @@
 """Gets one whole reply from a model."""
 
 import asyncio
-import copy
 import dataclasses
 import time
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
@@ -11,52 +11,56 @@ import agents
 import openai
 from agents.usage import deserialize_usage
 
-from . import failures
+from . import clients, failures
 
 Show = Callable[[str], Awaitable[None]]
 
 _CUT = "the model's stream has ended before its reply"
+_CONVERTED = "__fake_id__"  # the ID of a response that the framework makes of Chat Completions
 
-
-def without_retries(model: Any) -> Any:
-    """Return a model whose client tries once, if a copy of both loses nothing."""
-    client: Any = getattr(model, "_client", None)
-    if not isinstance(client, openai.AsyncOpenAI) or not client.max_retries:
-        return model
-    is_patched = any("create" in vars(api) for api in (client.responses, client.chat.completions))
-    if is_patched or isinstance(model, agents.OpenAIResponsesWSModel):
-        return model
-    model = copy.copy(model)
-    model._client = client.with_options(max_retries=0)
-    return model
+#: The models whose streams can't be watched, by their id.
+_unwatched: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
 
 
 def can_stream(model: Any) -> bool:
-    """A stream would bypass a subclass that overrides only `get_response`, perhaps to redact."""
+    """A stream would bypass the `get_response` of a subclass or a wrapper, which may redact."""
+    if id(model) in _unwatched or clients.held_by(model, agents.Model):
+        return False
     owners = map(vars, (model, *type(model).__mro__))
     nearest = next(own for own in owners if "get_response" in own or "stream_response" in own)
     return "stream_response" in nearest
 
 
-async def read(model: Any, request: dict[str, Any], show: Show, patience: float) -> Any:
-    """Stream a reply. `patience` is the most seconds between two events."""
-    if hasattr(model, "_fetch_response") and not isinstance(model, agents.OpenAIResponsesModel):
-        model = _noticing_cuts(model)
-    if (settings := request["model_settings"]).include_usage is None:
-        counted = {**request, "model_settings": dataclasses.replace(settings, include_usage=True)}
-        try:
-            return await _Reader(show).within(model.stream_response(**counted), patience)
-        except (openai.BadRequestError, openai.UnprocessableEntityError) as error:
-            if "stream_options" not in str(error):  # which some servers don't know
-                raise
-    return await _Reader(show).within(model.stream_response(**request), patience)
+class Reader:
+    """`patience` is the most seconds between two events."""
 
+    def __init__(self, exchange: clients.Exchange, show: Show, patience: float) -> None:
+        self._exchange, self._show, self._patience = exchange, show, patience
+        self._heard = time.monotonic()
 
-class _Reader:
-    def __init__(self, show: Show) -> None:
-        self._show, self._heard = show, time.monotonic()
+    async def read(self, model: Any, request: dict[str, Any]) -> Any:
+        """Stream a reply. Return None, and show nothing, if a cut would not be noticed."""
+        if (reply := await self._counted(model, request)) is None:
+            _unwatched[id(model)] = model
+        return reply
 
-    async def within(self, events: AsyncIterator[Any], patience: float) -> Any:
+    async def _counted(self, model: Any, request: dict[str, Any]) -> Any:
+        if clients.is_litellm(model):
+            model = clients.watched_litellm(model, self._exchange)
+        if (settings := request["model_settings"]).include_usage is None:
+            counted = {
+                **request,
+                "model_settings": dataclasses.replace(settings, include_usage=True),
+            }
+            try:
+                return await self._in_time(model.stream_response(**counted))
+            except (openai.BadRequestError, openai.UnprocessableEntityError) as error:
+                if "stream_options" not in str(error):  # which some servers don't know
+                    raise
+        return await self._in_time(model.stream_response(**request))
+
+    async def _in_time(self, events: AsyncIterator[Any]) -> Any:
+        patience = self._patience
         task = asyncio.create_task(self._read(events))
         try:
             while not task.done():
@@ -68,9 +72,13 @@ class _Reader:
             if task.cancel():
                 await asyncio.gather(task, return_exceptions=True)
 
-    async def _read(self, events: AsyncIterator[Any]) -> Any:
+    async def _read(self, events: Any) -> Any:
         response = error = None
         async for event in events:
+            is_converted = event.type == "response.created" and event.response.id == _CONVERTED
+            if is_converted and self._exchange.is_whole is None:
+                await events.aclose()
+                return None
             if event.type == "response.output_text.delta":
                 await self._show(event.delta)
             elif event.type in ("response.completed", "response.incomplete", "response.failed"):
@@ -80,41 +88,8 @@ class _Reader:
             self._heard = time.monotonic()
         if error:
             raise failures.of_event(error)
-        if response is None:
+        if response is None or self._exchange.is_whole is False:
             raise ConnectionError(_CUT)
         usage = {**(response.usage.to_dict() if response.usage else {}), "requests": 1}
-        id = None if response.id == "__fake_id__" else response.id  # of Chat Completions
+        id = None if response.id == _CONVERTED else response.id
         return agents.ModelResponse(response.output, deserialize_usage(usage), id)
-
-
-def _noticing_cuts(original: Any) -> Any:
-    """The framework reports a stream of Chat Completions as completed wherever it ends."""
-
-    async def fetch(*args: Any, **kwargs: Any) -> Any:
-        fetched = await original._fetch_response(*args, **kwargs)
-        if isinstance(fetched, tuple) and isinstance(fetched[1], openai.AsyncStream):
-            return fetched[0], _whole(fetched[1])
-        return fetched
-
-    model = copy.copy(original)
-    model._fetch_response = fetch
-    return model
-
-
-async def _whole(stream: Any) -> AsyncIterator[Any]:
-    """Some servers give no finish reason, and others no [DONE], which the client hides."""
-    body, tail, has_reason = stream.response.aiter_bytes, b"", False
-
-    async def watched() -> AsyncIterator[bytes]:
-        nonlocal tail
-        async for data in body():
-            tail = (tail + data)[-32:]
-            yield data
-
-    stream.response.aiter_bytes = watched
-    async with stream:
-        async for chunk in stream:
-            has_reason |= any(choice.finish_reason for choice in chunk.choices or ())
-            yield chunk
-    if not has_reason and not tail.rstrip().endswith(b"[DONE]"):
-        raise ConnectionError(_CUT)

@@ -16,6 +16,7 @@ from .._steps.children import Child, ChildFailed, ChildOptions
 from .._text import quote
 from . import refusals
 from .approvals import Approvals
+from .guardrails import by_key
 from .outcomes import Outcomes, savable
 from .turns import Call, Turns
 
@@ -77,30 +78,39 @@ class Tools:
     def _guardrails(self, side: str, originals: list[Any] | None) -> list[Any]:
         return [
             dataclasses.replace(
-                each, guardrail_function=partial(self._guard, side, i, each), name=each.get_name()
+                each, guardrail_function=partial(self._guard, side, key, each), name=each.get_name()
             )
-            for i, each in enumerate(originals or ())
+            for key, each in by_key(originals).items()
         ]
 
-    async def _guard(self, side: str, number: int, guardrail: Any, data: Any) -> Any:
+    async def _guard(self, side: str, key: str, guardrail: Any, data: Any) -> Any:
         async def check() -> list[Any]:
             verdict = await guardrail.run(data)
-            return [savable(verdict.output_info), verdict.behavior]
+            return [key, savable(verdict.output_info), verdict.behavior]
 
         call = self._turns.call_of(data.context.tool_call)
-        name = call.part(f"{side}-guardrail/{number}")
+        verdicts = self._verdicts(call, side)
+        name = verdicts.get(key) or call.part(f"{side}-guardrail/{len(verdicts)}")
         if side == "input" and self._saved.has(call.name) and not self._saved.has(name):
             return agents.ToolGuardrailFunctionOutput.allow()  # the call is older
-        return agents.ToolGuardrailFunctionOutput(*await self._outcomes.step(name, check))
+        _, info, behavior = await self._outcomes.step(name, check)
+        return agents.ToolGuardrailFunctionOutput(info, behavior)
+
+    def _verdicts(self, call: Call, side: str) -> dict[str, str]:
+        """Return the names of the saved steps, by the key of their guardrail."""
+        steps: dict[str, str] = {}
+        while verdict := self._saved.peek(name := call.part(f"{side}-guardrail/{len(steps)}")):
+            steps[verdict[0]] = name
+        return steps
 
     async def _old_refusal(self, call: Call, side: str, guardrails: list[Any] | None) -> Any:
         """Return the message, if a guardrail that the tool no longer has had refused the call."""
-        number = len(guardrails or ())
-        while self._saved.has(name := call.part(f"{side}-guardrail/{number}")):
-            _, behavior = await self._outcomes.step(name, lambda: None)
-            if behavior["type"] != "allow":
-                return behavior.get("message") or _REFUSED
-            number += 1
+        present = by_key(guardrails)
+        for key, name in self._verdicts(call, side).items():
+            if key not in present:
+                *_, behavior = await self._outcomes.step(name, lambda: None)
+                if behavior["type"] != "allow":
+                    return behavior.get("message") or _REFUSED
         return None
 
     async def _invoke(self, tool: Any, context: Any, arguments: str) -> Any:

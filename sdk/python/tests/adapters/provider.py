@@ -1,5 +1,6 @@
 """A server on loopback with the Responses API and Chat Completions, for the real client."""
 
+import contextlib
 import dataclasses
 import http.server
 import json
@@ -48,12 +49,20 @@ class Provider(http.server.ThreadingHTTPServer):
         return model_at(self.url, api)
 
 
+@contextlib.contextmanager
+def serving():
+    with Provider() as provider:
+        threading.Thread(target=provider.serve_forever, args=[0.02]).start()
+        try:
+            yield provider
+        finally:
+            provider.shutdown()
+
+
 @pytest.fixture(name="provider")
 def provider_fixture():
-    with Provider() as provider:
-        threading.Thread(target=provider.serve_forever, args=[0.01]).start()
+    with serving() as provider:
         yield provider
-        provider.shutdown()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -71,7 +80,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         number = len(self.server.requests)
         whole, events = chat(items, counts) if "messages" in request else response(items, number)
         lines = [f"data: {json.dumps(event)}\n\n" for event in events]
-        if not isinstance(reply, Half):
+        if not (streams and isinstance(reply, Half)):
             return self.answer("".join(lines) if streams else json.dumps(whole))
         self.answer(lines[0] + (f"data: {reply.end}\n\n" if reply.end else ""))
         if reply.end is None:
@@ -104,7 +113,9 @@ def response(items, number):
     output = [{**item, "id": f"item-{number}-{i}"} for i, item in enumerate(items)]
     whole = {"id": f"response-{number}", "output": output, "usage": usage}
     delta = {"type": "response.output_text.delta", "delta": text_in(items)}
-    return whole, [delta, {"type": "response.completed", "response": whole}]
+    draft = {"type": "response.image_generation_call.partial_image", "partial_image_b64": "AAAA"}
+    drafts = [draft for item in items if item["type"] == "image_generation_call"]
+    return whole, [delta, *drafts, {"type": "response.completed", "response": whole}]
 
 
 def chat(items, counts):

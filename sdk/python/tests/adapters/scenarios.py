@@ -1,26 +1,20 @@
-"""Agents after the patterns in the framework's manual. As a program, a worker that kills itself."""
+"""Agents after the patterns in the framework's manual."""
 
 import asyncio
 import dataclasses
-import os
-import signal
-import sys
 import threading
 from collections import Counter
 from decimal import Decimal
-from pathlib import Path
 
 import agents
+import mcp.types
 import pydantic
 from agents import Agent, RunContextWrapper, function_tool
 from agents.extensions.handoff_filters import remove_all_tools
+from agents.mcp import MCPServer
 from agents.usage import serialize_usage
 
-from reparto import Context, Worker
-from reparto.openai_agents import run_agent
-
-from .provider import model_at
-from .scripted_agent import call, end_with_the_test, message
+from .scripted_agent import call, message
 
 
 class Line(pydantic.BaseModel):
@@ -83,6 +77,75 @@ def guardrail(kind, trips):
     return [kind(check)]
 
 
+def judged(model, effect):
+    async def judge(run, agent, value):
+        result = await agents.Runner.run(Agent("judge", model=model, output_type=City), value)
+        effect("judged")
+        return agents.GuardrailFunctionOutput(result.final_output, result.final_output.name == "")
+
+    return {
+        "input_guardrails": [INPUT(judge, run_in_parallel=False)],
+        "output_guardrails": [OUTPUT(judge)],
+    }
+
+
+def special_tools(model, effect):
+    async def by_hand(run, arguments):
+        effect(f"{run.tool_name} {run.tool_call_id} {arguments}")
+        return {"cents": Decimal("0.10")}
+
+    @function_tool(timeout=0.001)
+    async def stuck():
+        await asyncio.Event().wait()
+
+    @function_tool(failure_error_function=lambda run, error: f"Sorry: {error!r}")
+    def excused():
+        effect("tried")
+        raise KeyError("hat")
+
+    @function_tool(failure_error_function=None)
+    def fatal():
+        raise KeyError("cap")
+
+    async def extract(result):
+        return result.final_output.upper()
+
+    guide = Agent("guide", model=model).as_tool(
+        "guide", "Knows.", parameters=City, custom_output_extractor=extract
+    )
+    return {
+        "tools": [agents.FunctionTool("by_hand", "", {}, by_hand), stuck, excused, fatal, guide]
+    }
+
+
+class Bank(MCPServer):
+    name = "bank"
+    connect = cleanup = list_prompts = get_prompt = None
+
+    def __init__(self, effect):
+        super().__init__(require_approval="always")
+        self.effect = effect
+
+    async def list_tools(self, *args, **kwargs):
+        return [mcp.types.Tool(name="pay", inputSchema={"type": "object"})]
+
+    async def call_tool(self, tool_name, arguments, meta=None):
+        self.effect(f"paid {arguments}")
+        return mcp.types.CallToolResult(content=[mcp.types.TextContent(type="text", text="paid")])
+
+
+def stop_at_a_line(run, results):
+    return agents.ToolsToFinalOutputResult(isinstance(results[0].output, Line), results[0].output)
+
+
+def last_two_items(data):
+    return dataclasses.replace(data.model_data, input=data.model_data.input[-2:])
+
+
+def configured(**settings):
+    return {"run_config": agents.RunConfig(**settings)}
+
+
 HAT, CAP = call("add", "hat", item="hat"), call("add", "cap", item="cap")
 YES, NO = call("order", "yes", answer="yes"), call("order", "no", answer="no")
 EXPERT, BILLING = call("expert", input="a cap"), call("transfer_to_billing", name="Rome")
@@ -92,8 +155,20 @@ HOSTED = {"type": "mcp_approval_request", "server_label": "s", "name": "pay", "a
 SERVER = {"type": "mcp", "server_label": "s", "require_approval": "always"}
 FORCED = agents.ModelSettings(tool_choice="required", temperature=0.5)
 INPUT, OUTPUT = agents.InputGuardrail, agents.OutputGuardrail
+ROME = '{"name": "Rome"}'
+PAYMENTS = [call("pay", answer, answer=answer) for answer in ("yes", "no")]
+AT_PROVIDER = [
+    {"type": "reasoning", "summary": [], "encrypted_content": "opaque"},
+    {
+        "type": "web_search_call",
+        "status": "completed",
+        "action": {"type": "search", "query": "hat"},
+    },
+    {"type": "image_generation_call", "status": "completed", "result": "BBBB"},
+]
+PAINTER = agents.ImageGenerationTool({"type": "image_generation", "partial_images": 1})
 
-# The provider's replies, the agent's settings, and the run's options.
+# The provider's replies, the agent's settings or a function that makes them, and the run's options.
 SCENARIOS = {
     "shop": ([[HAT], [EXPERT], [CAP], "A cap.", [NO], SHOUTS[0], [YES], "Done."], {}, {}),
     "parallel": ([[message("Wait."), HAT, CAP], [NO, YES, FETCHES[0]], "Done."], {}, {}),
@@ -110,21 +185,77 @@ SCENARIOS = {
     "output is blocked": (["4111"], {"output_guardrails": guardrail(OUTPUT, True)}, {}),
     "kept by the server": ([[HAT], [YES], "Done."], {}, {"auto_previous_response_id": True}),
     "hosted approval": ([[HOSTED], "Done."], {"tools": [agents.HostedMCPTool(SERVER)]}, {}),
+    "hosted tools and partial images": (
+        [[*AT_PROVIDER, message("See.")]],
+        {"tools": [agents.WebSearchTool(), PAINTER]},
+        {},
+    ),
+    "local MCP server": (
+        [PAYMENTS, "Done."],
+        lambda _, effect: {"mcp_servers": [Bank(effect)]},
+        {},
+    ),
+    "agent as a guardrail": ([ROME, [HAT], "Done.", ROME], judged, {}),
+    "input is blocked": (['{"name": ""}'], judged, {}),
+    "errors and timeouts of tools": (
+        [[call("by_hand"), call("stuck"), call("excused")], "Done."],
+        special_tools,
+        {},
+    ),
+    "error that ends the run": ([[call("by_hand")], [call("fatal")]], special_tools, {}),
+    "agent with typed input": ([[call("guide", name="Rome")], "Old.", "Done."], special_tools, {}),
+    "stops at a named tool": (
+        [[HAT], [YES]],
+        {"tool_use_behavior": {"stop_at_tool_names": ["order"]}},
+        {},
+    ),
+    "stops by a function": ([[HAT], [FETCHES[3]]], {"tool_use_behavior": stop_at_a_line}, {}),
+    "list as output": ([f'{{"response": [{ROME}]}}'], {"output_type": list[City]}, {}),
+    "stored prompt": (["Done."], {"prompt": {"id": "p", "variables": {"tone": "dry"}}}, {}),
+    "handoff and back": (
+        [[BILLING], [HAT], [call("transfer_to_shop")], [YES], "Done."],
+        {},
+        configured(nest_handoff_history=True),
+    ),
+    "settings of the run": (
+        [[HAT], [NO], "Done."],
+        {},
+        configured(
+            model_settings=agents.ModelSettings(top_p=0.5),
+            call_model_input_filter=last_two_items,
+            tool_error_formatter=lambda refusal: f"No {refusal.tool_name}.",
+            output_guardrails=guardrail(OUTPUT, False),
+        ),
+    ),
+    "handler of too many turns": (
+        [[HAT]],
+        {},
+        {"max_turns": 1, "error_handlers": {"max_turns": lambda _: "Too long."}},
+    ),
+    "conversation": ([[HAT], [YES], "Done."], {}, {"conversation_id": "c"}),
 }
 
 
 def agent_of(name, model, effect):
     tools = tools_for(model, effect)
+    clerk = Agent("billing", model=model, tools=tools)
     billing = agents.handoff(
-        Agent("billing", model=model, tools=tools),
+        clerk,
         on_handoff=lambda run, city: run.context.seen.add(city.name),
         input_type=City,
         input_filter=remove_all_tools,
     )
-    settings = {"tools": tools, "handoffs": [billing], **SCENARIOS[name][1]}
-    return Agent(
+    own = SCENARIOS[name][1]
+    settings = {
+        "tools": tools,
+        "handoffs": [billing],
+        **(own(model, effect) if callable(own) else own),
+    }
+    shop = Agent(
         "shop", instructions=lambda run, _: str(run.context.lines), model=model, **settings
     )
+    clerk.handoffs.append(shop)
+    return shop
 
 
 async def summary(name, run):
@@ -134,9 +265,13 @@ async def summary(name, run):
         result = await run(context=cart, **SCENARIOS[name][2])
     except agents.AgentsException as error:
         return [repr(cart), type(error).__name__, str(error)]
-    usage, items = serialize_usage(result.context_wrapper.usage), len(result.to_input_list())
+    usage, items = serialize_usage(result.context_wrapper.usage), result.to_input_list()
     ending = result.final_output, result.last_agent.name, result.last_response_id
-    return [repr(cart), repr(ending), usage, items]
+    verdicts = [
+        each.output for each in (*result.input_guardrail_results, *result.output_guardrail_results)
+    ]
+    said = [[item.get(key) for key in ("type", "output", "result")] for item in items]
+    return [repr(cart), repr(ending), usage, said, repr(verdicts)]
 
 
 class Points(agents.RunHooks):
@@ -151,29 +286,3 @@ class Points(agents.RunHooks):
         await self.at(f"{id}-{self.counts[id]}")
 
     on_llm_start = on_llm_end = on_tool_start = on_tool_end = reach
-
-
-def serve(address, directory, agent):
-    def die_once(point):
-        if not (file := Path(directory, f"killed-{point}")).exists():
-            file.touch()
-            os.kill(os.getpid(), signal.SIGKILL)
-
-    async def main(ctx: Context) -> object:
-        hooks = Points(lambda point: asyncio.to_thread(die_once, point))
-        return await summary("shop", lambda **o: run_agent(ctx, "a", agent, "hi", hooks=hooks, **o))
-
-    threading.Thread(target=end_with_the_test, daemon=True).start()
-    worker = Worker(address)
-    worker.task("main")(main)
-    worker.run()
-
-
-if __name__ == "__main__":
-    address, directory, url = sys.argv[1:]
-    shop = agent_of("shop", model_at(url, "chat"), lambda what: print(what, flush=True))
-    asyncio.run(agents.Runner.run(shop, "Warm up, for all forks.", context=Cart()))
-    while pid := os.fork():
-        if os.waitpid(pid, 0)[1] != signal.SIGKILL:
-            os._exit(0)
-    serve(address, directory, shop)

@@ -3,6 +3,7 @@
 import asyncio
 import collections
 import email.utils
+import functools
 import json
 import threading
 import time
@@ -67,8 +68,8 @@ class Chat:
         return "".join([item.text async for item in self.client.output("main", kinds="data")])
 
 
-@pytest.fixture
-async def chat():
+@pytest.fixture(name="chat")
+async def chat_fixture():
     async with (chat := Chat()).client:
         yield chat
 
@@ -184,7 +185,7 @@ def test_changes_of_a_context_are_made_again(code):
     before = changes.snapshot(first)
     exec(code, globals(), {"c": first})
     for change in json.loads(json.dumps([*changes.between(before, changes.snapshot(first))])):
-        changes.make(second, change)
+        changes.Replay(second).make(change)
     assert repr(second) == repr(first) != repr(context()) and repr(FREE) == "Account(0)"
 
 
@@ -194,20 +195,99 @@ def test_change_is_as_small_as_what_was_added():
     assert len(json.dumps([*changes.between(before, changes.snapshot(cart))])) < 100
 
 
-@pytest.mark.parametrize("is_data", [False, True])
-async def test_lost_data_fails_the_replay_but_a_lost_lock_does_not(chat, provider, is_data):
+class Database:
+    def __init__(self):
+        self.lock, self.queries = threading.Lock(), 0
+
+
+@pytest.mark.parametrize(
+    "before, after, lost",
+    [
+        ("c.lock = threading.Lock()", "c.lock.locked()", ""),
+        ("c.db = vars(c).get('db') or Database(); c.db.queries += 1", "c.db = Database()", ""),
+        ("c.lock = Local()", "len(c.lines)", ""),
+        ("c.lines.append({'n': 1, 'db': Database()})", "c.lines[1]['n']", ""),
+        ("c.lock = Local()", "isinstance(c.lock, Local)", "Local at context.lock"),
+        ("c.lines.append({'row': Local()})", "str(c.lines)", "Local at context.lines.0"),
+        ("c.lines.append(threading.Lock())", "str(c.lines)", "lock at context.lines.0"),
+        ("c.seen.add(Local())", "len(c.seen)", "at context.seen"),
+    ],
+)
+async def test_what_cannot_be_saved_fails_only_its_use(chat, provider, before, after, lost):
     class Local:
         pass
 
-    @function_tool
-    def add(run: RunContextWrapper[Cart]):
-        run.context.lock = Local() if is_data else threading.Lock()
+    @function_tool(needs_approval=lambda run, arguments, id: id == "last")
+    def do(run: RunContextWrapper[Cart], code: str):
+        exec(code, globals(), {"c": run.context, "Local": Local})
 
-    await chat.start(provider.model([call("add")], "Done."), tools=[add])
-    if is_data:
-        assert "the Local at context.lock" in (await error_of(chat.finish())).message
+    calls = (
+        call("do", "1", code=before),
+        call("do", "2", code=before),
+        call("do", "last", code=after),
+    )
+    await chat.start(provider.model(*([each] for each in calls), "Done."), tools=[do])
+    await chat.answer("yes")
+    if lost:
+        assert lost in (await error_of(chat.finish())).message
     else:
-        assert await chat.finish() == ["None"]
+        assert await chat.finish() == ["None"] * 3
+
+
+def guardrails(side, names, asked):
+    def check(name, *args):
+        asked.append(name)
+        return agents.GuardrailFunctionOutput(name, name == "strict")
+
+    kind = getattr(agents, f"{side.title()}Guardrail")
+    return [kind(functools.partial(check, name), name) for name in names.split()]
+
+
+@pytest.mark.parametrize("side", ["input", "output"])
+@pytest.mark.parametrize("later", ["b a a", "b", "c a b"])
+async def test_verdict_stays_with_its_guardrail(chat, provider, side, later):
+    field = f"{side}_guardrails"
+    await chat.start(provider.model("Hi."), **{field: guardrails(side, "a a b", asked := [])})
+    setattr(chat.agent, field, guardrails(side, later, asked))
+    await chat.finish()
+    results = getattr(chat.result, f"{side}_guardrail_results")
+    assert all(each.guardrail.name == each.output.output_info for each in results)
+    assert sorted(asked) == ["a", "a", "b"] + ["c"] * ("c" in later)
+
+
+@pytest.mark.parametrize("side", ["input", "output"])
+@pytest.mark.parametrize("is_older", [False, True])
+async def test_blocked_message_stays_blocked_without_its_guardrail(chat, provider, side, is_older):
+    async def as_released(ctx):
+        await ctx.step("a/guardrail/0", lambda: ["strict", True])
+        await ctx.receive("first", "message")
+
+    async def handle(ctx):
+        with pytest.raises(agents.AgentsException) as raised:
+            await run_agent(ctx, "a", chat.agent, "hi")
+        await ctx.receive("first", "message")
+        await ctx.receive("second", "message")
+        return raised.value.guardrail_result.guardrail.name
+
+    chat.handle, field = as_released if is_older else handle, f"{side}_guardrails"
+    (strict,) = guardrails(side, "strict", asked := [])
+    strict.run_in_parallel = False
+    await chat.start(provider.model("4111"), **{field: [strict]})
+    chat.handle = handle
+    await chat.client.send("main", "message", "more")
+    await chat.client.drain()
+    setattr(chat.agent, field, [])
+    assert (await chat.finish(), await chat.text(), len(asked)) == ("strict", "", not is_older)
+
+
+async def test_new_guardrail_of_a_tool_does_not_inherit_a_verdict(chat, provider):
+    verdict = agents.ToolGuardrailFunctionOutput
+    lax = agents.ToolOutputGuardrail(lambda data: verdict.allow(), "lax")
+    strict = agents.ToolOutputGuardrail(lambda data: verdict.reject_content("withheld"), "strict")
+    tool = recorded("x", [], tool_output_guardrails=[lax])
+    await chat.start(provider.model([call("x")], "Done."), tools=[tool])
+    tool.tool_output_guardrails = [strict, lax]
+    assert await chat.finish() == ["withheld"]
 
 
 @pytest.mark.parametrize("trips", [False, True])
@@ -250,9 +330,45 @@ async def test_request_is_repeated(chat, provider, api, fault):
     assert chat.result.final_output == "Pay nothing."
 
 
-async def test_stream_needs_no_finish_reason(chat, provider):
-    await chat.start(provider.model(Half("Whole.", "[DONE]")))
-    assert chat.result.final_output == "Whole."
+USAGE = json.dumps({"choices": [], "usage": {"completion_tokens": 2}})
+
+
+@pytest.mark.parametrize("end, requests", [("[DONE]", 1), (USAGE, 1), ("", 2)])
+async def test_stream_needs_no_finish_reason(chat, provider, end, requests):
+    await chat.start(provider.model(*[Half("Whole.", end)] * 6))
+    await chat.finish()
+    assert (chat.result.final_output, len(provider.requests)) == ("Whole.", requests)
+
+
+class Wrapper(agents.Model):
+    def __init__(self, *models):
+        self.models, self.count = models, 0
+
+    async def get_response(self, **request):
+        self.count += 1
+        return await self.models[0].get_response(**request)
+
+    def stream_response(self, **request):
+        return self.models[0].stream_response(**request)
+
+
+async def test_wrapped_client_tries_once_but_only_within_the_run(chat, provider):
+    model = Wrapper(provider.model(*[Refusal(503, headers={"retry-after-ms": "1"})] * 20))
+    await chat.start(model)
+    await error_of(chat.finish())
+    assert len(provider.requests) == model.count == 6
+    with pytest.raises(openai.InternalServerError):
+        await agents.Runner.run(chat.agent, "hi")
+    assert len(provider.requests) == 6 + 3
+
+
+async def test_stream_that_cannot_be_watched_is_not_used(chat, provider):
+    inner = provider.model(Half("Pay"), [call("x")], "Pay nothing.")
+    hidden = types.SimpleNamespace(
+        get_response=inner.get_response, stream_response=inner.stream_response
+    )
+    await chat.start(Wrapper(hidden), tools=[recorded("x", [])])
+    assert (await chat.finish(), await chat.text()) == (["x 0"], "Pay nothing.")
 
 
 async def test_stalled_stream_times_out(chat, provider):

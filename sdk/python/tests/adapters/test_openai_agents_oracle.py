@@ -9,7 +9,7 @@ import sys
 
 import agents
 import pytest
-from conftest import SDK
+from conftest import PATIENCE, SDK
 
 from reparto import Backoff, Context, Worker, testing
 from reparto.openai_agents import run_agent
@@ -96,6 +96,7 @@ async def kill_until_done(client, lines, effects):
 @pytest.mark.parametrize("flags", [["--reconnect-window=10ms"]])
 async def test_killed_after_every_step(provider, balancer, client):
     """The scenarios share each process, so there are only as many as the longest has steps."""
+    signal.alarm(10 * PATIENCE)  # it does the work of many tests
     expected, providers, effects = {}, {}, {}
     backoff = Backoff(initial="1ms", multiplier=1)
     with contextlib.ExitStack() as stack:

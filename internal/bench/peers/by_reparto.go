@@ -62,7 +62,7 @@ func openSDKFunc(ctx context.Context, c config, onResult resultFunc) (way, error
 	}, nil
 }
 
-// workSDK runs a worker with the SDK's defaults.
+// workSDK runs a worker with the SDK's defaults, apart from its slots.
 func workSDK(ctx context.Context, c config, ready func()) error {
 	conn, err := dial(c.Address)
 	if err != nil {
@@ -71,5 +71,5 @@ func workSDK(ctx context.Context, c config, ready func()) error {
 	defer conn.Close()
 	return worker.Run(ctx, conn, worker.Handlers{
 		function: func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
-	}, worker.Options{OnRegistered: func(worker.Registration) { ready() }})
+	}, worker.Options{Slots: c.Slots, OnRegistered: func(worker.Registration) { ready() }})
 }

@@ -22,7 +22,7 @@ var (
 func costTable(z scale) table {
 	of := func(store string, start starter, size, inFlight, tasks int) row {
 		j := jobSystem{start: start, library: repartoGo, load: jobLoad{z.count(tasks), inFlight, 1, size}}
-		return row{fmt.Sprintf("%s | %s B | %d", store, count(float64(size)), inFlight), []trial{j.cost}}
+		return row{name: fmt.Sprintf("%s | %s B | %d", store, count(float64(size)), inFlight), trials: []trial{j.cost}}
 	}
 	return table{
 		name: "cost", head: "store | payload | in flight", columns: []column{balancerTime, databaseTime, commits, logBytes, storedBytes},
@@ -50,10 +50,13 @@ func (j jobSystem) cost(ctx context.Context, s *stage) (cells, error) {
 		return nil, err
 	}
 	after, err := s.totals(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for title := range after {
 		after[title] = (after[title] - before[title]) / float64(j.load.tasks())
 	}
-	return after, err
+	return after, nil
 }
 
 // totals returns what the balancer and its database have used so far, after a vacuum and a checkpoint.

@@ -22,6 +22,9 @@ func (t table) markdown(r results) string {
 		note = fmt.Sprintf("Medians of %d rounds.", r.rounds)
 	}
 	for _, of := range t.rows {
+		if of.unlisted {
+			continue
+		}
 		line := of.name
 		for _, c := range t.columns {
 			line += " | " + r.cell(of.name, c)

@@ -17,20 +17,47 @@ func TestMeasure_ThreeRounds_ReportsMediansAndFailures(t *testing.T) {
 		return cells{"rate": rate}, nil
 	}
 	broken := errors.New("broken")
-	fails := func(context.Context, *stage) (cells, error) { return cells{"rate": 1}, broken }
+	fails := func(context.Context, *stage) (cells, error) { return cells{"first": 1}, broken }
 	of := table{
-		head: "language | system", columns: []column{{"rate", count}},
-		rows: []row{{"Go | ours", []trial{works}}, {"Go | theirs", []trial{fails}}},
+		head: "language | system", columns: []column{{"first", count}, {"rate", count}},
+		rows: []row{
+			{name: "Go | ours", trials: []trial{works}},
+			{name: "Go | theirs", trials: []trial{fails}},
+			{name: "Go | unlisted", trials: []trial{fails}, unlisted: true},
+		},
 	}
-	r, err := of.measure(t.Context(), 3)
-	want := `| language | system | rate |
-|---|---|---|
-| Go | ours | 2,000 |
-| Go | theirs | – |
+	var r results
+	var err error
+	for range 3 {
+		err = r.addRound(t.Context(), of)
+	}
+	want := `| language | system | first | rate |
+|---|---|---|---|
+| Go | ours | – | 2,000 |
+| Go | theirs | 1 | – |
 
 Medians of 3 rounds. Failed measurements of Go, theirs: 3.`
 	if got := of.markdown(r); got != want || !errors.Is(err, broken) {
 		t.Errorf("%s\n%v; want\n%s", got, err, want)
+	}
+}
+
+func TestRatios_PreviousRelease_DividesTheMedians(t *testing.T) {
+	of := table{
+		head: "system", columns: []column{toDone, enqueued, oneEnqueue},
+		rows: []row{{name: "ours", compared: true}, {name: "theirs"}},
+	}
+	r := results{values: map[[2]string][]float64{
+		{"ours", toDone.title}: {9000, 3000, 1000}, {"ours", enqueued.title}: {5000}, {"theirs", toDone.title}: {1},
+	}}
+	if got := of.ratios(r); got != "" {
+		t.Errorf("without a previous release: %s", got)
+	}
+	of.rows = append(of.rows, release("").rows(of, 1)...)
+	r.values[[2]string{of.rows[2].name, toDone.title}] = []float64{2000}
+	want := "\n| ours | to done | 3,000 | 2,000 | 1.50 |\n| ours | only enqueued | 5,000 | – | – |\n"
+	if got := of.ratios(r); !strings.HasSuffix(got, want) {
+		t.Errorf("%s\nwant at its end%s", got, want)
 	}
 }
 

@@ -64,6 +64,10 @@ func prepare(ctx context.Context, withDebian bool) error {
 			"gearman-job-server", "postgresql", "redis-server", "python3-celery", "python3-redis", "python3-grpcio", "python3-protobuf",
 		})
 	}
+	return runAll(ctx, commands)
+}
+
+func runAll(ctx context.Context, commands [][]string) error {
 	for _, c := range commands {
 		if out, err := exec.CommandContext(ctx, c[0], c[1:]...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", strings.Join(c, " "), err, out)

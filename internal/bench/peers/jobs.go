@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,17 +33,30 @@ type library struct {
 	driver driver
 	kind   string
 	open   func(context.Context, *stage, library) (jobClient, error)
+	slots  int // see config.Slots
+	warmup int // lone calls before those that are timed; Node compiles their path only after thousands
 }
 
+func (l library) withSlots(slots int) library {
+	l.slots = slots
+	return l
+}
+
+// The slots of each worker on PostgreSQL.
+const (
+	manySlots = 2000 // as in River's own benchmark; the workers have room for all tasks in flight
+	fewSlots  = 512  // Reparto's default; most tasks of bulk calls wait
+)
+
 var (
-	repartoGo      = library{self, "sdk", openReparto}
-	jetStreamGo    = library{self, "jetstream", openJetStream}
-	riverGo        = library{self, "river", openRiver}
-	repartoNode    = library{node("jobs.mjs"), "reparto", openRepartoScript}
-	bullMQ         = library{node("jobs.mjs"), "bullmq", openScript}
-	repartoThreads = library{python("jobs.py"), "threads", openRepartoScript}
-	repartoAsyncio = library{python("jobs.py"), "asyncio", openRepartoScript}
-	celery         = library{python("jobs.py"), "celery", openScript}
+	repartoGo      = library{driver: self, kind: "sdk", open: openReparto}
+	jetStreamGo    = library{driver: self, kind: "jetstream", open: openJetStream}
+	riverGo        = library{driver: self, kind: "river", open: openRiver}
+	repartoNode    = library{driver: node("jobs.mjs"), kind: "reparto", open: openRepartoScript, warmup: 3000}
+	bullMQ         = library{driver: node("jobs.mjs"), kind: "bullmq", open: openScript, warmup: 3000}
+	repartoThreads = library{driver: python("jobs.py"), kind: "threads", open: openRepartoScript}
+	repartoAsyncio = library{driver: python("jobs.py"), kind: "asyncio", open: openRepartoScript}
+	celery         = library{driver: python("jobs.py"), kind: "celery", open: openScript}
 )
 
 // jobSystem is one row of the table of durable tasks.
@@ -61,39 +75,48 @@ var (
 
 func jobsTable(z scale) table {
 	const (
-		onFile    = "Go | Reparto | always"
-		jetStream = "Go | JetStream | every 2 minutes"
-		ourBulk   = "Go | Reparto on PostgreSQL, `EnqueueAll` | always"
-		riverBulk = "Go | River, `InsertManyFast` | always"
+		onFile       = "Go | Reparto | always"
+		jetStream    = "Go | JetStream | every 2 minutes"
+		ourBulk      = "Go | Reparto on PostgreSQL, `EnqueueAll` | always"
+		riverBulk    = "Go | River, `InsertManyFast` | always"
+		ourBacklog   = "Go | Reparto on PostgreSQL, `EnqueueAll`, backlog | always"
+		riverBacklog = "Go | River, `InsertManyFast`, backlog | always"
+		typeScript   = "TypeScript | Reparto | always"
+		threads      = "Python | Reparto, threads | always"
+		asyncio      = "Python | Reparto, asyncio | always"
 	)
+	compared := []string{onFile, ourBacklog, typeScript, threads, asyncio}
 	single := func(tasks int) jobLoad { return jobLoad{z.count(tasks), 1024, 1, 100} }
 	bulk := func(tasks int) jobLoad { return jobLoad{z.count(tasks / 1000), 4, 1000, 100} }
 	t := table{
 		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued, oneEnqueue},
 		headline: func(r results) string {
 			return fmt.Sprintf("Reparto finishes %s jobs a second, each synced to disk; JetStream finishes %s without syncing. "+
-				"On PostgreSQL and with bulk calls, Reparto finishes %s, and River %s.",
-				r.cell(onFile, toDone), r.cell(jetStream, toDone), r.cell(ourBulk, toDone), r.cell(riverBulk, toDone))
+				"On PostgreSQL, with bulk calls and equal slots, Reparto finishes %s and River %s; with a backlog, %s and %s.",
+				r.cell(onFile, toDone), r.cell(jetStream, toDone), r.cell(ourBulk, toDone), r.cell(riverBulk, toDone),
+				r.cell(ourBacklog, toDone), r.cell(riverBacklog, toDone))
 		},
 	}
 	for _, j := range []jobSystem{
 		{onFile, (*stage).balancer, repartoGo, single(90_000)},
 		{jetStream, natsServer(`jetstream { store_dir: "data" }`), jetStreamGo, single(90_000)},
 		{"Go | JetStream | always", natsServer(`jetstream { store_dir: "data", sync_interval: always }`), jetStreamGo, single(3000)},
-		{"Go | Reparto on PostgreSQL | always", cluster(1), repartoGo, single(30_000)},
-		{"Go | Reparto on PostgreSQL, 3 balancers | always", cluster(3), repartoGo, single(30_000)},
-		{"Go | River | always", (*stage).postgres, riverGo, single(4000)},
-		{ourBulk, cluster(1), repartoGo, bulk(30_000)},
-		{riverBulk, (*stage).postgres, riverGo, bulk(30_000)},
-		{"TypeScript | Reparto | always", (*stage).balancer, repartoNode, single(20_000)},
+		{"Go | Reparto on PostgreSQL | always", cluster(1), repartoGo.withSlots(manySlots), single(30_000)},
+		{"Go | Reparto on PostgreSQL, 3 balancers | always", cluster(3), repartoGo.withSlots(manySlots), single(30_000)},
+		{"Go | River | always", (*stage).postgres, riverGo.withSlots(manySlots), single(4000)},
+		{ourBulk, cluster(1), repartoGo.withSlots(manySlots), bulk(30_000)},
+		{riverBulk, (*stage).postgres, riverGo.withSlots(manySlots), bulk(30_000)},
+		{ourBacklog, cluster(1), repartoGo.withSlots(fewSlots), bulk(30_000)},
+		{riverBacklog, (*stage).postgres, riverGo.withSlots(fewSlots), bulk(30_000)},
+		{typeScript, (*stage).balancer, repartoNode, single(20_000)},
 		{"TypeScript | BullMQ | every second", (*stage).redis, bullMQ, single(10_000)},
 		{"TypeScript | Reparto, `enqueueAll` | always", (*stage).balancer, repartoNode, bulk(20_000)},
 		{"TypeScript | BullMQ, `addBulk` | every second", (*stage).redis, bullMQ, bulk(10_000)},
-		{"Python | Reparto, threads | always", (*stage).balancer, repartoThreads, single(3000)},
+		{threads, (*stage).balancer, repartoThreads, single(3000)},
 		{"Python | Celery on Redis | every second", (*stage).redis, celery, single(1200)},
-		{"Python | Reparto, asyncio | always", (*stage).balancer, repartoAsyncio, single(15_000)},
+		{asyncio, (*stage).balancer, repartoAsyncio, single(15_000)},
 	} {
-		t.rows = append(t.rows, row{j.name, []trial{j.trial}})
+		t.rows = append(t.rows, row{name: j.name, trials: []trial{j.trial}, compared: slices.Contains(compared, j.name)})
 	}
 	return t
 }
@@ -114,7 +137,7 @@ func (j jobSystem) begin(ctx context.Context, s *stage) (r *jobRun, err error) {
 	if r.jobClient, err = j.open(ctx, s, j.library); err != nil {
 		return nil, err
 	}
-	if r.workers, err = s.hire(j.driver, config{Kind: j.kind, Workers: 1}); err != nil {
+	if r.workers, err = s.hire(j.driver, config{Kind: j.kind, Workers: 1, Slots: j.slots}); err != nil {
 		return nil, err
 	}
 	j.load.Calls = max(j.load.Calls/5, 1)
@@ -139,22 +162,37 @@ func (j jobSystem) trial(ctx context.Context, s *stage) (cells, error) {
 	if err != nil {
 		return nil, err
 	}
-	rate := func(do func(context.Context, jobLoad) error, l jobLoad) float64 {
-		began := time.Now()
-		if err == nil {
-			err = do(ctx, l)
-		}
-		return float64(l.tasks()) / time.Since(began).Seconds()
+	rate, err := j.load.rate(ctx, r.work)
+	if err != nil {
+		return nil, err
 	}
-	measured := cells{toDone.title: rate(r.work, j.load)}
+	measured := cells{toDone.title: rate}
 	for _, w := range r.workers {
 		w.end()
 	}
-	measured[enqueued.title] = rate(r.enqueue, j.load)
-	if j.load.Batch == 1 {
-		measured[oneEnqueue.title] = 1e6 / rate(r.enqueue, jobLoad{min(j.load.Calls, 300), 1, 1, j.load.Size})
+	if rate, err = j.load.rate(ctx, r.enqueue); err != nil {
+		return measured, err
 	}
-	return measured, err
+	measured[enqueued.title] = rate
+	if j.load.Batch > 1 {
+		return measured, nil
+	}
+	lone := func(calls int) jobLoad { return jobLoad{min(j.load.Calls, calls), 1, 1, j.load.Size} }
+	if err := r.enqueue(ctx, lone(max(j.warmup, 1))); err != nil {
+		return measured, err
+	}
+	if rate, err = lone(300).rate(ctx, r.enqueue); err != nil {
+		return measured, err
+	}
+	measured[oneEnqueue.title] = 1e6 / rate
+	return measured, nil
+}
+
+// rate returns how many tasks of the load do handles in a second.
+func (l jobLoad) rate(ctx context.Context, do func(context.Context, jobLoad) error) (float64, error) {
+	began := time.Now()
+	err := do(ctx, l)
+	return float64(l.tasks()) / time.Since(began).Seconds(), err
 }
 
 // each makes the calls of a load, from a goroutine for each call in flight.

@@ -2,6 +2,7 @@
 //
 //	make bench-peers ARGS=-install         in the root of the repository: only installs and builds
 //	make bench-peers                       measures and writes all tables
+//	make bench-peers ARGS='-previous REV'  also prints the ratios to an earlier release
 //	go run . -tables jobs -rows River      in this directory; only prints
 //
 // This is a separate module, so that no other package depends on its requirements.
@@ -18,6 +19,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"syscall"
+	"time"
 )
 
 // options holds the values of the command line.
@@ -26,10 +28,12 @@ type options struct {
 	rounds         int
 	scale          scale
 	write, install bool
+	previous       string
+	within         time.Duration
 }
 
 func allTables(z scale) []table {
-	return []table{jobsTable(z), callsTable(z), runsTable(z), costTable(z), outputTable(z), delayTable(z)}
+	return []table{jobsTable(z), runsTable(z), outputTable(z), callsTable(z), costTable(z), delayTable(z)}
 }
 
 func main() {
@@ -45,6 +49,8 @@ func main() {
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
 	flag.BoolVar(&o.write, "write", false, "write the results into docs/benchmarks.md and README.md")
 	flag.BoolVar(&o.install, "install", false, "only install and build; Debian's packages need root")
+	flag.StringVar(&o.previous, "previous", "", "also measure jobs and runs of this git `revision`, and print the ratios")
+	flag.DurationVar(&o.within, "within", 0, "leave out further rounds that would end after this time; 0: no limit")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -54,40 +60,64 @@ func main() {
 	}
 }
 
-// run publishes each table as soon as it is measured. A failure does not stop later tables.
+// run publishes a table after each of its rounds. A failure does not stop later measurements.
 func (o *options) run(ctx context.Context) error {
+	began := time.Now()
 	if o.scale <= 0 || o.rounds <= 0 {
 		return errors.New("-scale and -rounds must be above 0")
 	}
-	var chosen []table
-	for _, t := range allTables(o.scale) {
-		t.rows = slices.DeleteFunc(t.rows, func(r row) bool { return !o.rows.MatchString(r.name) })
-		if o.tables.MatchString(t.name) && len(t.rows) > 0 {
-			chosen = append(chosen, t)
-		}
-	}
-	if len(chosen) == 0 {
-		return errors.New("no row matches -tables and -rows")
+	chosen, err := o.choose(ctx)
+	if err != nil {
+		return err
 	}
 	if err := prepare(ctx, o.install); err != nil || o.install {
 		return err
 	}
 	write := o.write && o.rows.String() == "" && o.scale >= 1
 	setup := describeSetup()
-	fmt.Println(setup)
+	all := make([]results, len(chosen))
 	var failures error
-	for _, t := range chosen {
-		results, err := t.measure(ctx, o.rounds)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
+	for turn := 0; turn < o.rounds*len(chosen) && ctx.Err() == nil; turn++ {
+		t, r := chosen[turn%len(chosen)], &all[turn%len(chosen)]
+		if o.within > 0 && r.rounds > 0 && time.Since(began)+r.lastRound > o.within {
+			continue
 		}
-		failures = errors.Join(failures, err)
-		fmt.Printf("\n%s\n", t.markdown(results))
-		if write {
-			failures = errors.Join(failures, t.publish(top(), setup, results))
+		failures = errors.Join(failures, r.addRound(ctx, t))
+		if write && ctx.Err() == nil {
+			failures = errors.Join(failures, t.publish(top(), setup, *r))
 		}
 	}
-	return failures
+	fmt.Println(setup)
+	for i, t := range chosen {
+		fmt.Printf("\n%s\n%s", t.markdown(all[i]), t.ratios(all[i]))
+	}
+	return errors.Join(failures, context.Cause(ctx))
+}
+
+// choose returns the tables with the rows to measure. It builds the previous release, if there is one.
+func (o *options) choose(ctx context.Context) (chosen []table, err error) {
+	for _, t := range allTables(o.scale) {
+		t.rows = slices.DeleteFunc(t.rows, func(r row) bool {
+			return !o.rows.MatchString(r.name) || r.unlisted && o.previous == ""
+		})
+		if o.tables.MatchString(t.name) && len(t.rows) > 0 {
+			chosen = append(chosen, t)
+		}
+	}
+	if len(chosen) == 0 {
+		return nil, errors.New("no row matches -tables and -rows")
+	}
+	if o.previous == "" {
+		return chosen, nil
+	}
+	previous, err := buildRelease(ctx, o.previous)
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range chosen {
+		chosen[i].rows = append(t.rows, previous.rows(t, o.scale)...)
+	}
+	return chosen, nil
 }
 
 // complain prints a message to standard error, because standard output is for the

@@ -18,10 +18,13 @@ var outputColumns = []column{{"items delivered", count}, {"p50", duration}, {"p9
 
 // outputTable compares the streamed output of many tasks with BullMQ's progress events.
 func outputTable(z scale) table {
-	load := outputOrder{Tasks: z.count(1000), Items: z.count(150)}
-	return table{name: "output", head: "system", columns: outputColumns, rows: []row{
-		load.row("Reparto", (*stage).balancer, "sdk"),
-		load.row("BullMQ, progress events", (*stage).redis, "bull"),
+	light := outputOrder{Tasks: z.count(200), Items: z.count(150)}
+	heavy := outputOrder{Tasks: z.count(1000), Items: z.count(150)}
+	return table{name: "output", head: "tasks | system", columns: outputColumns, rows: []row{
+		light.row("200 | Reparto", (*stage).balancer, "sdk"),
+		light.row("200 | BullMQ, progress events", (*stage).redis, "bull"),
+		heavy.row("1,000 | Reparto", (*stage).balancer, "sdk"),
+		heavy.row("1,000 | BullMQ, progress events", (*stage).redis, "bull"),
 	}}
 }
 
@@ -38,7 +41,7 @@ func delayTable(z scale) table {
 
 // row runs the tasks at the first server of a system, and reads their output at the last.
 func (o outputOrder) row(name string, start starter, kind string) row {
-	return row{name, []trial{func(ctx context.Context, s *stage) (cells, error) {
+	return row{name: name, trials: []trial{func(ctx context.Context, s *stage) (cells, error) {
 		if err := start(s, ctx); err != nil {
 			return nil, err
 		}

@@ -74,7 +74,8 @@ func workRiver(ctx context.Context, c config, ready func()) error {
 	// As in River's own benchmark.
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		Workers: workers, FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 2000}}, Logger: slog.New(slog.DiscardHandler),
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: c.Slots}},
+		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return err

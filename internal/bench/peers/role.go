@@ -25,6 +25,9 @@ type config struct {
 	Warmup, Window time.Duration
 
 	Workers int // in a worker process
+	Slots   int // of a worker of Reparto or River in Go; 0: Reparto's default
+
+	Trial trialOrder // for a previous release
 }
 
 // say sends a message to the parent.
@@ -38,7 +41,9 @@ type line struct {
 
 // roles are the roles of this program. Each returns when its work is done or ctx ends.
 // ctx ends when the parent closes the child's standard input.
-var roles = map[string]func(context.Context, config, say) error{"client": runClient, "worker": runWorker}
+var roles = map[string]func(context.Context, config, say) error{
+	"client": runClient, "worker": runWorker, "trial": runTrial,
+}
 
 // gcPercent is the same for all clients and workers, so that their garbage collectors
 // do not affect the comparison.

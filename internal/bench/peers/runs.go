@@ -12,9 +12,9 @@ type runLoad struct {
 	Children int // of each run; 0: it has steps instead
 }
 
-// runOrder is the configuration of drivers/runs/main.mjs.
+// runOrder is the configuration of drivers/runs/main.mjs and drivers/runs.py.
 type runOrder struct {
-	runLoad
+	Loads     []runLoad
 	Driver    string
 	Addresses []string
 	WindowMs  int64 // how long new runs begin
@@ -23,36 +23,53 @@ type runOrder struct {
 
 // runsTable compares steps and children with engines for durable execution.
 func runsTable(z scale) table {
-	loads := []runLoad{
-		{"runs, 1 at a time", 1, 0},
-		{"runs, 1,000 at a time", z.count(1000), 0},
-		{"children, 1,000 of one parent", 1, z.count(1000)},
+	one := runLoad{"runs, 1 at a time", 1, 0}
+	many := runLoad{"runs, 1,000 at a time", z.count(1000), 0}
+	children := runLoad{"children, 1,000 of one parent", 1, z.count(1000)}
+	t := table{
+		name: "runs", head: "system | syncs",
+		columns: []column{{one.title, count}, {many.title, count}, {children.title, count}},
 	}
-	t := table{name: "runs", head: "system | syncs"}
-	for _, l := range loads {
-		t.columns = append(t.columns, column{l.title, count})
-	}
+	windowMs := z.time(1500 * time.Millisecond).Milliseconds()
+	// Many runs come last, because those that reach the limit go on.
+	all := runOrder{Loads: []runLoad{one, children, many}, WindowMs: windowMs, LimitMs: max(10*windowMs, 15_000)}
 	for _, e := range engines {
-		r := row{name: e.name + " | " + e.syncing}
-		for _, l := range loads {
-			r.trials = append(r.trials, e.trial(l, z.time(1500*time.Millisecond).Milliseconds()))
+		o := all
+		o.Driver = e.driver
+		if e.driver == "temporal" { // with many runs, its rate varies more than twentyfold
+			o.Loads = []runLoad{one, children}
 		}
-		t.rows = append(t.rows, r)
+		t.rows = append(t.rows, row{
+			name: e.name + " | " + e.syncing, trials: []trial{o.trial(e.start, node("runs/main.mjs"))},
+			compared: e.name == "Reparto",
+		})
 	}
+	inPython := all.trial((*stage).balancer, python("runs.py"))
+	t.rows = append(t.rows,
+		row{name: "Reparto in Go | always", trials: []trial{all.inGo}, compared: true, unlisted: true},
+		row{name: "Reparto in Python | always", trials: []trial{inPython}, compared: true, unlisted: true},
+	)
 	return t
 }
 
-func (e engine) trial(l runLoad, windowMs int64) trial {
+func (o runOrder) trial(start starter, d driver) trial {
 	return func(ctx context.Context, s *stage) (cells, error) {
-		if err := e.start(s, ctx); err != nil {
+		if err := start(s, ctx); err != nil {
 			return nil, err
 		}
-		p, err := s.play(node("runs/main.mjs"), runOrder{l, e.driver, s.addresses, windowMs, 10 * windowMs})
+		o.Addresses = s.addresses
+		p, err := s.play(d, o)
 		if err != nil {
 			return nil, err
 		}
-		var rate float64
-		err = p.expect("rate", &rate)
-		return cells{l.title: rate}, err
+		measured := cells{}
+		for _, l := range o.Loads {
+			var rate float64
+			if err := p.expect("rate", &rate); err != nil {
+				return measured, err
+			}
+			measured[l.title] = rate
+		}
+		return measured, nil
 	}
 }

@@ -95,7 +95,7 @@ func (s *stage) balancer(ctx context.Context) error {
 	if s.database != nil {
 		flags = []string{"--store", s.databaseURL(), "--node", "n" + port}
 	}
-	return s.serve(ctx, nil, cached("balancer"), append(flags, "--grpc", address, "--http=", "--legacy-clients=", "--legacy-workers=")...)
+	return s.serve(ctx, nil, balancerProgram(), append(flags, "--grpc", address, "--http=", "--legacy-clients=", "--legacy-workers=")...)
 }
 
 // cluster returns a starter of balancers that share a PostgreSQL.

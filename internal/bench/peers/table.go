@@ -23,11 +23,13 @@ type column struct {
 }
 
 type row struct {
-	name   string // its leading cells, separated by " | "
-	trials []trial
+	name     string // its leading cells, separated by " | "
+	trials   []trial
+	compared bool // with the previous release
+	unlisted bool // measured only for that comparison
 }
 
-// trial measures some cells of a row on an empty stage.
+// trial measures some cells of a row on an empty stage. With an error, it returns those that it has completed.
 type trial func(context.Context, *stage) (cells, error)
 
 // cells holds values by the title of their column.
@@ -35,9 +37,10 @@ type cells map[string]float64
 
 // results holds the values of all rounds.
 type results struct {
-	rounds int
-	values map[[2]string][]float64 // by row and column
-	failed map[string]int          // trials, by row
+	rounds    int
+	lastRound time.Duration
+	values    map[[2]string][]float64 // by row and column
+	failed    map[string]int          // trials, by row
 }
 
 // scale multiplies the durations and sizes of measurements.
@@ -47,20 +50,22 @@ func (z scale) time(d time.Duration) time.Duration { return time.Duration(float6
 
 func (z scale) count(n int) int { return max(int(float64(n)*float64(z)), 1) }
 
-// measure runs the rows in a new order in each round. The results are valid also with an error.
-func (t table) measure(ctx context.Context, rounds int) (r results, failures error) {
-	r = results{values: map[[2]string][]float64{}, failed: map[string]int{}}
-	for r.rounds < rounds && ctx.Err() == nil {
-		r.rounds++
-		for _, i := range rand.Perm(len(t.rows)) {
-			failures = errors.Join(failures, r.add(ctx, t.rows[i]))
-		}
+// addRound runs the rows in a new order. The results are valid also with an error.
+func (r *results) addRound(ctx context.Context, t table) (failures error) {
+	if r.rounds == 0 {
+		r.values, r.failed = map[[2]string][]float64{}, map[string]int{}
 	}
-	return r, failures
+	r.rounds++
+	began := time.Now()
+	for _, i := range rand.Perm(len(t.rows)) {
+		failures = errors.Join(failures, r.add(ctx, t.rows[i]))
+	}
+	r.lastRound = time.Since(began)
+	return failures
 }
 
 // add runs each trial of a row once.
-func (r results) add(ctx context.Context, of row) (failures error) {
+func (r *results) add(ctx context.Context, of row) (failures error) {
 	for _, try := range of.trials {
 		if ctx.Err() != nil {
 			break
@@ -71,7 +76,6 @@ func (r results) add(ctx context.Context, of row) (failures error) {
 			r.failed[of.name]++
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", of.name, err))
 			complain("FAILED: %s: %v", of.name, err)
-			continue
 		}
 		for title, v := range measured {
 			at := [2]string{of.name, title}
@@ -83,7 +87,7 @@ func (r results) add(ctx context.Context, of row) (failures error) {
 }
 
 // cell returns the formatted median, or a dash if nothing was measured.
-func (r results) cell(row string, c column) string {
+func (r *results) cell(row string, c column) string {
 	values := r.values[[2]string{row, c.title}]
 	if len(values) == 0 {
 		return "–"

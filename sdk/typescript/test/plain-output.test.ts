@@ -2,6 +2,7 @@
 
 import { create, fromBinary, toBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
+import { Decoder } from "../src/client/output-item.js";
 import { ReadOutputResponseSchema as Schema } from "../src/gen/reparto/v1/task_pb.js";
 import { plainOutput } from "../src/grpc/plain-output.js";
 
@@ -44,6 +45,18 @@ test.each<[string, Response]>([
   ["a position that is not ASCII", { position: "é" }],
 ])("a response with %s is left to the general parser", (_, response) => {
   expect(parse(encode(response))).toBeUndefined();
+});
+
+test("Decoder agrees with TextDecoder, wherever valid or broken text is cut", () => {
+  const bytes = Buffer.concat([Buffer.from("a\ufeffé😀b"), Buffer.from([0xe2, 0x82, 0x63, 0x80, 0x64])]);
+  for (let i = 0; i <= bytes.length; i++)
+    for (let j = i; j <= bytes.length; j++) {
+      const parts = [bytes.subarray(0, i), Buffer.alloc(0), bytes.subarray(i, j), bytes.subarray(j)];
+      const [ours, general] = [new Decoder(), new TextDecoder("utf-8", { ignoreBOM: true })];
+      expect(parts.map((part) => ours.decode(part))).toEqual(
+        parts.map((part) => general.decode(part, { stream: true })),
+      );
+    }
 });
 
 test("no changed byte and no cut makes the parsers differ", () => {

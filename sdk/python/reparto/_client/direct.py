@@ -4,24 +4,26 @@ On the event loop, a lone call passes between three threads, one of which gRPC s
 """
 
 import functools
-import threading
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 import grpc
+from google.protobuf.message import DecodeError
 
 from .._function import AnyFunction, target_of
 from .._transport import features as _features
 from .._transport import forks as _forks
 from .._transport import green as _green
 from .._transport.channels import patiences
+from .._transport.interruptions import release_channel
 from ..v1 import task_pb2 as pb
 from . import options as _options
 from .background import Background
 from .calls import _Calls
 from .connection import INLINE, Connection
-from .enqueue import PATH, FirstTry
+from .enqueue import PATH, STORED, FirstTry
+from .lane import Lane
 from .options import EnqueueOptions
 
 # A first try is cancelled if it takes long, so a slow balancer would get each task twice.
@@ -33,7 +35,8 @@ class Direct:
 
     def __init__(self, client: _Calls, background: Background) -> None:
         self._client, self._background = client, background
-        self._turn = threading.Lock()  # nothing waits for it: other callers share batches
+        # By function, for those whose home is another balancer. All others share the lane None.
+        self._lanes: dict[str | None, Lane] = {}
         self._paused_until = 0.0  # by time.monotonic
 
     def enqueue(self, function: AnyFunction, payload: object, options: EnqueueOptions) -> str:
@@ -47,10 +50,14 @@ class Direct:
         first = None
         if isinstance(content, bytes) and len(content) <= INLINE and not task.HasField("after"):
             task.payload = content
-            first = self._try(connection, task)
+            try:
+                first = self._try(connection, task)
+            except BaseException as error:
+                release_channel(error)
+                raise
         if not first:
             block(lambda: connection.enqueue(task, content, bool(options)))
-        elif not first.is_stored():
+        elif first.outcome is not STORED:
             block(functools.partial(connection.enqueuer.resume, task, first))
         return target.task_id(task.task_id)
 
@@ -66,27 +73,52 @@ class Direct:
         return client._connection
 
     def _try(self, connection: Connection, task: pb.EnqueueTask) -> FirstTry | None:
-        """Return None if nothing was sent."""
-        channel = connection.unary.ready_channel(_features.needed_by(task))
-        if not channel or not self._turn.acquire(blocking=False):
+        """Return None if the task is surely not stored."""
+        needs = _features.needed_by(task)
+        if not connection.unary.ready_channel(needs):
             return None
+        name = task.function if connection.enqueuer.is_apart(task.function) else None
+        lane = self._lanes.get(name) or self._lanes.setdefault(name, Lane())
+        return lane.enqueue(task, needs, functools.partial(self._send, connection, name is None))
+
+    def _send(
+        self, connection: Connection, shared: bool, request: pb.EnqueueRequest, needs: set[str]
+    ) -> list[FirstTry | None]:
+        if not (channel := connection.unary.ready_channel(needs)):
+            return []
+        request.shared = shared
+        encoded, count = request.SerializeToString(), len(request.tasks)
+        began, patience = time.monotonic(), next(patiences(len(encoded)))
         try:
-            return self._send(channel, task)
+            answer = channel.unary_unary(PATH)(encoded, patience, self._client._endpoint.headers())
         except ValueError:
             if channel is connection.unary.channels.ready():
                 raise
-            return None  # the loop has just closed the channel
-        finally:
-            self._turn.release()
-
-    def _send(self, channel: grpc.Channel, task: pb.EnqueueTask) -> FirstTry:
-        request = pb.EnqueueRequest(tasks=[task]).SerializeToString()
-        began, patience = time.monotonic(), next(patiences(len(request)))
-        try:
-            answer = channel.unary_unary(PATH)(request, patience, self._client._endpoint.headers())
+            return []  # the loop has just closed the channel
         except grpc.RpcError as error:  # at the limit, a proxy may end the call with any code
-            if time.monotonic() - began < 0.9 * patience:
-                return FirstTry(began, error)
-            self._paused_until = time.monotonic() + _PAUSE_AFTER_SILENCE
-            return FirstTry(began, None)
-        return FirstTry(began, answer)
+            if time.monotonic() - began >= 0.9 * patience:
+                self._paused_until = time.monotonic() + _PAUSE_AFTER_SILENCE
+                return [FirstTry(began, None)] * count
+            if count > 1 and error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED:
+                return []  # the loop divides a message that is too large
+            return [FirstTry(began, error)] * count
+        return [None if part is None else FirstTry(began, part) for part in _split(answer, count)]
+
+
+def _split(answer: bytes, count: int) -> list[bytes | None]:
+    """Return a response for each task. That of an invalid answer is invalid too."""
+    try:
+        results = pb.EnqueueResponse.FromString(answer).results
+    except DecodeError:
+        return [answer] * count
+    if len(results) != count:
+        return [b""] * count
+    return [_response_of(result) for result in results]
+
+
+def _response_of(result: pb.Enqueued) -> bytes | None:
+    """Return None for a task that needs a request for its function."""
+    if result.HasField("error"):
+        response: bytes = pb.EnqueueResponse(results=[result]).SerializeToString()
+        return response
+    return None if result.send_apart else STORED

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, cast
 
 import grpc
-from google.protobuf.message import DecodeError
 
 from .._errors import Code, NoVerdict
 from .._threads import resolve
@@ -20,6 +19,8 @@ from .._transport.unary import ANSWER_TIMEOUT, Unary, is_temporary
 from ..v1 import task_pb2 as pb
 
 PATH = "/reparto.v1.TaskService/Enqueue"
+#: The outcome of each FirstTry that has succeeded.
+STORED: bytes = pb.EnqueueResponse(results=[pb.Enqueued()]).SerializeToString()
 
 _BATCH_TASKS = 1000
 _BATCH_BYTES = 1 << 20
@@ -27,20 +28,11 @@ _SENDERS = 2
 
 
 class FirstTry(NamedTuple):
-    """A request for one task that another thread has made."""
+    """One task's part of a request that another thread has made."""
 
     began: float  # by time.monotonic
     #: The encoded response, or its error. None: the balancer has not answered in time.
     outcome: bytes | grpc.RpcError | None
-
-    def is_stored(self) -> bool:
-        if not isinstance(self.outcome, bytes):
-            return False
-        try:
-            results = pb.EnqueueResponse.FromString(self.outcome).results
-        except DecodeError:
-            return False
-        return len(results) == 1 and not results[0].HasField("error")
 
 
 @dataclass(slots=True)
@@ -98,6 +90,10 @@ class Enqueuer:
             entry = replace(entry, stored=asyncio.Future(), shared=False)
             self._apart.setdefault(task.function, Enqueuer(self._unary))
         await self._apart[task.function]._join(entry)
+
+    def is_apart(self, function: str) -> bool:
+        """Report whether the function needs requests of its own. Any thread may ask."""
+        return function in self._apart
 
     async def resume(self, task: pb.EnqueueTask, first: FirstTry) -> None:
         """Continue as `enqueue` would after that try."""

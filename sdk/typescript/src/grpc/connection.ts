@@ -13,6 +13,7 @@ import { after } from "../time.js";
 import { authorize, requireEncryption, type Token } from "../token.js";
 import type { Addresses } from "./addresses.js";
 import { tlsOf, tokenIn, type TlsOptions } from "./credentials.js";
+import { EnqueueCalls } from "./enqueue-stream.js";
 import { serverStream } from "./server-stream.js";
 import { unary } from "./unary.js";
 import { withVariables } from "./variables.js";
@@ -120,10 +121,10 @@ export class Connection extends Http2SessionManager {
     const withToken = authorize(token);
     const connect = createGrpcTransport({ baseUrl: url, sessionManager: this, interceptors: [withToken] });
     const direct = serverStream(this, url, withToken);
-    const lean = unary(this, url, token);
+    const enqueue = new EnqueueCalls(unary(this, url, token), this, { url, token });
     this.transport = {
       unary: (method, ...rest) =>
-        method.name === "Enqueue" ? lean(method, ...rest) : connect.unary(method, ...rest),
+        method.name === "Enqueue" ? enqueue.call(method, ...rest) : connect.unary(method, ...rest),
       stream: (method, ...rest) =>
         method.name === "ReadOutput" ? direct(method, ...rest) : connect.stream(method, ...rest),
     };

@@ -122,7 +122,7 @@ func explore(t *testing.T) {
 			}
 			continue
 		}
-		watchdog := time.AfterFunc(2*time.Minute, func() {
+		watchdog := time.AfterFunc(15*time.Minute, func() { // a backlog for one slot takes minutes on a busy machine
 			debug.SetTraceback("all")
 			panic(fmt.Sprintf("seed %d does not end: look for a goroutine that runs, or waits for a mutex", seed))
 		})

@@ -1,7 +1,7 @@
 //go:build unix
 
 // Package compat tests that the data and the programs of earlier releases work with today's
-// programs. CONTRIBUTING.md says how to add a release or a stored format.
+// programs. docs/internals/releases.md says how to add a release or a stored format.
 package compat
 
 import (

@@ -28,6 +28,8 @@ func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
 		t.Errorf("silent: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	l.Close()
+	// Another port: a process that a parallel test is starting may still hold the listener.
+	nobody.address = testkit.FreePort(t)
 	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "sum", "1")
 	if code != cli.NoConnection || out != "" || !strings.HasPrefix(errs, "no balancer listens at "+nobody.address+"; trying for 2s: start it, ") ||
 		!strings.Contains(errs, "connection refused") || strings.Count(errs, "\n") != 2 || strings.Contains(errs, "desc =") {

@@ -106,7 +106,7 @@ func (f *findings) checkReplacedBySure(s *story) {
 		return
 	}
 	replaces := func(o *story) bool {
-		renewed := o.task.Delay > 0 || !f.once(o)
+		renewed := o.task.Delay > 0 || !f.once(o) || f.history.mayHaveLost(o)
 		sure := (!o.submitted || len(o.attempts) > 0 || !f.quiet(o.sent)) && (!o.task.Manual || s.task.Manual || len(o.answers) > 0)
 		return o != s && sure && o.sent.from < f.history.at(v.Finished)+f.plan.tolerance() && (renewed || !f.precedes(o, s))
 	}

@@ -94,7 +94,8 @@ func (f *findings) checkAcrossSetbacks(s *story) (later bool) {
 	return false
 }
 
-// mayHaveLost reports whether a task was sent in a lost time. Another task may then have taken its ID.
+// mayHaveLost reports whether a task was sent in a lost time. A repeat may then have stored it as a new task, or
+// another task under its ID.
 func (h *history) mayHaveLost(s *story) bool { return slices.ContainsFunc(h.setbacks, s.sent.overlaps) }
 
 // beganAfter reports whether a task, its parents and its dependencies were all sent after a moment.

@@ -140,6 +140,9 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 	if over.Has(e.waitsFor & task.HandlerWaits) {
 		over |= task.HandlerWaits
 		e.endSuspension()
+		if !(e.waitsFor &^ over).Has(task.TimedWaits) {
+			e.due = now // or a task that still waits for its turn would be stored as asleep
+		}
 		s.Writes.touch(e)
 	}
 	rest, place := e.waitsFor&^over|e.impliedWaits(), atEnd

@@ -96,3 +96,24 @@ func TestChildren_OthersFillTheMemoryBehindALine_StillStart(t *testing.T) {
 		}
 	})
 }
+
+func TestRun_WokenBehindAnotherTaskOfItsKey_GoesOnAfterARestart(t *testing.T) {
+	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+		w.suspend(task.Suspend{SleepName: "nap", Sleep: time.Hour})
+		second := ownedBy("ann", ofFunction("f", dependent("second")))
+		second.Key = "k"
+		enqueueGraph(t, w.d, second)
+		w.take()
+		child := w.save(childSave("unserved", "c")).Children[0].Task.ID
+		w.suspend(allOf("c"))
+		w.limit("f", task.FunctionLimits{KeyOrder: task.StrictOrder})
+		f := approval{stepper: w}
+		f.cancel(child)
+		w.rest()
+		w.wantState("second", task.Scheduled, "")
+		w.restart()
+		f.cancel("p")
+		w.rest()
+		w.wantState("second", task.Running, "")
+	})
+}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,10 +26,10 @@ type handlerWait struct {
 	unwound bool // it has ended the handler
 }
 
-// noteWait makes a move, and records it if it may wait.
-func (r mover) noteWait(m move, makeMove func() error) (err error) {
+// noteWait makes a move, and records it if it may wait. The call of a killed worker gets no answer, and is left out.
+func (r mover) noteWait(alive context.Context, m move, makeMove func() error) (err error) {
 	during := r.h.during(func() { err = makeMove() })
-	if slices.Contains([]moveKind{nap, receive, timedCall, callChild, waitAll, waitAny}, m.Kind) {
+	if alive.Err() == nil && slices.Contains([]moveKind{nap, receive, timedCall, callChild, waitAll, waitAny}, m.Kind) {
 		w := handlerWait{during, m, r.attempt, errors.Is(err, worker.ErrSuspended)}
 		r.h.locked(func() { r.story.waits = append(r.story.waits, w) })
 	}

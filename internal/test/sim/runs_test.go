@@ -104,7 +104,7 @@ func (r mover) run(ctx, alive context.Context) error {
 	defer stop()
 	defer context.AfterFunc(alive, stop)()
 	for _, m := range r.story.script.Moves {
-		err := r.noteWait(m, func() error { return r.make(ctx, m) })
+		err := r.noteWait(alive, m, func() error { return r.make(ctx, m) })
 		if _, failed := errors.AsType[*worker.ChildError](err); err != nil && (!failed || !m.Catches) {
 			return err
 		}

@@ -376,7 +376,8 @@ const (
 	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
 	// retry it with `from_name`.
 	CleanUpBegun Reason = "CLEAN_UP_BEGUN"
-	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name.
+	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name, that name has taken no signal
+	// for `drop_signal`, or a name in `repeat_steps` is not that of a failed step.
 	StepNotFound Reason = "STEP_NOT_FOUND"
 	// INVALID_ARGUMENT, about that field.
 	FromName Reason = "FROM_NAME"

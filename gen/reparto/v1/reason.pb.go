@@ -401,7 +401,8 @@ const (
 	// FAILED_PRECONDITION: the task's clean-ups undo its steps, so it can't simply continue. Once they have ended,
 	// retry it with `from_name`.
 	Reason_CLEAN_UP_BEGUN Reason = 726
-	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name.
+	// FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name, that name has taken no signal
+	// for `drop_signal`, or a name in `repeat_steps` is not that of a failed step.
 	Reason_STEP_NOT_FOUND Reason = 727
 	// INVALID_ARGUMENT, about that field.
 	Reason_FROM_NAME Reason = 728

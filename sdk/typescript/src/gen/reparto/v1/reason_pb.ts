@@ -1331,7 +1331,8 @@ export enum Reason {
   CLEAN_UP_BEGUN = 726,
 
   /**
-   * FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name.
+   * FAILED_PRECONDITION: the task has saved nothing under RetryTaskRequest.from_name, that name has taken no signal
+   * for `drop_signal`, or a name in `repeat_steps` is not that of a failed step.
    *
    * @generated from enum value: STEP_NOT_FOUND = 727;
    */

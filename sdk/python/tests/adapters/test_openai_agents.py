@@ -365,13 +365,12 @@ async def test_code_of_the_guide():
         assert await client.wait(support, returns=str) == "got sent | refunded order 7"
         model.turns = ()
         await client.enqueue("chat", [], id="chat")
-        for text in "abc":
+        for text in "abcd":
             await client.send("chat", "message", text)
-        successor = await client.wait("chat", returns=str)
         await client.drain()
-        info = await client.get(successor, payload=True)
+        info = await client.get("chat", payload=True)
     asked = [item["content"] for item in json.loads(info.payload) if item["role"] == "user"]
-    assert asked == ["a", "b", "c"] and info.awaited_signals == ("message",)
+    assert asked == ["a", "b", "c", "d"] and info.awaited_signals == ("message",)
 
 
 def test_sdk_does_not_import_the_framework():

@@ -108,11 +108,21 @@ func (s *story) sawSaved(name string, attempt int, by moment) bool {
 }
 
 // unnamedCleanUp reports whether a task is a clean-up whose parent may never have saved its name, or may have
-// forgotten it in a retry from a name.
+// forgotten it in a retry from an earlier name.
 func (f *findings) unnamedCleanUp(s *story) bool {
-	names := func(v *version) bool { return v.sure && slices.Contains(v.cleanUps, s.id) }
-	forgotten := slices.ContainsFunc(s.parent.rewinds, func(r rewind) bool { return r.at > s.sent.from })
-	return s.cleanUp && (forgotten || !slices.ContainsFunc(f.history.versionsOf(s.parent.id), names))
+	if !s.cleanUp {
+		return false
+	}
+	var earlier []string
+	for _, v := range f.history.versionsOf(s.parent.id) {
+		earlier = append(earlier, v.steps...)
+		if v.sure && slices.Contains(v.cleanUps, s.id) {
+			return slices.ContainsFunc(s.parent.rewinds, func(r rewind) bool {
+				return r.at > s.sent.from && slices.Contains(earlier, r.from)
+			})
+		}
+	}
+	return true
 }
 
 // checkStepsRunOnce: only a fault or the end of its attempt may come between the effect of a step and its save.

@@ -204,8 +204,9 @@ func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.Ta
 		return info, nil, errors.Join(err, errors.New("the run has no step to retry from"))
 	}
 	at := d.IntN(len(info.Steps))
-	w.history.locked(func() { s.rewinds = append(s.rewinds, rewind{w.history.now(), info.Steps[:at]}) })
-	info, left, err := w.retryWith(ctx, s, client.RetryOptions{From: info.Steps[at].Name})
+	from := info.Steps[at].Name
+	w.history.locked(func() { s.rewinds = append(s.rewinds, rewind{w.history.now(), from, info.Steps[:at]}) })
+	info, left, err := w.retryWith(ctx, s, client.RetryOptions{From: from})
 	w.history.locked(func() { w.history.counts["retry from a name: "+reasonOf(err)]++ })
 	return info, left, err
 }
@@ -213,5 +214,6 @@ func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.Ta
 // A rewind is a call for a retry from a name, which may have had its effect.
 type rewind struct {
 	at   moment
+	from string
 	kept []client.Step
 }

@@ -351,12 +351,20 @@ func (s *Server) Legacy() *textport.Adapter { return s.serving().legacy }
 
 // serve is Run for one Server. If the store has gone back, it returns task.ErrWentBack after the drain.
 func (s *Server) serve(ctx context.Context) (err error) {
-	s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
 	// Draining continues after ctx has ended.
 	outlive, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
 	failed := make(chan error, 6)
 	var serving sync.WaitGroup
+	if s.cluster != nil {
+		serving.Go(func() {
+			if err := s.cluster.Run(outlive); err != nil {
+				failed <- err
+			}
+		})
+		s.cluster.AwaitFeatures(ctx)
+	}
+	s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
 	serving.Go(func() {
 		if err := s.rpc.Serve(s.grpcListener()); err != nil {
 			failed <- fmt.Errorf("gRPC: %w", err)
@@ -372,13 +380,6 @@ func (s *Server) serve(ctx context.Context) (err error) {
 	serving.Go(func() { s.watchFunctions(outlive) })
 	if s.o.Heap != nil {
 		serving.Go(func() { s.dispatch.Account().Audit(outlive, *s.o.Heap) })
-	}
-	if s.cluster != nil {
-		serving.Go(func() {
-			if err := s.cluster.Run(outlive); err != nil {
-				failed <- err
-			}
-		})
 	}
 	if s.blobs != nil {
 		serving.Go(func() { s.blobs.run(outlive, s.o.Log, s.taskLife()) })

@@ -140,7 +140,7 @@ func New(s Store, o Options) (*Cluster, error) {
 		reads:    make(chan struct{}, maxReads),
 		reports:  reports{ready: make(chan struct{}, 1)},
 		ranks:    ranks{told: map[string]*scheduledWorkers{}},
-		features: features{beat: make(chan struct{}, 1)},
+		features: features{beat: make(chan struct{}, 1), asked: make(chan struct{})},
 	}
 	c.room = adoptionRoom{
 		patience: o.Lease / 2, wanted: make(chan struct{}, 1), loading: map[uint32]int{},

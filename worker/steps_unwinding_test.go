@@ -1,9 +1,11 @@
 package worker_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime/pprof"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -164,6 +166,59 @@ func TestSleep_WinsARaceWithAStep_WinsItInEachPass(t *testing.T) {
 		at.wantResult("ok")
 		s.want(at, "refund pay")
 	})
+}
+
+func TestStep_LoopHasLostARace_LosesItAfterARetry(t *testing.T) {
+	// The first round fails at once, and the second ends during the refund. Any later one succeeds.
+	pollTwice := func(ctx context.Context, s *shop) error {
+		poll := func(ctx context.Context) error {
+			switch s.effect("poll") {
+			case 1:
+				return errDeclined
+			case 2:
+				time.Sleep(2 * time.Second)
+				return cmp.Or(ctx.Err(), errDeclined)
+			}
+			return nil
+		}
+		if worker.Do(ctx, "poll", poll) == nil {
+			return nil
+		}
+		return worker.Do(ctx, "poll", poll)
+	}
+	for name, cancels := range map[string]bool{"it is cancelled": true, "it fails": false} {
+		t.Run(name, func(t *testing.T) {
+			atShop(t, func(ctx context.Context, s *shop) error {
+				racing, cancel := context.WithCancel(ctx)
+				defer cancel()
+				paid, late := make(chan error, 1), make(chan error, 1)
+				go func() { paid <- pollTwice(racing, s) }()
+				go func() { late <- s.slowStep(racing, "limit", time.Second) }()
+				select {
+				case <-paid:
+					return s.step(ctx, "ship")
+				case <-late:
+				}
+				if cancels {
+					cancel()
+				}
+				return worker.Do(ctx, "refund", func(context.Context) error {
+					time.Sleep(3 * time.Second)
+					if s.effect("refund") == 1 {
+						return errBusy
+					}
+					return nil
+				})
+			}, func(at *site, s *shop) {
+				at.wantResult("ok")
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				if slices.Contains(s.effects, "ship") {
+					at.Errorf("the order is refunded and shipped: %v", s.effects)
+				}
+			})
+		})
+	}
 }
 
 func TestStep_WorkerHasLostContact_BeginsOnlyIfTheAttemptIsStillItsOwn(t *testing.T) {

@@ -105,6 +105,40 @@ async def test_winner_of_a_race_stays(app):
     assert await app.run(main) == "refunded"
 
 
+async def test_loop_that_has_lost_a_race_loses_it_after_a_retry(app, effects):
+    async def main(ctx: Context) -> str:
+        async def poll():
+            effects["poll"] += 1
+            if effects["poll"] == 2:
+                await until(lambda: effects["refund"])
+            if effects["poll"] <= 2:
+                raise ConnectionError("not paid")
+
+        async def poll_twice():
+            for _ in range(2):
+                with contextlib.suppress(ConnectionError):
+                    return await ctx.step("poll", poll)
+
+        async def limit():
+            await until(lambda: effects["poll"] >= 2)
+
+        async def refund():
+            effects["refund"] += 1
+            if effects["refund"] == 1:
+                await paid
+                raise RuntimeError("the bank is down")
+
+        paid = asyncio.create_task(poll_twice())
+        late = asyncio.create_task(ctx.step("limit", limit))
+        done, _ = await asyncio.wait([paid, late], return_when=asyncio.FIRST_COMPLETED)
+        if paid in done:
+            return "shipped"
+        await ctx.step("refund", refund)
+        return "refunded"
+
+    assert await run_with_retries(app, main) == "refunded"
+
+
 @pytest.mark.parametrize("shielded", [False, True])
 async def test_timeout_of_a_step_stays(app, effects, shielded):
     async def main(ctx: Context) -> str:

@@ -52,6 +52,32 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     expect([charge.mock.calls.length, mail.mock.calls.length, warnings]).toEqual([1, 2, []]);
   });
 
+  test("a loop that has lost a race loses it after a retry", async () => {
+    let refunding = false;
+    const poll = vi
+      .fn()
+      .mockRejectedValueOnce(new Declined("not paid"))
+      .mockImplementationOnce(async () => {
+        await vi.waitUntil(() => refunding);
+        throw new Declined("not paid");
+      });
+    const { c } = await serve(async ({ attempt }, { step }) => {
+      const paid = step("poll", poll)
+        .catch(() => step("poll", poll))
+        .then(() => true);
+      const late = step("limit", () => vi.waitUntil(() => poll.mock.calls.length > 1)).then(() => false);
+      if (await Promise.race([paid, late])) return "shipped";
+      await step("refund", async () => {
+        if (attempt > 1) return;
+        refunding = true;
+        await Promise.allSettled([paid]);
+        throw new Retry("the bank is down", { after: 1 });
+      });
+      return "refunded";
+    });
+    expect((await c.run("main", "")).text()).toBe("refunded");
+  });
+
   test("each item of a list gets its own child, in any order", async () => {
     const { c, warnings } = await serve(async ({ attempt }, { startAll, waitAll }) => {
       const children = await startAll("item", "echo", attempt === 1 ? [..."abbc"] : [..."cdbab"]);

@@ -42,9 +42,10 @@ func (r *Run) forget(err error, n naming) {
 	}
 	repeated := slices.Concat(unhandled, n.named)
 	_, refused := errors.AsType[*Error](err)
+	repeatsAll := len(n.possible()) == 0 && !refused && failure.Chosen(err)
 	switch {
 	case len(handled) == 0:
-	case len(n.possible()) == 0 && !refused && failure.Chosen(err):
+	case repeatsAll:
 		repeated = append(repeated, handled...)
 		r.advise(handled, "the handler's error names no failure, so the next attempt calls steps again whose errors it "+
 			"has handled: wrap the error that is meant, or set StepOptions.Decision")
@@ -52,7 +53,25 @@ func (r *Run) forget(err error, n naming) {
 		r.advise(n.alike, "the handler's error fits the failures of several steps, so a retry repeats none of them: "+
 			"wrap the ones that are meant with %w or errors.Join")
 	}
-	r.repeat(repeated, n.among)
+	among := n.among
+	if !repeatsAll && r.journal.Parallel() {
+		among = withoutPastRounds(n)
+	}
+	r.repeat(repeated, among)
+}
+
+// withoutPastRounds leaves out the failures on which the handler has acted, unless its error names their step. If an
+// early round of a loop were repeated with the last, it could succeed at its old place, and win a race that it had lost.
+func withoutPastRounds(n naming) []*received {
+	named := map[journal.ID]bool{}
+	for _, f := range n.named {
+		if f.call != nil {
+			named[f.call.group] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(n.among), func(f *received) bool {
+		return f.entry != nil && f.entry.Acted && !f.echo && !named[f.call.group]
+	})
 }
 
 // lastOfEachName leaves out the failures that another of the same name follows, and those of children.

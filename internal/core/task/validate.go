@@ -68,7 +68,8 @@ func CheckFunctionName(name string) error {
 		}
 		return '.'
 	}, strings.TrimLeft(name, "_"))
-	if invalid, ok := errors.AsType[*InvalidError](err); ok {
+	const longest = 3 * MaxFunctionLen // a longer problem quotes binary data, for which no suggestion helps
+	if invalid, ok := errors.AsType[*InvalidError](err); ok && len(invalid.Problem) <= longest {
 		invalid.Problem += fmt.Sprintf(", as in %q", valid)
 	}
 	return err

@@ -86,7 +86,7 @@ func fuzzName(f *testing.F, check func(string) error, contract string) {
 	for _, s := range []string{"", "a", "a b", "/pkg.Service/Method", "w@h:1", "_other", "_" + strings.Repeat("x", 127), strings.Repeat("x", 128), strings.Repeat("x", 129), strings.Repeat("\xff", 129), "é\xff", "a\n", "\x1b[2J"} {
 		f.Add(s)
 	}
-	f.Add(strings.Repeat("\xff", 128)) // it has the longest error
+	f.Add(strings.Repeat("\xff", 128)) // it has the longest quote
 	f.Fuzz(func(t *testing.T, s string) {
 		err := check(s)
 		if got := err == nil; got != allowed.MatchString(s) {
@@ -100,8 +100,7 @@ func fuzzName(f *testing.F, check func(string) error, contract string) {
 				t.Errorf("%q: the error holds %q, which is not for a terminal", s, c)
 			}
 		}
-		const quoted, suggested, words = 4 * MaxIDLen, MaxFunctionLen, 100
-		if n := len(err.Error()); n > quoted+suggested+words {
+		if n := len(err.Error()); n > 4*MaxIDLen+200 {
 			t.Errorf("the error has %d bytes", n)
 		}
 	})

@@ -141,6 +141,15 @@ func (f *findings) checkStepsRunOnce(s *story) {
 	}
 }
 
+// checkRehearsal: a rehearsal turns no page. The real pass has done that, or a later one will.
+func (f *findings) checkRehearsal(apart mover) {
+	for _, c := range apart.story.calls {
+		if c.kind == checkpoint && c.err == nil {
+			f.report(savedOnce, nil, "a rehearsal of %s repeats page %s of %s", apart.story.id, c.value, c.name)
+		}
+	}
+}
+
 // interrupted reports whether an attempt was stopped, has run out of time, or has met a fault.
 func (f *findings) interrupted(a *attempt) bool {
 	limit := a.story.task.AttemptTimeout

@@ -101,6 +101,7 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		return nil, errKilled
 	}
 	if apart, rehearses := w.history.rehearsal(t, name); rehearses {
+		defer w.findings.checkRehearsal(apart)
 		return nil, apart.run(ctx, ctx)
 	}
 	a, st, broken := w.history.started(t, name)

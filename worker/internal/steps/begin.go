@@ -25,7 +25,7 @@ func (r *Run) begin(ctx context.Context, c *call) error {
 	}
 	r.guardDecision(c)
 	r.endReplay(c)
-	if r.stopped || r.host.Dry && c.kind != checkpoint {
+	if r.stopped || r.host.Dry && c.kind != checkpoint || r.IsRehearsal() && r.checkpoints.moved {
 		r.order.Void(c.whole().id)
 		r.expectOutcome(c) // nothing must wait for the calls inside it
 		return r.block(ctx, c, &wait{})

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"hash/maphash"
-	"maps"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
@@ -20,6 +19,10 @@ type checkpoints struct {
 	uses map[string]*use
 	// resumed means that the handler has read a saved value, so that it may make other calls than earlier passes did.
 	resumed bool
+	// resumedAt is the Run.clock at which it has last done so.
+	resumedAt int
+	// moved means that the handler has changed a cursor.
+	moved bool
 
 	// replays means that the task had calls to replay when the pass began. It does so until holdUntil.
 	replays   bool
@@ -61,19 +64,6 @@ func (r *Run) useOf(name string) (_ *use, isNew bool) {
 	return cs.uses[name], true
 }
 
-// rewound returns a copy of saved with the checkpoints as they were when the pass began.
-func (cs *checkpoints) rewound(saved map[string]entry) map[string]entry {
-	saved = maps.Clone(saved)
-	for name, u := range cs.uses {
-		if u.first.kind == checkpoint {
-			saved[name] = u.first
-		} else if saved[name].kind == checkpoint {
-			delete(saved, name)
-		}
-	}
-	return saved
-}
-
 // Saved returns the value of a checkpoint or a step.
 func (r *Run) Saved(name string) (value []byte, ok bool) {
 	r.mu.Lock()
@@ -88,7 +78,9 @@ func (r *Run) Saved(name string) (value []byte, ok bool) {
 		e = entry{kind: checkpoint, value: u.value}
 	}
 	ok = e.kind == checkpoint || e.kind == step
-	r.checkpoints.resumed = r.checkpoints.resumed || ok
+	if ok {
+		r.checkpoints.resumed, r.checkpoints.resumedAt = true, r.clock
+	}
 	return e.value, ok
 }
 
@@ -135,7 +127,7 @@ func (r *Run) hold(name string, value []byte) bool {
 		r.moveCursor(u)
 	}
 	// Until the call after a replayed failure has come, this pass may turn out to be void.
-	if !cs.holds() || moves && len(r.sequels.expected) == 0 {
+	if !cs.holds() || moves && (len(r.sequels.expected) == 0 || r.IsRehearsal()) {
 		u.value = nil
 		return false
 	}
@@ -178,6 +170,7 @@ func (r *Run) moveCursor(u *use) {
 	}
 	u.outlived = len(r.failures.all)
 	cs := &r.checkpoints
+	cs.moved = true
 	if cs.begun || u.first.kind != checkpoint || r.journal.Parallel() {
 		return
 	}
@@ -186,6 +179,14 @@ func (r *Run) moveCursor(u *use) {
 		r.host.Warn(Warning{Name: u.name, Message: countsTwice, Unproven: true})
 	}
 }
+
+// explainsTurn reports whether a cursor may be why another call follows a failure than in an earlier pass.
+func (cs *checkpoints) explainsTurn(f *received) bool {
+	return cs.resumedAfter(f) || cs.resumed && f.entry.Outlived
+}
+
+// resumedAfter reports whether the handler has read a saved value since it got a failure.
+func (cs *checkpoints) resumedAfter(f *received) bool { return cs.resumedAt >= f.at }
 
 const countsTwice = "a replay changes a checkpoint that it has read, and so counts twice: keep totals in variables, " +
 	"which each pass computes again, and read a cursor just before its loop"

@@ -74,7 +74,7 @@ type turn struct {
 // remedy returns what must happen if a function takes another turn after a failure, or nil if the pass may go on.
 func (r *Run) remedy(f *received, t turn) func(*received) {
 	// A poller that uses one name in all rounds, and does not begin with the first, must get past its failure.
-	polls := f.entry.Outlived || t.sleeps && !f.entry.Acted
+	polls := f.entry.Outlived || t.sleeps && !f.entry.Acted && !r.checkpoints.resumedAfter(f)
 	switch {
 	case f.replay.early:
 		return r.awaitTimeout

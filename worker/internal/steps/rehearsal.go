@@ -42,10 +42,11 @@ type sighting struct {
 
 // rehearse calls the handler with what the task has now. Its failures are those of this pass, with copies in place of
 // some. Unless toEnd is set, it is unwound at the last expected call. rehearse releases r.mu meanwhile. It returns nil
-// if the attempt has no time for that.
+// if the attempt has no time for that, or if the pass has moved a cursor: with the old value the handler would repeat
+// the work that it has done, and with the new one it would do that of the next pass.
 func (r *Run) rehearse(copied []*received, toEnd bool) *rehearsal {
 	deadline, limited := r.host.Attempt.Deadline()
-	if r.handler == nil || limited && time.Until(deadline) < time.Since(r.began) {
+	if r.handler == nil || r.checkpoints.moved || limited && time.Until(deadline) < time.Since(r.began) {
 		return nil
 	}
 	ctx, unwind := context.WithCancelCause(r.host.Attempt)
@@ -80,7 +81,7 @@ func (r *Run) dryCopy(ctx context.Context, copied []*received) *Run {
 		Attempt: ctx, Hurries: true, Dry: true, Features: r.host.Features, Warn: func(Warning) {},
 		Save: func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
 	}, State{Records: [][]byte{r.journal.Whole()}})
-	dry.saved, dry.signals = r.checkpoints.rewound(r.saved), maps.Clone(r.signals)
+	dry.saved, dry.signals = maps.Clone(r.saved), maps.Clone(r.signals)
 	maps.Copy(dry.contents.digests, r.contents.digests)
 	dry.given = map[journal.ID]*replay{}
 	for _, f := range r.failures.all {
@@ -210,7 +211,7 @@ func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
 		return r.drop
 	case t.passesOn:
 		return r.needOriginal
-	case c.Bare() && !c.GaveAPart() && !r.checkpoints.resumed:
+	case c.Bare() && !c.GaveAPart() && !r.checkpoints.explainsTurn(f):
 		return r.askOperator
 	}
 	return nil

@@ -15,17 +15,20 @@ import (
 // The reuse of an ID can close one too, which contains a task that is older than its dependency.
 // So can a child, if it stands in a line or has dependencies.
 
-// cyclePause is the least time between two searches.
-const cyclePause = 2 * time.Second
+// The time between two searches is at least cyclePause, and at most longestCyclePause.
+const (
+	cyclePause        = 2 * time.Second
+	longestCyclePause = time.Minute
+)
 
 // parentsTurn is how long a cycle through a child is left to the search of its parent, which may be
 // at another balancer. A handler can catch the failure of its wait, and the dependents are not at fault.
-const parentsTurn = time.Minute
+const parentsTurn = 2 * longestCyclePause
 
 // A path leads from a waiter to a task that it waits for.
 type path struct {
-	index    int // of the dependency with which it begins
-	viaChild bool
+	index int    // of the dependency with which it begins
+	child string // the last one for which a parent on it waits; empty if there is none
 }
 
 // BreakCycles fails each dependency that waits for its own dependent, until ctx ends.
@@ -60,7 +63,7 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 				t.breakCycle(ctx, waiterKey{task: key})
 			}
 		}
-		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), time.Minute))
+		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), longestCyclePause))
 	}
 }
 
@@ -94,10 +97,10 @@ func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
 	case !found:
 		w.inCycle = time.Time{}
 		return
-	case w.inCycle.IsZero():
-		w.inCycle = time.Now()
+	case w.inCycle.IsZero() || w.cycleChild != p.child:
+		w.inCycle, w.cycleChild = time.Now(), p.child
 	}
-	if w.role == Child || !p.viaChild || time.Since(w.inCycle) >= parentsTurn {
+	if w.role == Child || p.child == "" || time.Since(w.inCycle) >= parentsTurn {
 		t.giveUp(subscriber{waiter: w, index: p.index}, open[p.index])
 	}
 }
@@ -126,11 +129,15 @@ func (t *Tracker) findCycle(ctx context.Context, w *waiter, open []*dependency) 
 			var awaited []string
 			awaited, err = t.awaitedBy(ctx, part[i], seen[i])
 			p := origin[part[i]]
-			p.viaChild = p.viaChild || seen[i].Run.Awaited > 0 || seen[i].Stored != nil && seen[i].Stored.AwaitsChildren()
-			if slices.Contains(awaited, w.ID) {
-				return p, true
-			}
+			isParent := seen[i].Run.Awaited > 0 || seen[i].Stored != nil && seen[i].Stored.AwaitsChildren()
+			slices.Sort(awaited) // so that each search finds the same of several cycles
 			for _, id := range awaited {
+				if isParent {
+					p.child = id
+				}
+				if id == w.ID {
+					return p, true
+				}
 				if _, reached := origin[id]; !reached {
 					origin[id], next = p, append(next, id)
 				}

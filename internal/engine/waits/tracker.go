@@ -126,8 +126,10 @@ type waiter struct {
 	held  time.Time     // it gets no outcome before then; see Hold
 	role  Role          // for a Parent, Enqueued is task.Parent.Enqueued
 	early bool          // it may be part of a cycle; see markEarly
-	// inCycle is since when searches have found it in a cycle. Only BreakCycles uses it.
-	inCycle time.Time
+	// inCycle is since when searches have found it in a cycle, and cycleChild is the path.child of that cycle.
+	// Only BreakCycles uses them.
+	inCycle    time.Time
+	cycleChild string
 }
 
 // dependency is a task that others wait for.

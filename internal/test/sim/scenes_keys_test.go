@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -105,6 +106,38 @@ func TestStrictOrder_ChildClosesACycle_OnlyTheWaitForItFails(t *testing.T) {
 					s.wantOnce(at, e.ID)
 				}
 			}
+		}
+	})
+}
+
+// The balancer of the line finds a cycle in each search, for minutes, but never the same one.
+func TestStrictOrder_ChildrenCloseOneCycleAfterAnother_TheDependentKeepsWaiting(t *testing.T) {
+	callChildren := func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		for i := range 25 { // a larger run would wait in its slot first
+			_, err := worker.Call(ctx, fmt.Sprint("child/", i), worker.ChildTask{Function: strict, Payload: []byte("0s")})
+			if _, failed := errors.AsType[*worker.ChildError](err); !failed {
+				return nil, cmp.Or(err, errors.New("the child has run"))
+			}
+		}
+		return nil, nil
+	}
+	play(t, func(s *scene) {
+		members := []*member{s.balancer(0)}
+		time.Sleep(time.Second)
+		members = append(members, s.balancer(1))
+		limits := admin.FunctionLimits{KeyOrder: admin.StrictOrder}
+		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), strict, limits))
+		for _, at := range members {
+			s.worker(at, "w", strict)
+			s.workerWith(at, "parent", worker.Handlers{plain: callChildren})
+		}
+		for _, at := range members {
+			var last client.After
+			for range 3 {
+				last.IDs = s.enqueueAll(at, []client.DurableTask{{Function: plain, Key: "k", Delay: time.Second / 2, After: last}})
+			}
+			dependent := client.DurableTask{Function: strict, Key: "k", Payload: []byte("0s"), After: last}
+			s.wantOnce(at, s.enqueueAll(at, []client.DurableTask{dependent, dependent})...)
 		}
 	})
 }

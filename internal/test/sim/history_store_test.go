@@ -72,7 +72,7 @@ type writeFunc func(context.Context, []task.Change) ([]task.Verdict, error)
 // observeWrite records a write of a balancer, and lets aimed faults strike before and after it.
 func (b *balancer) observeWrite(ctx context.Context, l *life, changes []task.Change, write writeFunc) ([]task.Verdict, error) {
 	h, kind := b.w.history, kindOfWrite(changes)
-	if l.isDead() || kind == (writeKind{}) {
+	if l.hasDied() || kind == (writeKind{}) {
 		return write(ctx, changes)
 	}
 	b.w.aims.pass(kind.before, b, nil)

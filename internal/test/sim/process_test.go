@@ -111,6 +111,14 @@ func (l *life) atDeath(f func()) bool {
 	return !l.dead
 }
 
+// hasDied is isDead, but lets a kill that is under way end first. A process may have noticed that its
+// network is cut, and must not store what follows from that.
+func (l *life) hasDied() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.dead
+}
+
 func (l *life) isDead() bool {
 	select {
 	case <-l.killed:

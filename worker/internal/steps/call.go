@@ -253,7 +253,7 @@ func (r *Run) identify(c *call) {
 		outer = c.outer.id
 	}
 	group := outer.Inner(letters[c.kind], c.name)
-	if c.kind == checkpoint && (r.checkpoints.resumed || r.tries[group] == orderedCheckpoints) {
+	if c.kind == checkpoint && (r.checkpoints.resumed() || r.tries[group] == orderedCheckpoints) {
 		return
 	}
 	c.repeats = r.tries[group]

@@ -17,9 +17,7 @@ const longestHold = time.Second
 type checkpoints struct {
 	// uses has the names that this pass has read or written.
 	uses map[string]*use
-	// resumed means that the handler has read a saved value, so that it may make other calls than earlier passes did.
-	resumed bool
-	// resumedAt is the Run.clock at which it has last done so.
+	// resumedAt is the Run.clock at which the handler has last read a saved value; 0 if it has not.
 	resumedAt int
 	// moved means that the handler has changed a cursor.
 	moved bool
@@ -79,7 +77,7 @@ func (r *Run) Saved(name string) (value []byte, ok bool) {
 	}
 	ok = e.kind == checkpoint || e.kind == step
 	if ok {
-		r.checkpoints.resumed, r.checkpoints.resumedAt = true, r.clock
+		r.checkpoints.resumedAt = r.clock
 	}
 	return e.value, ok
 }
@@ -88,7 +86,7 @@ func (r *Run) Saved(name string) (value []byte, ok bool) {
 func (r *Run) Resumed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.checkpoints.resumed
+	return r.checkpoints.resumed()
 }
 
 var contentSeed = maphash.MakeSeed()
@@ -182,8 +180,11 @@ func (r *Run) moveCursor(u *use) {
 
 // explainsTurn reports whether a cursor may be why another call follows a failure than in an earlier pass.
 func (cs *checkpoints) explainsTurn(f *received) bool {
-	return cs.resumedAfter(f) || cs.resumed && f.entry.Outlived
+	return cs.resumedAfter(f) || cs.resumed() && f.entry.Outlived
 }
+
+// resumed reports whether the handler has read a saved value, so that it may make other calls than earlier passes did.
+func (cs *checkpoints) resumed() bool { return cs.resumedAt > 0 }
 
 // resumedAfter reports whether the handler has read a saved value since it got a failure.
 func (cs *checkpoints) resumedAfter(f *received) bool { return cs.resumedAt >= f.at }

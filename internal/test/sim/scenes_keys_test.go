@@ -82,20 +82,13 @@ func TestKeepFirst_DuplicateArrivesWhileTheCallerLeaves_ItsAnswerRuns(t *testing
 // The child stands behind a task that waits for its parent. Either balancer may notice that first.
 func TestStrictOrder_ChildClosesACycle_OnlyTheWaitForItFails(t *testing.T) {
 	play(t, func(s *scene) {
-		members := []*member{s.balancer(0)}
-		time.Sleep(time.Second)
-		members = append(members, s.balancer(1))
-		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), strict, admin.FunctionLimits{KeyOrder: admin.StrictOrder}))
-		for _, at := range members {
-			s.worker(at, "w", strict)
-			s.workerWith(at, "parent", worker.Handlers{plain: func(ctx context.Context, _ worker.Task) ([]byte, error) {
-				_, err := worker.Call(ctx, "child", worker.ChildTask{Function: strict, Payload: []byte("0s")})
-				if _, failed := errors.AsType[*worker.ChildError](err); failed {
-					return nil, nil
-				}
-				return nil, cmp.Or(err, errors.New("the child has run"))
-			}})
-		}
+		members := s.strictPair(func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			_, err := worker.Call(ctx, "child", worker.ChildTask{Function: strict, Payload: []byte("0s")})
+			if _, failed := errors.AsType[*worker.ChildError](err); failed {
+				return nil, nil
+			}
+			return nil, cmp.Or(err, errors.New("the child has run"))
+		})
 		for _, at := range members {
 			for range 2 { // the second round begins just after a search of this balancer
 				parent, err := at.Enqueue(s.Context(), client.DurableTask{Function: plain, Key: "k", Delay: time.Second / 2})
@@ -122,15 +115,7 @@ func TestStrictOrder_ChildrenCloseOneCycleAfterAnother_TheDependentKeepsWaiting(
 		return nil, nil
 	}
 	play(t, func(s *scene) {
-		members := []*member{s.balancer(0)}
-		time.Sleep(time.Second)
-		members = append(members, s.balancer(1))
-		limits := admin.FunctionLimits{KeyOrder: admin.StrictOrder}
-		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), strict, limits))
-		for _, at := range members {
-			s.worker(at, "w", strict)
-			s.workerWith(at, "parent", worker.Handlers{plain: callChildren})
-		}
+		members := s.strictPair(callChildren)
 		for _, at := range members {
 			var last client.After
 			for range 3 {
@@ -140,4 +125,20 @@ func TestStrictOrder_ChildrenCloseOneCycleAfterAnother_TheDependentKeepsWaiting(
 			s.wantOnce(at, s.enqueueAll(at, []client.DurableTask{dependent, dependent})...)
 		}
 	})
+}
+
+// strictPair starts two balancers whose searches for cycles alternate. Each has workers for parent and for a function
+// in strict order.
+func (s *scene) strictPair(parent worker.Handler) []*member {
+	s.Helper()
+	members := []*member{s.balancer(0)}
+	time.Sleep(time.Second)
+	members = append(members, s.balancer(1))
+	limits := admin.FunctionLimits{KeyOrder: admin.StrictOrder}
+	s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), strict, limits))
+	for _, at := range members {
+		s.worker(at, "w", strict)
+		s.workerWith(at, "parent", worker.Handlers{plain: parent})
+	}
+	return members
 }

@@ -16,6 +16,7 @@ var releasedSteps = []string{
 	"1 b5d3b7c363a3e1e40f2936017932cad4fcc6f302ea92b5e47a37ebe5176d3177",
 	"1 8b7533d2fc6400af5a42469e353551141a73c95bfd102e4e540d51c3ad87b936",
 	"1 e38336c8ed3df679d03cc7704879c39bd7101641a7771f5a790b3e6fe6e81535",
+	"1 9e40afe1781b19c145634817ad7bf153965067792ae46ed3c2d9ba75a6216694",
 }
 
 // releasedMeta is the SHA-256 of the SQL that comes before the first step.

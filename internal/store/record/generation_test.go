@@ -19,6 +19,7 @@ func TestNeeds_EachKindOfField_NamesTheFirstGenerationThatReadsIt(t *testing.T) 
 		"manual":           {task.Durable{Manual: true}, 4},
 		"child":            {task.Durable{Run: &task.Run{Parent: task.Parent{ID: "p"}}}, 4},
 		"clean-up":         {task.Durable{Run: &task.Run{Parent: task.Parent{ID: "p", CleanUp: true}}}, 5},
+		"dormant":          {task.Durable{Run: &task.Run{Dormant: true}}, 6},
 		"may skip":         {task.Durable{Unknown: later(maySkip)}, 3},
 		"must know":        {task.Durable{FailedRetention: time.Hour, Unknown: later(mustKnow)}, Generation},
 	} {

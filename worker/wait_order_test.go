@@ -186,16 +186,21 @@ func TestReceive_BesideALongStep_HearsWithinASecond(t *testing.T) {
 	})
 }
 
-func TestReceive_AnotherTaskIsQueued_FreesTheSlot(t *testing.T) {
+func TestReceive_AnotherTaskIsQueued_OtherBranchGetsItsSecond(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.begin("")
 		time.Sleep(time.Second)
 		s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{Function: "echo", ID: "next"})))
-		began := time.Now()
-		onlyWaits := func(ctx context.Context) error { return errorOf(worker.Receive(ctx, "a", "a")) }
-		s.work(runs(onlyWaits), worker.Options{})
-		if s.ok(errorOf(s.Wait(s.Context(), "next"))); time.Since(began) > 100*time.Millisecond {
-			t.Errorf("it took %v", time.Since(began))
+		mailed := make(chan error, 1)
+		asks := func(ctx context.Context) error {
+			go func() {
+				time.Sleep(900 * time.Millisecond)
+				mailed <- worker.Do(ctx, "mail", func(context.Context) error { return nil })
+			}()
+			return errorOf(worker.Receive(ctx, "a", "a"))
 		}
+		s.work(runs(asks), worker.Options{})
+		s.ok(<-mailed)
+		s.ok(errorOf(s.Wait(s.Context(), "next")))
 	})
 }

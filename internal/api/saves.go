@@ -149,7 +149,6 @@ func SavedToWire(all []dispatch.Saved) (list []*pb.Saved) {
 		to := &pb.Saved{
 			Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs), Digests: s.Digests,
 			Steps: StepsToWire(s.Steps), Signals: signalsToWire(s.Signals), NextPage: s.NextPage, Warning: s.Warning,
-			SlotNeeded: s.SlotNeeded,
 		}
 		for _, end := range s.Ends {
 			to.EndUs = append(to.EndUs, task.EndMicros(end))

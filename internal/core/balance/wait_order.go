@@ -11,9 +11,6 @@ import (
 // End returns when a wait has ended by the wall clock, or the zero time if it is not over.
 func (v Saver) End(w *task.Suspend) time.Time { return v.e.ledger().End(w, v.s.Clock.At(v.now)) }
 
-// SlotNeeded reports whether another task may be waiting for the slot. The queues of a peer are unknown.
-func (v Saver) SlotNeeded() bool { return v.s.slotNeeded(v.e) || v.e.current.session.remote() }
-
 // page is ledger.Ledger.Page for the running attempt.
 func (e *entry) page(selected ledger.Selection, wall time.Time, bytes int) *ledger.Page {
 	p := e.ledger().Page(selected, wall, bytes)

@@ -317,7 +317,6 @@ func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
 	for i := range x.Poll {
 		x.answer.Ends = append(x.answer.Ends, v.End(&x.Poll[i]))
 	}
-	x.answer.SlotNeeded = len(x.Poll) > 0 && v.SlotNeeded()
 	v.Applied(x.Number)
 	if len(x.Poll) > 0 {
 		v.AwaitApplied()
@@ -347,7 +346,7 @@ func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
 	if h.suspending {
 		for _, x := range h.applied {
 			if x.wait != nil && len(x.succeeded) == 0 {
-				x.wait, x.answer.SlotNeeded = nil, v.SlotNeeded()
+				x.wait = nil
 			}
 		}
 	}

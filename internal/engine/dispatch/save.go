@@ -95,8 +95,6 @@ type Saved struct {
 	Warning string
 	// Ends has balance.Saver.End for each wait of Poll, or for a Wait that is Ready.
 	Ends []time.Time
-	// SlotNeeded is for a handler that would wait in its slot.
-	SlotNeeded bool
 	// Encoded is the answer of the owner of a foreign task. It replaces all but Token and Number.
 	Encoded []byte
 }

@@ -122,13 +122,13 @@ def test_one_poll_orders_any_number_of_waits():
     assert [len(save.poll) for save in world.saves if save.poll] == [200]
 
 
-def test_thread_that_is_older_than_the_attempt_keeps_no_needed_slot(monkeypatch):
+def test_thread_that_is_older_than_the_attempt_may_be_a_branch(monkeypatch):
     branches, known = Branches(bool), [threading.main_thread()]
     threads = [*known, threading.Thread(name="metrics")]
     monkeypatch.setattr(threading, "enumerate", lambda: threads)
-    assert branches.has_other(known, since=time.monotonic())
-    assert not branches.has_other(known, since=time.monotonic() + 1)
     assert branches.has_other(known)
+    threads.pop()
+    assert not branches.has_other(known)
 
 
 @pytest.mark.parametrize("passed", [-1, timedelta(days=-1)], ids=["number", "timedelta"])

@@ -45,13 +45,13 @@ test("a wait beside a step hears within a second", async () => {
   expect(await simulate(handler, { signalMs: 17_000 }).run()).toBe("17");
 });
 
-test("a slot that another task needs is kept only for a branch", async () => {
-  const lone = simulate(async ({ receive }) => void (await receive("a", "m")), { slotNeeded: true });
-  await lone.run();
-  expect(lone.slotMs).toBeLessThan(100);
+test("a branch gets its second although a balancer of 0.6.0 asks for the slot", async () => {
   const effects = new Effects();
-  const branched = ({ receive, step }: TaskContext) =>
-    Promise.all([receive("a", "m"), pause(500).then(() => step("mail", effects.of("mail")))]);
+  const branched = async ({ receive, step }: TaskContext) => {
+    const mailed = pause(900).then(() => step("mail", effects.of("mail")));
+    mailed.catch(() => {});
+    await receive("a", "m");
+  };
   await simulate(branched, { slotNeeded: true }).run();
   expect(effects.done).toEqual(["mail"]);
 });

@@ -352,9 +352,6 @@ func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, err
 		return nil, fmt.Errorf("%q: the balancer answered for %d of %d children",
 			name, len(answer.GetChildren()), len(s.GetChildren()))
 	}
-	if awaitsSignal(s.GetWait()) {
-		r.waits.slotNeeded = answer.GetSlotNeeded()
-	}
 	r.keepSignals(answer.GetSignals())
 	for _, saved := range append(slices.Clip(s.GetSteps()), answer.GetSteps()...) {
 		r.keepStep(saved)

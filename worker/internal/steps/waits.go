@@ -50,9 +50,7 @@ type waits struct {
 	latest time.Time
 	// elsewhere means that a goroutine other than the handler's has waited.
 	elsewhere bool
-	// slotNeeded is Saved.slot_needed of the last wait for a signal.
-	slotNeeded bool
-	timer      *time.Timer
+	timer     *time.Timer
 	// closed is closed when the open waits must return.
 	closed chan struct{}
 
@@ -309,11 +307,10 @@ func (r *Run) settleLater() {
 
 // lingering returns how long a goroutine that is between two calls may take.
 func (r *Run) lingering() time.Duration {
-	branches := r.journal.Parallel() || r.waits.elsewhere
 	switch {
-	case r.waits.brief == 0 && (branches || !r.waits.slotNeeded) || r.order.Replaying():
+	case r.waits.brief == 0 || r.order.Replaying():
 		return linger
-	case r.waits.brief == 0 || branches:
+	case r.journal.Parallel() || r.waits.elsewhere:
 		return briefLinger
 	}
 	return 0

@@ -3,18 +3,12 @@
 import asyncio
 import contextvars
 import gc
-import math
 import threading
-import time
-import weakref
 from collections.abc import Callable, Collection
 from typing import Any, TypeAlias
 
 #: What makes a call.
 Branch: TypeAlias = asyncio.Task[Any] | threading.Thread
-
-# When each thread of the application was first noticed, by time.monotonic.
-_noticed: weakref.WeakKeyDictionary[threading.Thread, float] = weakref.WeakKeyDictionary()
 
 
 def current() -> Branch:
@@ -49,26 +43,17 @@ class Branches:
         others = (task for task in asyncio.all_tasks(loop) if task not in known)
         return any(self._owns(variables) for task in others for variables in _variables(task))
 
-    def has_other(self, known: Collection[Branch], since: float = -math.inf) -> bool:
-        """Report whether a branch besides these may exist.
-
-        Any thread may be the handler's, unless it is older than `since` and belongs to no pool.
-        """
+    def has_other(self, known: Collection[Branch]) -> bool:
+        """Report whether a branch besides these may exist. Any thread may be the handler's."""
         loops = {each.get_loop() for each in known if not isinstance(each, threading.Thread)}
         if loops:
             return any(self.has_other_task(loop, known) for loop in loops)
-        others = [each for each in threading.enumerate() if each not in known and is_borrowed(each)]
-        recent = [each for each in others if _noticed.setdefault(each, time.monotonic()) >= since]
-        return all(map(is_borrowed, known)) or bool(recent) or any(map(_takes_jobs, others))
+        others = (thread for thread in threading.enumerate() if thread not in known)
+        return all(map(is_borrowed, known)) or any(map(is_borrowed, others))
 
 
 def _module_of(thread: threading.Thread) -> str:
     return str(getattr(getattr(thread, "_target", None), "__module__", ""))
-
-
-def _takes_jobs(thread: threading.Thread) -> bool:
-    is_pooled = _module_of(thread) in ("concurrent.futures.thread", "multiprocessing.pool")
-    return is_pooled and not thread.name.startswith("asyncio_")
 
 
 def _variables(task: asyncio.Task[Any]) -> list[contextvars.Context]:

@@ -141,8 +141,6 @@ class Waits:
                 self._outcomes[each.name] = Input(each)
         if saved.ready and save.wait.sleep_name:
             self.slept[name] = max(saved.end_us, default=0)
-        if save.wait.signal or save.wait.signals:
-            self._activity.slot_needed = saved.slot_needed
         return bool(saved.ready)
 
     def is_known(self, wait: pb.Suspend) -> bool:

@@ -6,8 +6,6 @@ import type { Order } from "./order.js";
 
 /** How long a branch may take from one call to its next, beside waits that nothing ends soon. */
 export const LINGER_MS = 1000;
-/** The same for a lone wait whose slot another task needs. */
-const HURRIED_LINGER_MS = 50;
 
 export interface Wait {
   call: Call;
@@ -18,8 +16,6 @@ export interface Wait {
   openEnded: boolean;
   /** How long the handler is kept for the sake of other branches, if no other wait has less. */
   lingerMs: number;
-  /** It is for a signal, and there is no sign of another branch. */
-  lone?: boolean;
 }
 
 /**
@@ -85,13 +81,6 @@ export class Activity {
   leaveStep(step: Call): void {
     step.open = false;
     if (step.waits > 0) this.#count(1);
-  }
-
-  /** Call it when the balancer says that another task needs the slot. */
-  hurry(): void {
-    const slow = [...this.waits].filter(({ lone, lingerMs }) => lone && lingerMs > HURRIED_LINGER_MS);
-    for (const wait of slow) wait.lingerMs = HURRIED_LINGER_MS;
-    if (slow.length > 0) this.#count(0);
   }
 
   /** Ends all lingering. */

@@ -22,10 +22,7 @@ export class Polls {
   #cancelTick?: () => void;
   #isTicking = false;
 
-  constructor(
-    private readonly run: { readonly host: RunHost; readonly closed: AbortSignal },
-    private readonly onSlotNeeded: () => void,
-  ) {}
+  constructor(private readonly run: { readonly host: RunHost; readonly closed: AbortSignal }) {}
 
   /** Resolves with the end of each, or 0 if it is not over; with nothing if the balancer can't tell. */
   async ends(questions: readonly Question[]): Promise<bigint[] | undefined> {
@@ -76,7 +73,6 @@ export class Polls {
     const { host, closed } = this.run;
     while (!closed.aborted) {
       const answer = await abortable(host.save({ poll }), host.signal).catch(() => undefined);
-      if (answer?.slotNeeded) this.onSlotNeeded();
       const { retryAfterMs, reason } = answer?.error ?? {};
       if (!retryAfterMs || reason === "FEATURE_MISSING") return answer?.endUs ?? [];
       await pause(Number(retryAfterMs), closed);

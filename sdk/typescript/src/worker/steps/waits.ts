@@ -70,7 +70,7 @@ export class Waits {
   ) {}
 
   get polls(): Polls {
-    return (this.#polls ??= new Polls(this.run, () => this.activity.hurry()));
+    return (this.#polls ??= new Polls(this.run));
   }
 
   get contest(): Contest {
@@ -98,11 +98,7 @@ export class Waits {
       if ((await this.#ask(timer)).ready) return answer;
     }
     const wait = { ...this.#waitOf(call, request, !!manual), timer };
-    const { slotNeeded } = answer;
-    return await this.#open(wait, () => {
-      if (slotNeeded) this.activity.hurry();
-      return this.#askAgain(wait);
-    });
+    return await this.#open(wait, () => this.#askAgain(wait));
   }
 
   /** Call it when a call has to work or wait, before anything that waits for the outcomes of earlier passes. */
@@ -195,8 +191,7 @@ export class Waits {
     if (!openEnded) return { call, request, openEnded, lingerMs: 0 };
     const alone = manual ? (this.run.host.lingerAloneMs ?? LINGER_MS) : 0;
     const parallel = call.combined || this.order.overlapped || isInBranch();
-    const lone = call.kind === "receive" && !parallel;
-    return { call, request, openEnded, lone, lingerMs: parallel ? LINGER_MS : alone };
+    return { call, request, openEnded, lingerMs: parallel ? LINGER_MS : alone };
   }
 }
 

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import threading
-import time
 from datetime import timedelta
 
 import pytest

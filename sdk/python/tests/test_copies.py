@@ -123,6 +123,19 @@ def test_secrets_are_not_stored(holder):
 
 
 @pytest.mark.parametrize(
+    "name", ["nextPageToken", "token", "header_row", "secretary", "password_hint", "oauth", "data"]
+)
+def test_field_that_only_resembles_a_secret_is_kept(name):
+    error = Refused({name: "in a dict"})
+    setattr(error, name, "own")
+    error.requester = SimpleNamespace(**{name: "in a part"})
+    copied = copy_of(error)
+    assert getattr(copied, name) == "own"
+    assert copied.response == {name: "in a dict"}
+    assert getattr(copied.requester, name) == "in a part"
+
+
+@pytest.mark.parametrize(
     ("read", "is_proof"),
     [
         (lambda error: error.headers, True),  # its class has a default

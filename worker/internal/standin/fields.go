@@ -3,7 +3,7 @@ package standin
 import (
 	"encoding/json"
 	"reflect"
-	"regexp"
+	"slices"
 	"strings"
 	"unsafe"
 
@@ -18,13 +18,26 @@ func writable(field reflect.Value) reflect.Value {
 	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem()
 }
 
-// secrets matches the names and types of fields that may have credentials or the body of a request.
-var secrets = regexp.MustCompile(`(?i)header|trailer|cookie|passw|secret|token$|api_?key|authorization|credential|` +
-	`conn_?string|^dsn$|^req(uest)?_?(body|data|payload)?$|^\*?http\.Request$|^metadata\.MD$`)
+// secretNames are the fields that a copy leaves out, in lower case and without underscores. The manual lists them.
+var secretNames = []string{
+	"header", "headers", "hdrs", "httpheaders", "rawheaders", "requestheaders", "responseheaders",
+	"initialmetadata", "trailingmetadata", "cookie", "cookies", "setcookie",
+	"password", "passwd", "secret", "clientsecret", "credentials", "auth", "authorization",
+	"apikey", "accesstoken", "refreshtoken", "privatekey", "dsn", "connstring", "connectionstring",
+	"requestbody", "requestbodyvalues", "requestdata", "requestpayload",
+	"request", "req",
+}
+
+// secretTypes are left out under any name, also behind pointers and in slices.
+var secretTypes = []string{"http.Header", "http.Cookie", "http.Request", "metadata.MD"}
 
 // secret reports whether a field must not be stored. A number, such as a code, is no secret.
 func secret(name string, t reflect.Type) bool {
-	return t.Kind() > reflect.Float64 && (secrets.MatchString(name) || secrets.MatchString(t.String()))
+	if t.Kind() <= reflect.Float64 {
+		return false
+	}
+	name = strings.ToLower(strings.ReplaceAll(name, "_", ""))
+	return slices.Contains(secretNames, name) || slices.Contains(secretTypes, strings.TrimLeft(t.String(), "[]*"))
 }
 
 // plain reports whether a type has only texts, numbers and truth values, without pointers to follow.

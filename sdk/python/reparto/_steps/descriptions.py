@@ -34,12 +34,18 @@ _TOTAL_BYTES = 3072  # of all these in one error, with its causes and members
 _MOST_ARGS, _MOST_FIELDS = 16, 64
 _MOST_ERRORS = 8  # in one description
 
-_SECRET = re.compile(
-    r"header|hdrs|cookie|passw|secret|credential|(initial|trailing)_metadata|request_?(body|data)"
-    r"|(auth|authorization|token|dsn|(api|access|private)[-_]?key)$",
-    re.IGNORECASE,
-)
-_BODIES = "body", "content", "data", "json", "payload"
+#: The fields that a copy leaves out, in the form of `_spelling`. The manual lists them.
+_SECRETS = {
+    *("header", "headers", "hdrs", "httpheaders", "rawheaders"),
+    *("requestheaders", "responseheaders"),
+    *("initialmetadata", "trailingmetadata", "cookie", "cookies", "setcookie"),
+    *("password", "passwd", "secret", "clientsecret", "credentials", "auth", "authorization"),
+    *("apikey", "accesstoken", "refreshtoken", "privatekey"),
+    *("dsn", "connstring", "connectionstring"),
+    *("requestbody", "requestbodyvalues", "requestdata", "requestpayload"),
+}
+#: Of a field with such a name, only the method and the URL are kept.
+_REQUESTS = "request", "req", "requestoptions"
 _URL_SECRETS = re.compile(r"(?<=//)[^/]*@|[?#].*")
 
 
@@ -169,12 +175,16 @@ class _Describer:
         return {"$class": "part", "value": saved}
 
 
+def _spelling(name: str) -> str:
+    return name.lower().replace("_", "").replace("-", "")
+
+
 def _may_keep(name: str, role: str) -> bool:
-    if role.startswith("request"):
+    if _spelling(role) in _REQUESTS:
         return name in ("method", "url")
-    if role == "response" and name in ("_content", "_request", *_BODIES):
-        return True
-    return not (_SECRET.search(name) or role and (name.startswith("_") or name in _BODIES))
+    if role and name.startswith("_"):
+        return role == "response" and name in ("_content", "_request")
+    return _spelling(name) not in _SECRETS
 
 
 def _without_secrets(value: Any, name: str) -> object:
@@ -184,7 +194,7 @@ def _without_secrets(value: Any, name: str) -> object:
         return value
     kept = value.copy()
     for key, item in value.items():
-        if _may_keep(str(key), "request" if name == "request" else ""):
+        if _may_keep(str(key), name if _spelling(name) in _REQUESTS else ""):
             kept[key] = _without_secrets(item, str(key))
         else:
             kept[key] = item and LEFT_OUT

@@ -2,6 +2,7 @@
 
 import { types } from "node:util";
 import { isError } from "../../causes.js";
+import { isAddress, isRequest, isSecret } from "./secrets.js";
 import { ANY, CLASS, lineageOf, shapeOfCopy, type Shape } from "./stand-in.js";
 
 /** A thrown value, or a part of one. */
@@ -34,11 +35,6 @@ const SHORT_TEXT = 64;
 const MAX_DEPTH = 6;
 const MAX_LACKS = 24;
 
-const SECRET =
-  /header|cookie|authorization|passw|secret|credential|token$|api.?key|^auth$|^request.?(body|data)/i;
-/** Of a request, only `ADDRESS` is kept. */
-const REQUEST = /^(request|req|config|options|requestOptions)$/;
-const ADDRESS = /^(method|url)$/;
 /** Stands for a member that is not read, or can't be. */
 const OMITTED = Symbol("omitted");
 
@@ -69,7 +65,7 @@ export class Packer {
     if (typeof value === "number") return Number.isFinite(value) ? value : ["number", `${value}`];
     if (typeof value === "bigint")
       return `${value}`.length > LONGEST_TEXT ? undefined : ["bigint", `${value}`];
-    if (typeof value !== "string" || SECRET.test(name)) return undefined;
+    if (typeof value !== "string" || isSecret(name)) return undefined;
     // The user and the query of a URL may be credentials.
     const safe = /^url$/i.test(name) ? value.replace(/(?<=\/\/)[^/]*@|\?.*/gs, "") : value;
     // A long message often ends with its reason.
@@ -81,7 +77,7 @@ export class Packer {
   }
 
   #object(value: object, depth: number, name: string): Packed | undefined {
-    if (depth > MAX_DEPTH || SECRET.test(name)) return undefined;
+    if (depth > MAX_DEPTH || isSecret(name)) return undefined;
     if (types.isDate(value)) return ["date", `${value.getTime()}`];
     if (Array.isArray(value)) return ["array", this.#items(value, depth)];
     const prototype = Object.getPrototypeOf(value) as object;
@@ -94,9 +90,10 @@ export class Packer {
     if (copied?.lacks.length) this.cut = true;
     this.#room -= lineage.join().length;
 
+    const onlyAddress = isRequest(name, value);
     const members = keysOf(value, !copied).map((key): Member => {
       const isInternal = !isThrown && lineage.length > 0 && String(key).startsWith("_");
-      if (isInternal || (REQUEST.test(name) && !ADDRESS.test(String(key)))) return [key, OMITTED];
+      if (isInternal || (onlyAddress && !isAddress(key))) return [key, OMITTED];
       const member = read(value, key);
       // Only an error's own fields may be instances. Those further down are sockets and the like.
       return [key, !isThrown && isOtherInstance(member) ? OMITTED : member];

@@ -5,7 +5,7 @@ _client/info.py. Workers of different releases read each other's data, so these 
 format. A new module needs no entry here; its classes are stored under its own name.
 """
 
-import importlib
+import importlib.util
 import sys
 from types import FunctionType, ModuleType
 
@@ -36,7 +36,11 @@ def install() -> None:
     """Make the stored names importable, and give them to the classes and functions."""
     for package, names in _MODULES.items():
         for name in names.split():
-            module = importlib.import_module(f"reparto.{package}.{name}")
+            actual = f"reparto.{package}.{name}"
+            # A bundler such as PyInstaller leaves out the modules that the program can't reach.
+            if not importlib.util.find_spec(actual):
+                continue
+            module = importlib.import_module(actual)
             stored = f"reparto._{name}"
             sys.modules[stored] = module
             setattr(sys.modules["reparto"], f"_{name}", module)

@@ -1,10 +1,8 @@
 package console
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,7 +21,7 @@ type question struct {
 	ID, Name, Function, Times string
 	Payload                   *content // nil if the caller may not see it
 	MayAnswer                 bool
-	WantsJSON                 bool
+	Format                    answerFormat
 }
 
 // approvalsData is the data of the template "approvals".
@@ -70,7 +68,7 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 			ID: id, Name: id, Function: t.GetFunction(), MayAnswer: p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction()),
 			Times: fmt.Sprintf(p.T["AskedAndExpires"], p.duration(p.now().Sub(t.GetEnqueueTime().AsTime())), p.duration(t.GetExpireTime().AsTime().Sub(p.now()))),
 		}
-		q.WantsJSON = wantsJSON(t)
+		q.Format = formatOf(t)
 		if t.GetParentId() != "" {
 			q.Name = t.GetParentId() + " › " + t.GetChildName()
 		}
@@ -82,33 +80,14 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 	return all, nil
 }
 
-// wantsJSON reports whether the handler that has asked a question decodes its answer as JSON.
-func wantsJSON(t *pb.Task) bool { return t.GetMetadata()["answer-format"] == "json" }
-
-// checkAnswer refuses a result that the asking handler can't decode. An answer is final, so it would end the run.
-func (a *action) checkAnswer(req *pb.AnswerTaskRequest) error {
-	if json.Valid(req.GetResult()) && utf8.Valid(req.GetResult()) {
-		return nil
-	}
-	get := &pb.GetTaskRequest{TaskId: req.GetTaskId(), View: pb.TaskView_TASK_VIEW_BASIC, Blobs: true}
-	resp, err := a.api.tasks.GetTask(a.r.Context(), get)
-	if status.Code(err) == codes.NotFound || status.Code(err) == codes.PermissionDenied {
-		return nil // AnswerTask says why
-	}
-	if t := resp.GetTask(); wantsJSON(t) && t.GetFinishTime() == nil {
-		return status.Error(codes.InvalidArgument, a.T["NotJSON"])
-	}
-	return err
-}
-
 // answer gives a manual task the form's text as its result, or as the message of its rejection.
 func (a *action) answer() (next string, err error) {
 	req := &pb.AnswerTaskRequest{TaskId: parse.FromSegment(a.r.PathValue("id"))}
 	text, notice := strings.ReplaceAll(a.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
 	switch do := a.r.PostFormValue("do"); do {
 	case "approve":
-		req.Result = []byte(text)
-		if err := a.checkAnswer(req); err != nil {
+		req.Result, err = a.approval(req.GetTaskId(), text)
+		if err != nil {
 			return "", err
 		}
 	case "reject":

@@ -144,6 +144,14 @@ var runWords = map[string]text{
 	"WantsJSON": {
 		`To approve, give JSON, such as true or "text".`, `Para aprobar, escribe JSON, como true o "texto".`,
 	},
+	"WantsYes": {
+		"To let the agent call this tool, leave the text empty and approve.",
+		"Para que el agente llame a esta herramienta, deja el texto vacío y aprueba.",
+	},
+	"NotYes": {
+		"The agent would take this text for a rejection. The question is still open: go back and approve without a text.",
+		"El agente tomaría este texto por un rechazo. La pregunta sigue abierta: vuelve atrás y aprueba sin texto.",
+	},
 	"NotJSON": {
 		`This question takes only JSON, such as true or "text". It is still open: go back and answer again.`,
 		`Esta pregunta solo admite JSON, como true o "texto". Sigue abierta: vuelve atrás y responde de nuevo.`,

@@ -152,6 +152,9 @@ func (s *Tasks) retry(ctx context.Context, graph *retrier, id string, opt dispat
 	r, err := seen(ctx, s.backend, id)
 	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
+		if err == nil {
+			err = s.checkOwnersRetry(ctx, r, opt)
+		}
 	}
 	if err == nil {
 		err = graph.mayInclude(ctx, id)

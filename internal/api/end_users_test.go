@@ -45,6 +45,7 @@ principals:
     per_subject: {tasks_in_flight: 2, tasks_per_second: 0.001, burst: 4}
   - {name: approver, subjects: [approver], answer: [f]}
   - {name: shop, subjects: [shop], submit: ["*"], answer: [ask]}
+  - {name: staff, subjects: [staff], submit: ["*"], work: ["*"], answer: ["*"], administer: true}
 issuers:
   - {issuer: https://id.example.com, audience: reparto, jwks_file: keys.json}
 `} {

@@ -20,6 +20,7 @@ func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*p
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
+	x.Step = visibleTry(ctx, x.Step)
 	resp, err := s.explainer(ctx).Explain(ctx, x)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/wire/feature"
 )
@@ -38,6 +39,9 @@ func (s *Tasks) failedSteps(ctx context.Context, r *task.Record, saved []task.St
 		return nil, err
 	}
 	for _, f := range events.FailedSteps(saved) {
+		if admission.From(ctx).IsEndUser() {
+			f.ErrorType, f.Message = "", ""
+		}
 		all = append(all, &pb.FailedStep{
 			Name: f.Name, ErrorType: f.ErrorType, Message: f.Message, Tries: f.Tries,
 			FailTime: moment(f.Reported), Attempt: f.Attempt, Kept: f.Kept,

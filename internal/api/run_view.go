@@ -27,10 +27,14 @@ func describeRun(to *pb.Task, r *task.Record) {
 	}
 }
 
-// withPresentPayload returns a task with the payload that it has now, which its record may lack.
+// withPresentPayload returns a task with the payload that it has now, which its record may lack. End users get
+// the payload that they have sent, since a later one is the handler's own state.
 func withPresentPayload(ctx context.Context, backend TaskBackend, r *task.Record) (*task.Record, error) {
 	if r.Run().Life.Number == 0 {
 		return withQuestion(ctx, backend, r)
+	}
+	if admission.From(ctx).IsEndUser() {
+		return r, nil
 	}
 	saves, err := backend.StoredSaves(ctx, task.PayloadNotes(r.ID), 0)
 	if err != nil || saves.Payload == nil { // the record may be a write ahead
@@ -140,5 +144,13 @@ func (s *Tasks) runningStep(ctx context.Context, r *task.Record) *pb.StepTry {
 	if err != nil || x.Record.Owner != r.Owner || x.Attempt != r.LastAttempt().Number {
 		return nil
 	}
-	return explain.StepTryToWire(x.Step)
+	return explain.StepTryToWire(visibleTry(ctx, x.Step))
+}
+
+// visibleTry returns what the caller may see of a step's try.
+func visibleTry(ctx context.Context, try task.StepTry) task.StepTry {
+	if admission.From(ctx).IsEndUser() {
+		try.LastError = ""
+	}
+	return try
 }

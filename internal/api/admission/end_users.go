@@ -47,10 +47,14 @@ func (c *Caller) SeesSteps() bool {
 
 // SeesLogs reports whether the caller may see the log lines and stacks of a task of this owner.
 // They are for an app's developers, so its end users may not.
-func (c *Caller) SeesLogs(owner string) bool {
+func (c *Caller) SeesLogs(owner string) bool { return c.SeesContent(owner) && !c.IsEndUser() }
+
+// IsEndUser reports whether the caller is an end user of an app. End users see what they have sent and the outcome,
+// but no inner value of a run, such as the error of a step or the state with which the run begins again.
+func (c *Caller) IsEndUser() bool {
 	if c == nil {
-		return true
+		return false
 	}
 	identity := c.identity.Load()
-	return c.SeesContent(owner) && (identity == nil || identity.User == "")
+	return identity != nil && identity.User != ""
 }

@@ -187,8 +187,7 @@ func (w *Rewind) DropSignal(saves *Saves, name string) error {
 		dropped, took = saves.Steps[i].TakenSignal()
 	}
 	if !took || dropped >= len(saves.Signals) {
-		return StepErrorf(reason.StepNotFound,
-			`%q has taken no signal: retry from the receive that has, which "reparto get" shows`, name)
+		return NoSignalTaken(name)
 	}
 	w.Notes = append(w.Notes, w.Saves.Deleted.Add(&w.Run, saves.Signals[dropped:dropped+1])...)
 	w.Saves.Signals = slices.Delete(slices.Clone(saves.Signals), dropped, dropped+1)
@@ -203,6 +202,12 @@ func (w *Rewind) DropSignal(saves *Saves, name string) error {
 		}
 	}
 	return nil
+}
+
+// NoSignalTaken returns the *StepError for a request to drop the signal of a name that has taken none.
+func NoSignalTaken(name string) error {
+	return StepErrorf(reason.StepNotFound,
+		`%q has taken no signal: retry from the receive that has, which "reparto get" shows`, name)
 }
 
 // forgottenNames is the set of names that a Rewind removes. The sleep of a wait's timeout is saved before the name of

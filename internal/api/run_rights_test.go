@@ -1,0 +1,142 @@
+package api_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
+	"reparto/worker"
+)
+
+// ownedRun is a balancer with the task "run". The principal staff is its administrator, and alice an end user.
+type ownedRun struct {
+	*house
+	as func(name string) context.Context
+}
+
+func startRun(t *testing.T, owner string, handler worker.Handler) *ownedRun {
+	t.Helper()
+	d, as := endUsers(t)
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
+	r := &ownedRun{house: h, as: func(name string) context.Context { return as(h.ctx, name) }}
+	handlers := worker.Handlers{"ask": handler, "f": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }}
+	var working sync.WaitGroup
+	working.Go(func() {
+		_ = worker.Run(r.as("staff"), h.conn, handlers, worker.Options{Slots: 2, Log: slog.New(slog.DiscardHandler)})
+	})
+	t.Cleanup(working.Wait)
+	run := &pb.EnqueueTask{TaskId: "run", Function: "ask", Payload: []byte("own question"), MaxAttempts: 1}
+	r.text(h.tasks.Enqueue(r.as(owner), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{run}}))
+	return r
+}
+
+// text returns the text of an answer, or ends the test.
+func (r *ownedRun) text(answer fmt.Stringer, err error) string {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return answer.String()
+}
+
+// seenBy returns what each call shows of the run.
+func (r *ownedRun) seenBy(name string) string {
+	ctx := r.as(name)
+	get := &pb.GetTaskRequest{TaskId: "run", Steps: true, View: pb.TaskView_TASK_VIEW_FULL}
+	return r.text(r.tasks.GetTask(ctx, get)) +
+		r.text(r.tasks.ListTasks(ctx, &pb.ListTasksRequest{Previews: true})) +
+		r.text(r.tasks.ExplainTask(ctx, &pb.ExplainTaskRequest{TaskId: "run"}))
+}
+
+func TestEndUser_OwnRun_ShowsNoInnerValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRun(t, "alice", func(ctx context.Context, task worker.Task) ([]byte, error) {
+			if string(task.Payload) == "own question" {
+				return nil, worker.BeginAgain(ctx, []byte("inner-state"))
+			}
+			_ = worker.Do(ctx, "provider", func(context.Context) error { return errors.New("inner-error") })
+			_, _ = worker.Step(ctx, "fallback", func(context.Context) (string, error) { return "inner-value", nil })
+			tries := 0
+			return worker.StepWith(ctx, "slow", worker.StepOptions{Attempts: 2}, func(ctx context.Context) ([]byte, error) {
+				tries++
+				if tries > 1 {
+					<-ctx.Done()
+				}
+				return nil, errors.New("inner-try")
+			})
+		})
+		time.Sleep(15 * time.Second)
+		for _, inner := range []string{"inner-state", "inner-error", "inner-value", "inner-try"} {
+			if seen := r.seenBy("staff"); !strings.Contains(seen, inner) {
+				t.Errorf("the staff don't see %s in %s", inner, seen)
+			}
+		}
+		seen := r.seenBy("alice") +
+			r.text(r.tasks.CancelTask(r.as("alice"), &pb.CancelTaskRequest{TaskId: "run"})) +
+			r.text(r.tasks.RetryTask(r.as("alice"), &pb.RetryTaskRequest{TaskId: "run"}))
+		if strings.Contains(seen, "inner-") || !strings.Contains(seen, "own question") {
+			t.Errorf("the end user sees %s", seen)
+		}
+	})
+}
+
+// vetoedOrder fails after a signal, and after a payment that its clean-up undoes.
+func vetoedOrder(ctx context.Context, _ worker.Task) ([]byte, error) {
+	if _, err := worker.Receive(ctx, "verdict", "verdict"); err != nil {
+		return nil, err
+	}
+	if err := worker.OnAbort(ctx, "refund", worker.ChildTask{Function: "f"}); err != nil {
+		return nil, err
+	}
+	if err := worker.Do(ctx, "charge", func(context.Context) error { return nil }); err != nil {
+		return nil, err
+	}
+	return nil, worker.Do(ctx, "ship", func(context.Context) error { return errors.New("vetoed") })
+}
+
+func TestRetry_Options_GiveTheOwnerNoNewPower(t *testing.T) {
+	drop := &pb.RetryTaskRequest{TaskId: "run", FromName: "verdict", DropSignal: true}
+	repeat := &pb.RetryTaskRequest{TaskId: "run", FromName: "charge", RepeatFailed: true}
+	payAgain := &pb.RetryTaskRequest{TaskId: "run", FromName: "charge"}
+	skipPayment := &pb.RetryTaskRequest{TaskId: "run", FromName: "ship"}
+	for name, c := range map[string]struct {
+		owner, sender, caller string
+		request               *pb.RetryTaskRequest
+		want                  codes.Code
+	}{
+		"user drops the staff's signal":    {"alice", "staff", "alice", drop, codes.PermissionDenied},
+		"service drops the staff's signal": {"shop", "staff", "shop", drop, codes.PermissionDenied},
+		"user drops its own signal":        {"alice", "alice", "alice", drop, codes.OK},
+		"staff drop a user's signal":       {"alice", "alice", "staff", drop, codes.OK},
+		"user repeats failures":            {"alice", "staff", "alice", repeat, codes.PermissionDenied},
+		"service repeats failures":         {"shop", "staff", "shop", repeat, codes.OK},
+		"user pays again":                  {"alice", "staff", "alice", payAgain, codes.OK},
+		"user skips the payment":           {"alice", "staff", "alice", skipPayment, codes.PermissionDenied},
+		"service skips the payment":        {"shop", "staff", "shop", skipPayment, codes.OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRun(t, c.owner, vetoedOrder)
+				r.text(r.tasks.SendSignal(r.as(c.sender), &pb.SendSignalRequest{TaskId: "run", Name: "verdict"}))
+				time.Sleep(10 * time.Second)
+				_, err := r.tasks.RetryTask(r.as(c.caller), c.request)
+				if status.Code(err) != c.want {
+					t.Errorf("got %v, want %v", err, c.want)
+				}
+			})
+		})
+	}
+}

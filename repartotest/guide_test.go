@@ -273,7 +273,7 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 		}
 		return strings.ReplaceAll(string(content), "\t", "")
 	}
-	source := read("guide_test.go") + read("../worker/example_chat_test.go")
+	source := read("guide_test.go") + read("clock_test.go") + read("../worker/example_chat_test.go")
 	source += read("guide_jobs_test.go") + read("../cmd/outbox/jobs_test.go")
 	guides := ""
 	for _, name := range []string{"go", "output", "steps", "signals", "river"} {

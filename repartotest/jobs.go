@@ -51,11 +51,12 @@ func (b *Balancer) Finish(ctx context.Context, id string) error {
 		_, err := c.Wait(ctx, id)
 		ended <- err
 	}()
-	for ticks := time.Tick(5 * time.Millisecond); ; {
+	for began := time.Now(); ; {
+		pause := max(5*time.Millisecond, time.Since(began)/100) // inside testing/synctest, a sleep may last for days
 		select {
 		case err := <-ended:
 			return err
-		case <-ticks:
+		case <-time.After(pause):
 			_, _ = c.RunNow(ctx, id) // refused unless the task waits for its time
 		}
 	}

@@ -40,13 +40,15 @@ type TB interface {
 // Balancer is a running balancer. Its methods may be called concurrently. But all except
 // Address can end the test, so call them only from the test's own goroutine.
 type Balancer struct {
-	t    TB
-	addr string
+	t     TB
+	ports *ports
 }
 
 // Start starts a balancer on a free port of the loopback interface and returns once the
 // port accepts connections. If it can't listen, it ends the test. Durable tasks are kept
 // in memory until the test ends.
+//
+// Inside testing/synctest, the balancer follows the test's clock: time.Sleep lets schedules, backoffs and sleeps pass.
 func Start(t TB) *Balancer {
 	t.Helper()
 	d, err := dispatch.Open(dispatch.Options{Store: memory.New(), StoreName: "memory:"})
@@ -59,9 +61,7 @@ func Start(t TB) *Balancer {
 		t.Fatalf("start a balancer: %v", err)
 	}
 	services := api.New(d, api.Options{})
-	s := grpcport.NewServer(services, grpcport.Options{})
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(listener) }()
+	p := openPorts(t, grpcport.NewServer(services, grpcport.Options{}), listener)
 	ctx, stop := context.WithCancel(context.Background())
 	var scheduling sync.WaitGroup
 	scheduling.Go(func() { services.Scheduler().Run(ctx) })
@@ -69,22 +69,22 @@ func Start(t TB) *Balancer {
 		stop()
 		scheduling.Wait()
 		d.Close()
-		s.Close()
-		if err := <-served; err != nil {
-			t.Errorf("the balancer stopped serving: %v", err)
-		}
+		p.close()
 	})
-	return &Balancer{t: t, addr: listener.Addr().String()}
+	return &Balancer{t: t, ports: p}
 }
 
 // Address returns the address of the balancer, such as "127.0.0.1:40123", for programs
-// that connect by themselves.
-func (b *Balancer) Address() string { return b.addr }
+// that connect by themselves. Don't call it inside testing/synctest, whose clock stands still beside a real port.
+func (b *Balancer) Address() string {
+	b.ports.serveTCP()
+	return b.ports.target()
+}
 
 // Client returns a client of the balancer. It is closed when the test ends.
 func (b *Balancer) Client(opts ...client.Option) *client.Client {
 	b.t.Helper()
-	c, err := client.Dial(b.addr, opts...)
+	c, err := client.Dial(b.ports.target(), append([]client.Option{client.WithDialOptions(b.ports.dialer)}, opts...)...)
 	if err != nil {
 		b.t.Fatalf("dial the balancer: %v", err)
 	}
@@ -98,7 +98,7 @@ func (b *Balancer) Client(opts ...client.Option) *client.Client {
 // the test fails.
 func (b *Balancer) Work(h worker.Handlers, o worker.Options) {
 	b.t.Helper()
-	conn, err := grpc.NewClient(b.addr, worker.DialOptions(nil)...)
+	conn, err := grpc.NewClient(b.ports.target(), append(worker.DialOptions(nil), b.ports.dialer)...)
 	if err != nil {
 		b.t.Fatalf("dial the balancer: %v", err)
 	}

@@ -41,7 +41,7 @@ func (c *Console) action(path string, do func(*action) (next string, err error))
 			p.fail(w, err)
 			return
 		}
-		http.Redirect(w, r, next, http.StatusSeeOther)
+		redirect(w, r, next)
 	})
 }
 

@@ -15,7 +15,6 @@ package console
 
 import (
 	"embed"
-	"html/template"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -25,7 +24,6 @@ import (
 
 	"reparto/internal/border/console/session"
 	"reparto/internal/border/console/survey"
-	"reparto/internal/core/parse"
 	"reparto/internal/engine/mail"
 )
 
@@ -36,7 +34,7 @@ type Options struct {
 	// identify the caller in another way, such as by a client certificate. For the output of tasks,
 	// the connection needs a method ReadOutput, as those of httpport have.
 	Connect func(r *http.Request, token string) grpc.ClientConnInterface
-	// Balancer is the address of the gRPC port, for the command lines that pages show.
+	// Balancer is the address of the gRPC port, for the command lines that pages show. Default: they show none.
 	Balancer string
 	// TraceURL is the address of a trace in a viewer, with {trace_id} in place of its ID; see
 	// CheckTraceURL. Default: pages show the ID without a link.
@@ -61,12 +59,11 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Console serves the pages below /console/. Its methods may be called concurrently.
+// Console serves the pages below /console/, or below any Mount. Its methods may be called concurrently.
 type Console struct {
 	o         Options
 	routes    *http.ServeMux
 	origins   http.CrossOriginProtection
-	templates *template.Template
 	sessions  *session.Sessions
 	attempts  attempts
 	shared    sharedUpdates
@@ -95,8 +92,6 @@ func New(o Options) *Console {
 	if o.Others != nil {
 		recentTopic.Serve(o.Others, c.answerRecent)
 	}
-	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment, "field": toField}
-	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))
 	c.addRoutes()
 	if o.Sample != nil {
 		go c.history.record(o.Sample, c.closed)

@@ -126,7 +126,7 @@ func (p *page) load(v view) (err error) {
 func (p *page) write(w http.ResponseWriter, code int, template string) {
 	p.Pages, p.FooterPages = p.navigation()
 	var body bytes.Buffer
-	if err := p.c.templates.ExecuteTemplate(&body, template, &p.pageData); err != nil {
+	if err := mountOf(p.r).templates().ExecuteTemplate(&body, template, &p.pageData); err != nil {
 		p.c.o.Log.Error("console: a page can't be shown", "path", p.r.URL.Path, "error", err)
 		http.Error(w, "A bug in the balancer; its log has the details.", http.StatusInternalServerError)
 		return
@@ -152,13 +152,13 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 	st := status.Convert(err)
 	switch {
 	case st.Code() == codes.Unauthenticated && p.r.Method == http.MethodGet:
-		http.Redirect(w, p.r, "/console/signin?back="+url.QueryEscape(p.Path), http.StatusSeeOther)
+		redirect(w, p.r, "/console/signin?back="+url.QueryEscape(p.Path))
 		return
 	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Submit:
-		http.Redirect(w, p.r, "/console/tasks", http.StatusSeeOther)
+		redirect(w, p.r, "/console/tasks")
 		return
 	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Answer:
-		http.Redirect(w, p.r, "/console/approvals", http.StatusSeeOther)
+		redirect(w, p.r, "/console/approvals")
 		return
 	}
 	code, ok := codeOf[st.Code()]

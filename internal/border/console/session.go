@@ -91,7 +91,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	}
 	c.endSession(r) // or open pages would keep its rights, also after a sign-out
 	setCookie(w, r, id, int(session.MaxAge.Seconds()))
-	http.Redirect(w, r, "/console/signedin?back="+url.QueryEscape(back(r, "/console/")), http.StatusSeeOther)
+	redirect(w, r, "/console/signedin?back="+url.QueryEscape(back(r, "/console/")))
 }
 
 // signedIn checks that the browser has accepted the cookie.
@@ -100,13 +100,13 @@ func (c *Console) signedIn(w http.ResponseWriter, r *http.Request) {
 		c.askForToken(w, r, http.StatusForbidden, "NoCookie")
 		return
 	}
-	http.Redirect(w, r, back(r, "/console/"), http.StatusSeeOther)
+	redirect(w, r, back(r, "/console/"))
 }
 
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	c.endSession(r)
 	setCookie(w, r, "", -1)
-	http.Redirect(w, r, "/console/signin", http.StatusSeeOther)
+	redirect(w, r, "/console/signin")
 }
 
 func (c *Console) endSession(r *http.Request) {

@@ -24,7 +24,7 @@ func (c *Console) addLostFormRoutes() {
 			if id := r.PathValue("id"); id != "" {
 				next = taskPath(parse.FromSegment(id))
 			}
-			http.Redirect(w, r, withParameter(next, "notice", "FormLost"), http.StatusSeeOther)
+			redirect(w, r, withParameter(next, "notice", "FormLost"))
 		})
 	}
 }

@@ -245,10 +245,12 @@ func (p *page) commands(t *pb.Task) []string {
 		scheme = "https://"
 	}
 	all := []string{
-		"curl " + scheme + clean(p.r.Host) + "/v1/tasks/" + parse.Segment(t.TaskId),
 		"reparto get --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
 		"reparto tree --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
 		`grpcurl -plaintext -d '{"task_id":"` + t.TaskId + `"}' ` + p.c.o.Balancer + " reparto.v1.TaskService/GetTask",
+	}
+	if mountOf(p.r) == ownMount { // an application serves only the console
+		all = append([]string{"curl " + scheme + clean(p.r.Host) + "/v1/tasks/" + parse.Segment(t.TaskId)}, all...)
 	}
 	if t.ResultBlob != nil {
 		all = append(all, "reparto wait --balancer "+p.c.o.Balancer+" -o result "+argument(t.TaskId))

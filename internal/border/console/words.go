@@ -386,7 +386,7 @@ func language(r *http.Request) string {
 
 func (c *Console) setLanguage(w http.ResponseWriter, r *http.Request) {
 	if to := r.FormValue("to"); translations[to] != nil {
-		http.SetCookie(w, &http.Cookie{Name: languageCookie, Value: to, Path: "/console/", MaxAge: 365 * 24 * 60 * 60, SameSite: http.SameSiteLaxMode, HttpOnly: true})
+		http.SetCookie(w, &http.Cookie{Name: languageCookie, Value: to, Path: mountOf(r).at(root), MaxAge: 365 * 24 * 60 * 60, SameSite: http.SameSiteLaxMode, HttpOnly: true})
 	}
-	http.Redirect(w, r, back(r, "/console/"), http.StatusSeeOther)
+	redirect(w, r, back(r, "/console/"))
 }

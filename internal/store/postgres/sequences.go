@@ -55,12 +55,16 @@ FROM pg_get_serial_sequence($1, $2) name, pg_advisory_xact_lock($3, 0)`
 		return err
 	}
 	if !readable { // the right to insert is enough to use it
-		log.WarnContext(ctx, "can't check that a sequence is above its stored values: grant USAGE on it", "sequence", name)
+		log.WarnContext(ctx, "can't check that a sequence is above its stored values: grant USAGE and UPDATE on it",
+			"sequence", name)
 		return nil
 	}
 	// The snapshot is older than the look at the sequence, so the writes of other balancers never meet the condition.
 	raised, err := tx.Exec(ctx, `SELECT setval($1::text::regclass, highest) FROM (`+q.highest+`) stored (highest)
 WHERE highest > coalesce(pg_sequence_last_value($1::text::regclass), 0)`, name)
+	if isCode(err, "42501") { // without %w, since explain would add the remedy for tables
+		return fmt.Errorf("the user may not set it: GRANT USAGE, UPDATE ON SEQUENCE %s TO this user", name)
+	}
 	if raised.RowsAffected() > 0 {
 		log.WarnContext(ctx, "raised a sequence that was below its stored values", "sequence", name)
 	}

@@ -1,6 +1,12 @@
 package postgres
 
-import "testing"
+import (
+	"fmt"
+	"regexp"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+)
 
 func TestOpen_SequencesWereNotCopied_RaisesThemAll(t *testing.T) {
 	t.Parallel()
@@ -23,4 +29,27 @@ OVERRIDING SYSTEM VALUE VALUES (40, 'b', 1, 1, 7, 'b', '', '', now(), 60)`,
 	if got := ask(t, conn, tens); got != "4 5 6" {
 		t.Errorf("the sequences went back to %s tens", got)
 	}
+}
+
+func TestRaise_RoleMayOnlyUseTheSequence_NamesTheGrantThatHelps(t *testing.T) {
+	t.Parallel()
+	url := database(t)
+	s := open(t, url, "a")
+	tx, err := session(t, url).Begin(t.Context()) // its rollback drops the role
+	check(t, err)
+	defer func() { check(t, tx.Rollback(t.Context())) }()
+	role := "user_of_" + s.Database
+	raiseAfter := func(grant string) error {
+		_, err := tx.Exec(t.Context(), "RESET ROLE; "+grant+" TO "+role+"; SET ROLE "+role)
+		check(t, err)
+		mail := sequence{table: "reparto.mail", column: "id", highest: "SELECT 50"}
+		return pgx.BeginFunc(t.Context(), tx, func(tx pgx.Tx) error { return mail.raise(t.Context(), tx, s.o.Log) })
+	}
+	check(t, raiseAfter("CREATE ROLE "+role+"; GRANT USAGE ON SCHEMA reparto"))
+	err = raiseAfter("GRANT USAGE ON SEQUENCE reparto.mail_id_seq")
+	advice := regexp.MustCompile(`GRANT .* ON SEQUENCE \S+`).FindString(fmt.Sprint(err))
+	if advice == "" {
+		t.Fatalf("got %v; want a GRANT", err)
+	}
+	check(t, raiseAfter(advice))
 }

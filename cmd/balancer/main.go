@@ -76,6 +76,7 @@ type settings struct {
 	migrate string // auto or never
 	metrics string // monitor or open
 	methods bool   // --rpc
+	pprof   bool
 }
 
 func newCommand() *cobra.Command {
@@ -137,6 +138,7 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 		return cli.Usagef("--submit-share is %d; give 0 to 100 percent", share)
 	}
 	o.keepZeros()
+	o.addDrivers()
 	if err := o.checkCluster(); err != nil {
 		return err
 	}
@@ -251,7 +253,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.HTTP.TLS, "http-tls", false, "the HTTP port speaks TLS too, with the same certificate and CA")
 	f.StringVar(&o.metrics, "http-metrics", "monitor", "with --auth: who may read /metrics; monitor: principals with this right, open: everyone who reaches the HTTP port")
 	f.StringVar(&o.HTTP.TraceURL, "http-trace-url", "", "address of a trace in your trace viewer, for links in the console, such as http://localhost:16686/trace/{trace_id}")
-	f.BoolVar(&o.HTTP.Pprof, "pprof", false, "with --http: serve profiles of the process under /debug/pprof/, with --auth to administrators")
+	f.BoolVar(&o.pprof, "pprof", false, "with --http: serve profiles of the process under /debug/pprof/, with --auth to administrators")
 	f.BoolVar(&o.BypassScheduler, "bypass-scheduler", false, "read and write sockets by direct system calls, which takes less CPU time with many short tasks, but can delay other goroutines; Linux only")
 	f.BoolVar(&o.RPC.Channelz, "channelz", false, "serve grpc.channelz.v1, which shows connections and sockets, to administrators")
 	f.BoolVar(&o.methods, "rpc", true, "pass calls to gRPC services on to the workers that offer them (docs/guides/services.md)")

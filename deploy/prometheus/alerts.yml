@@ -65,8 +65,8 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't use RabbitMQ, and exchanges no tasks with other balancers"
-          description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
+          summary: "{{ $labels.instance }} can't use its link, and exchanges no tasks with other balancers"
+          description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ or PostgreSQL, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
 
       - alert: RepartoOldestTaskTooOld
         expr: reparto_oldest_queued_seconds > 300

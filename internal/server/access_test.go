@@ -27,6 +27,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
 	"reparto/internal/border/textport"
+	"reparto/internal/server/profiles"
 	"reparto/internal/test/testkit"
 )
 
@@ -67,7 +68,7 @@ type town struct {
 func newTown(t *testing.T, text string) *town {
 	t.Helper()
 	return foundTown(t, text, func(o Options) *linked {
-		o.Blobs.Location, o.HTTP = "file:"+t.TempDir(), HTTP{Address: "127.0.0.1:0", Pprof: true}
+		o.Blobs.Location, o.HTTP = "file:"+t.TempDir(), HTTP{Address: "127.0.0.1:0", Profiles: profiles.Handler()}
 		o.Legacy = textport.Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0", ReportInterval: 20 * time.Millisecond}
 		return serve(t, o)
 	})

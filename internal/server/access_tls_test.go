@@ -20,6 +20,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/host/secure"
 	"reparto/internal/host/secure/securetest"
+	"reparto/internal/server/profiles"
 	"reparto/internal/test/testkit"
 )
 
@@ -106,7 +107,7 @@ func TestHTTPPort_ClientCertificatesRequired_ProbesNeedNone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, Options{TLS: material, HTTP: HTTP{Address: "127.0.0.1:0", TLS: true, Pprof: true}, DrainTimeout: time.Second}).s
+	s := serve(t, Options{TLS: material, HTTP: HTTP{Address: "127.0.0.1:0", TLS: true, Profiles: profiles.Handler()}, DrainTimeout: time.Second}).s
 	get := func(path string, certificates ...tls.Certificate) int {
 		t.Helper()
 		config := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", Certificates: certificates}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"reparto/internal/blob"
-	"reparto/internal/blob/stores"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/payloads"
 )
@@ -30,6 +29,14 @@ type Blobs struct {
 	// Min is the size from which payloads and results should be there, and Max limits their
 	// size, in bytes. Default: 256 KiB and 5 GiB.
 	Min, Max int64
+	// Stores is required with a Location.
+	Stores BlobStores
+}
+
+// BlobStores is stores.All. The program supplies it, so that an embedded balancer links no client of S3.
+type BlobStores interface {
+	Open(ctx context.Context, location, url string) (blob.Store, error)
+	ID(location string) (string, error)
 }
 
 // blobPath is the path of a directory's objects on the HTTP port.
@@ -69,7 +76,7 @@ func (s *Server) openBlobs(ctx context.Context, o *dispatch.Options) error {
 	if b.Location == "" {
 		return nil
 	}
-	store, err := stores.Open(ctx, b.Location, stores.Options{URL: cmp.Or(b.URL, s.httpURL()) + strings.TrimSuffix(blobPath, "/")})
+	store, err := b.Stores.Open(ctx, b.Location, cmp.Or(b.URL, s.httpURL())+strings.TrimSuffix(blobPath, "/"))
 	if err != nil {
 		return fmt.Errorf("--blobs: %w", err)
 	}

@@ -8,7 +8,6 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"runtime"
 	"time"
 
@@ -34,8 +33,8 @@ type HTTP struct {
 	TLS bool
 	// OpenMetrics serves /metrics to everyone, even if callers are identified.
 	OpenMetrics bool
-	// Pprof serves Go's profiles under /debug/pprof/.
-	Pprof bool
+	// Profiles serves the paths below /debug/pprof/ to administrators. Default: none.
+	Profiles http.Handler
 	// TraceURL is described in console.Options.
 	TraceURL string
 }
@@ -142,7 +141,7 @@ func (s *Server) pages(console http.Handler) http.Handler {
 		case s.cluster != nil && s.cluster.BeatError() != nil:
 			say(w, http.StatusServiceUnavailable, "store: this balancer can't renew its tasks there, and its log says why; others will adopt them")
 		case s.LinkError() != nil:
-			say(w, http.StatusOK, "ready, but no tasks are exchanged with other balancers: RabbitMQ can't be used, and the balancer's log says why")
+			say(w, http.StatusOK, "ready, but no tasks are exchanged with other balancers: the link can't be used, and the balancer's log says why")
 		default:
 			say(w, http.StatusOK, "ready")
 		}
@@ -155,13 +154,7 @@ func (s *Server) pages(console http.Handler) http.Handler {
 		numbers = s.permit(admission.Monitor, numbers)
 	}
 	pages.Handle("GET /metrics", numbers)
-	if s.o.HTTP.Pprof {
-		profiles := http.NewServeMux()
-		profiles.HandleFunc("/debug/pprof/", pprof.Index)
-		profiles.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
-		profiles.HandleFunc("/debug/pprof/profile", pprof.Profile)
-		profiles.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-		profiles.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	if profiles := s.o.HTTP.Profiles; profiles != nil {
 		pages.Handle("/debug/pprof/", s.permit(admission.Administer, profiles))
 	}
 	return probes

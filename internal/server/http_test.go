@@ -29,6 +29,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/server/profiles"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -290,7 +291,7 @@ func TestMetrics_WithAuth_NeedARightUnlessOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for open, want := range map[bool]int{false: http.StatusUnauthorized, true: http.StatusOK} {
-		w := watch(t, Options{Auth: file, HTTP: HTTP{OpenMetrics: open, Pprof: true}})
+		w := watch(t, Options{Auth: file, HTTP: HTTP{OpenMetrics: open, Profiles: profiles.Handler()}})
 		if code, _, _ := w.get("/metrics", ""); code != want {
 			t.Errorf("open %t: %d, want %d", open, code, want)
 		}
@@ -301,7 +302,7 @@ func TestMetrics_WithAuth_NeedARightUnlessOpen(t *testing.T) {
 }
 
 func TestPprof_OnlyIfEnabled(t *testing.T) {
-	w := watch(t, Options{HTTP: HTTP{Pprof: true}})
+	w := watch(t, Options{HTTP: HTTP{Profiles: profiles.Handler()}})
 	if code, _, body := w.get("/debug/pprof/goroutine?debug=1", ""); code != http.StatusOK || !strings.Contains(string(body), "goroutine profile") {
 		t.Errorf("%d: %.100s", code, body)
 	}

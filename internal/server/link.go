@@ -10,13 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"reparto/internal/blob/stores"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/grpcport/descriptors"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/link"
-	"reparto/internal/engine/link/rabbit"
+	"reparto/internal/engine/link/notify"
 	"reparto/internal/host/redact"
 	"reparto/internal/server/metrics"
 	"reparto/internal/store/postgres"
@@ -25,24 +24,27 @@ import (
 // Link configures the exchange of tasks with other balancers.
 type Link struct {
 	// URL is that of a RabbitMQ server: amqp://USER:PASSWORD@HOST:PORT/VHOST, or amqps://…
-	// Default: no tasks are exchanged.
+	// It may also be StoreLink. Default: no tasks are exchanged.
 	URL string
+	// Broker is required with the URL of a server.
+	Broker Broker
 	// Grace is how long tasks that were handed over stay with another balancer while it
 	// can't be reached. Default: 30 s.
 	Grace time.Duration
-	// Silence is how long another balancer may send nothing, while RabbitMQ works, before
+	// Silence is how long another balancer may send nothing, while the link works, before
 	// it counts as gone. Default: 15 s.
 	Silence time.Duration
 	// Transport is the opened connection, in place of URL. The Server closes it.
-	Transport LinkTransport
+	Transport link.Connection
 }
 
-// LinkTransport is the connection of a Link.
-type LinkTransport interface {
-	link.Transport
-	// Err returns why there is no connection, or nil.
-	Err() error
-	Close()
+// StoreLink is the Link.URL with which tasks are exchanged through the PostgreSQL of Options.Store.
+const StoreLink = "store"
+
+// Broker is rabbit.Broker. The program supplies it, so that an embedded balancer links no client of RabbitMQ.
+type Broker interface {
+	Check(link.BrokerOptions) error
+	Open(link.BrokerOptions) (link.Connection, error)
 }
 
 // RedactLink returns the URL of a Link without its password, for logs.
@@ -50,40 +52,54 @@ func RedactLink(url string) string { return redact.URL(url) }
 
 // checkLink validates the options of the link.
 func (o *Options) checkLink() error {
-	if o.Link.URL == "" {
+	switch {
+	case o.Link.URL == "":
 		return nil
-	}
-	if err := rabbit.Check(o.Link.URL); err != nil {
-		return fmt.Errorf("--link: %w", err)
-	}
-	if n := len(o.Cluster.Name); n > rabbit.MaxCluster {
-		return fmt.Errorf("--cluster has %d bytes: with --link, give at most %d", n, rabbit.MaxCluster)
-	}
-	if n := o.Dispatch.MaxPayload; n > rabbit.MaxPayload {
-		return fmt.Errorf("--max-payload is %d: with --link, give at most %d, since RabbitMQ accepts no larger messages", n, rabbit.MaxPayload)
+	case o.Link.URL != StoreLink:
+		return o.Link.Broker.Check(o.brokerOptions())
+	case !InPostgres(o.Store):
+		return errors.New("--link store needs a shared database: give --store postgres://HOST/DATABASE")
 	}
 	return nil
+}
+
+func (o *Options) brokerOptions() link.BrokerOptions {
+	return link.BrokerOptions{
+		URL: o.Link.URL, Cluster: cmp.Or(o.Cluster.Name, postgres.DefaultCluster), Node: o.Cluster.Node,
+		MaxPayload: o.Dispatch.MaxPayload, Log: o.Log,
+	}
 }
 
 // exchange is the link to other balancers, with its connection.
 type exchange struct {
 	*link.Link
-	transport LinkTransport
+	transport link.Connection
 }
 
-// openLink connects to RabbitMQ in the background. It can't fail because of RabbitMQ.
-func (s *Server) openLink() (err error) {
-	c, t := s.o.Cluster, s.o.Link.Transport
-	if s.o.Link.URL == "" && t == nil {
+// connectLink connects in the background, so a server that is down causes no error.
+func (s *Server) connectLink(ctx context.Context) (link.Connection, error) {
+	switch l := s.o.Link; {
+	case l.Transport != nil:
+		return l.Transport, nil
+	case l.URL == StoreLink:
+		return notify.Open(ctx, s.postgres.ConnectLink, s.o.Log), nil
+	default:
+		return l.Broker.Open(s.o.brokerOptions())
+	}
+}
+
+// openLink creates the link, if the options ask for one.
+func (s *Server) openLink(ctx context.Context) error {
+	c := s.o.Cluster
+	if s.o.Link.URL == "" && s.o.Link.Transport == nil {
 		return nil
 	}
 	if c.Node == "" {
 		return errors.New("a balancer that exchanges tasks with others needs a name")
 	}
-	if t == nil {
-		if t, err = rabbit.Open(s.o.Link.URL, rabbit.Options{Cluster: cmp.Or(c.Name, postgres.DefaultCluster), Node: c.Node, Log: s.o.Log}); err != nil {
-			return err
-		}
+	t, err := s.connectLink(ctx)
+	if err != nil {
+		return err
 	}
 	var journals func() []task.Journal
 	if s.cluster != nil {
@@ -91,7 +107,7 @@ func (s *Server) openLink() (err error) {
 	}
 	blobs := ""
 	if s.blobs != nil {
-		if blobs, err = stores.ID(s.o.Blobs.Location); err != nil {
+		if blobs, err = s.o.Blobs.Stores.ID(s.o.Blobs.Location); err != nil {
 			return fmt.Errorf("--blobs: %w", err)
 		}
 	}
@@ -129,6 +145,9 @@ func (s *Server) runLink(ctx context.Context, failed chan<- error) (end func()) 
 			failed <- fmt.Errorf("link: %w", err)
 		}
 	})
+	if s.o.Link.URL == StoreLink {
+		running.Go(func() { s.watchMembers(ctx) })
+	}
 	return func() {
 		stop()
 		running.Wait()

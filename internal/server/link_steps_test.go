@@ -17,6 +17,7 @@ import (
 	"reparto/client"
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/link"
 	"reparto/internal/test/testkit/memnet"
 	"reparto/internal/wire/dial"
 	"reparto/worker"
@@ -24,7 +25,7 @@ import (
 
 // meddler lets a test change each message of a balancer, and say how often it is sent.
 type meddler struct {
-	LinkTransport
+	link.Connection
 	copies func(*linkpb.Message) int
 }
 
@@ -36,7 +37,7 @@ func (t meddler) Send(to string, body []byte) error {
 	copies := t.copies(m)
 	body, err := proto.Marshal(m)
 	for ; copies > 0 && err == nil; copies-- {
-		err = t.LinkTransport.Send(to, body)
+		err = t.Connection.Send(to, body)
 	}
 	return err
 }

@@ -66,6 +66,11 @@ func onServers(t *testing.T, o Options, test func(*outputScene)) {
 			all := sharing(t, 2, o)
 			return all[0], all[1], all[0]
 		},
+		"link through the store": func(t *testing.T, o Options) (_, _, _ *linked) {
+			o.Link.URL = StoreLink
+			all := sharing(t, 2, o)
+			return all[0], all[0], all[1]
+		},
 		"link": func(t *testing.T, o Options) (_, _, _ *linked) {
 			o.Link.URL = servers.SharedRabbitMQ(t).URL("")
 			owner := namedBalancer(t, "a", o)

@@ -31,6 +31,7 @@ import (
 	"reparto/internal/host/secure"
 	"reparto/internal/server/metrics"
 	"reparto/internal/store/file"
+	"reparto/internal/store/postgres"
 )
 
 // Options configures a balancer. The zero value of a field means its default, unless the
@@ -115,6 +116,7 @@ type Server struct {
 	http     *httpport.Border  // nil if there is no HTTP port
 	metrics  *metrics.Metrics
 	cluster  *cluster.Cluster // nil unless several balancers share the store
+	postgres *postgres.Store  // nil with any other store
 	link     *exchange        // nil unless tasks are exchanged with other balancers
 	blobs    *blobs           // nil without a blob store
 
@@ -270,7 +272,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	}
 	s.o.API.Account = s.dispatch.Account()
 	s.services = api.New(backend, s.o.API)
-	if err := s.openLink(); err != nil {
+	if err := s.openLink(ctx); err != nil {
 		s.dispatch.Close()
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}

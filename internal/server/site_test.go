@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
+	"reparto/internal/blob/stores"
+	"reparto/internal/engine/link/rabbit"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/membroker"
@@ -32,6 +34,7 @@ type linked struct {
 func serve(t testing.TB, o Options, dial ...grpc.DialOption) *linked {
 	t.Helper()
 	o.Address = cmp.Or(o.Address, "127.0.0.1:0")
+	o.Blobs.Stores, o.Link.Broker = stores.All{}, rabbit.Broker{}
 	s, err := Listen(o)
 	if err != nil {
 		t.Fatal(err)

@@ -57,6 +57,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 		if err != nil {
 			return nil, err
 		}
+		s.postgres = p
 		return s.share(p, o)
 	default:
 		o.Store, o.WorkerWait = memory.New(), min(o.WorkerWait, firstWorkerWait)
@@ -75,12 +76,18 @@ func (o *Options) StoreName() string {
 	return RedactStore(cmp.Or(o.Store, "memory:"))
 }
 
+// InPostgres reports whether the name of a store is the URL of a PostgreSQL database.
+func InPostgres(name string) bool {
+	technology, _, _ := strings.Cut(name, ":")
+	return technology == "postgres" || technology == "postgresql"
+}
+
 // checkStore returns an error unless openStore accepts the name.
 func checkStore(name string) error {
 	technology, where, named := strings.Cut(name, ":")
 	switch {
 	case technology == "file" && where != "":
-	case technology == "postgres" || technology == "postgresql":
+	case InPostgres(name):
 	case technology == "memory" && named && where == "":
 	default:
 		return fmt.Errorf("store %q: want file:DIRECTORY, such as file:reparto-data, postgres://HOST/DATABASE, or memory: for none", RedactStore(name))

@@ -3226,7 +3226,7 @@ func (x *GetServerInfoResponse) GetMissingForAdoption() map[string]int64 {
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs" or "relatives".
+	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives" or "link".
 	// Later versions may add others.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The only function that it concerns; empty: any.

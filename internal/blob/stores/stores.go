@@ -79,3 +79,14 @@ func opened[S blob.Store](s S, err error) (blob.Store, error) {
 	}
 	return s, nil
 }
+
+// All lets a balancer use every kind of store without importing this package.
+type All struct{}
+
+// Open opens the store at a location, with url as Options.URL.
+func (All) Open(ctx context.Context, location, url string) (blob.Store, error) {
+	return Open(ctx, location, Options{URL: url})
+}
+
+// ID identifies the store at a location.
+func (All) ID(location string) (string, error) { return ID(location) }

@@ -88,8 +88,11 @@ func clusterFinding(resp *pb.ListNodesResponse) Finding {
 	switch {
 	case resp.LinkError != "":
 		f.Said, f.Do = "no tasks are exchanged with other balancers: "+resp.LinkError, "run this command with --rabbitmq URL on the balancer's machine"
+		if strings.Contains(resp.LinkError, "PostgreSQL") {
+			f.Do = "run this command with --database URL on the balancer's machine"
+		}
 	case len(unreachable) > 0:
-		f.Said, f.Do = "no answer through RabbitMQ from "+strings.Join(unreachable, ", "), "see the logs of these balancers"
+		f.Said, f.Do = "no answer through the link from "+strings.Join(unreachable, ", "), "see the logs of these balancers"
 	case len(versions) > 1:
 		f.Said, f.Do = "the balancers have different versions: "+strings.Join(versions, ", "), "finish the upgrade"
 	default:

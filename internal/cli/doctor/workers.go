@@ -59,7 +59,7 @@ func workersFinding(c *pb.Coverage, counts map[string]int, linked bool) Finding 
 	}}
 	if len(without) > 0 && len(counts) > 0 && !linked {
 		f.Said += "; tasks at " + strings.Join(without, ", ") + " find no worker"
-		f.Do = "connect the workers to every balancer, or link the balancers (--link)"
+		f.Do = "start all balancers with --link store, or connect the workers to every balancer"
 	}
 	if outdated := c.GetOutdatedNodes(); len(outdated) > 0 {
 		f.Said, f.Do = f.Said+"; too old to say: "+strings.Join(outdated, ", "), "finish the upgrade"

@@ -1,6 +1,9 @@
 package link
 
-import "context"
+import (
+	"context"
+	"log/slog"
+)
 
 // Transport carries messages between balancers. Messages from one sender to one receiver
 // arrive in order. Any message may be lost, and nothing reports that. Methods may be
@@ -17,6 +20,25 @@ type Transport interface {
 	// The first event of a working connection is Up. Receive returns any other error only
 	// if the transport can't be used any more. The receiver owns Event.Body.
 	Receive(ctx context.Context) (Event, error)
+}
+
+// Connection is a Transport as its owner sees it.
+type Connection interface {
+	Transport
+	// Err returns nil while messages pass, and otherwise why they don't.
+	Err() error
+	// Close tries to send the messages that wait, disconnects, and waits for all goroutines.
+	Close()
+}
+
+// BrokerOptions describe a Connection to a message broker.
+type BrokerOptions struct {
+	URL string
+	// Cluster is the name of all balancers that exchange messages, and Node the name of this one.
+	Cluster, Node string
+	// MaxPayload is the largest payload or result of a task, in bytes.
+	MaxPayload int
+	Log        *slog.Logger
 }
 
 // Event is a message, or a change of the connection: exactly one of Body, Up and Down is

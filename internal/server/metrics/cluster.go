@@ -21,7 +21,7 @@ var (
 )
 
 var (
-	linkUp      = describe("link_up", "1 while messages to other balancers pass through RabbitMQ, else 0.")
+	linkUp      = describe("link_up", "1 while messages to other balancers pass through the link, else 0.")
 	linkPeers   = describe("link_peers", "Other balancers to which tasks can be handed over.")
 	linkIgnored = describe("link_messages_ignored_total", "Messages that came from another program, or that only newer versions know.")
 )

@@ -23,7 +23,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 	foreign := server.Database(t)
 	execute(t, foreign, "CREATE SCHEMA reparto", "CREATE TABLE reparto.orders (id int)")
 	newer := database(t)
-	execute(t, newer, "UPDATE reparto.meta SET version = 9, reads_from = 8")
+	execute(t, newer, "UPDATE reparto.meta SET version = 99, reads_from = 8")
 	limited := server.Database(t)
 	execute(t, limited, "DROP ROLE IF EXISTS guest", "CREATE ROLE guest LOGIN")
 	for _, c := range []struct {
@@ -34,7 +34,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 		{"missing", server.URL("nowhere"), Options{Migrate: true}, "create it: createdb nowhere"},
 		{"without tables", server.Database(t), Options{}, `the tables have version 0 (0: none), and this balancer needs 1: run "reparto store migrate"`},
 		{"of another program", foreign, Options{Migrate: true}, `has a schema "reparto" that no balancer created: use another database`},
-		{"of a newer balancer", newer, Options{Migrate: true}, "the tables have version 9, and this balancer knows up to 8: use a newer balancer"},
+		{"of a newer balancer", newer, Options{Migrate: true}, tooNew(99).Error()},
 		{"of another cluster", migrated, Options{Cluster: "test"}, `belongs to the cluster "reparto", and this balancer to "test"`},
 		{"without the right to create tables", strings.Replace(limited, "reparto@", "guest@", 1), Options{Migrate: true}, "GRANT CREATE ON DATABASE test"},
 		{"on a server that is down", "postgres://u:secret@" + testkit.FreePort(t) + "/d", Options{}, "check that PostgreSQL runs and listens there"},

@@ -90,7 +90,9 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 		publish)
 	open(t, url, "new")
 	conn := session(t, url)
-	testkit.Eventually(t, "the tables have version 8", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "8" })
+	testkit.Eventually(t, "the tables have the newest version", func() bool {
+		return ask(t, conn, "SELECT version FROM reparto.meta") == fmt.Sprint(len(steps))
+	})
 	for query, want := range map[string]string{
 		withoutIdentity:                       "",
 		"SELECT reads_from FROM reparto.meta": "1",

@@ -59,6 +59,24 @@ func TestLink_WorkerAtOtherBalancer_RunsTasks(t *testing.T) {
 	testkit.Eventually(t, "the cancelled task has ended at its worker", func() bool { return len(b.worker("w").GetRunning()) == 0 })
 }
 
+func TestLink_DoctorAdvisesTheStore_TasksThenReachTheWorker(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	url := servers.SharedPostgres(t).Database(t)
+	a, b := startLinked(t, "", "a", "--store", url), startLinked(t, "store", "b", "--store", url)
+	startWorker(t, b, "w")
+	id := a.client("enqueue", "sum", "1,2,3")
+	testkit.Eventually(t, "doctor advises the link", func() bool {
+		return strings.Contains(a.client("doctor", "--largest=-1", "--timeout", "1m"), "--link store")
+	})
+	a.Kill()
+	a = startLinked(t, "store", "a", "--store", url)
+	if out := a.client("wait", id) + a.client("submit", "sum", "3,4"); out != "67" {
+		t.Errorf("the results are %q; want 6 and 7", out)
+	}
+	a.expectNodes(`b +connected +[12] `)
+}
+
 // TestLink_RabbitMQUnreachable_LocalWorkGoesOn: what a balancer can do alone, it does.
 func TestLink_RabbitMQUnreachable_LocalWorkGoesOn(t *testing.T) {
 	testkit.Long(t)

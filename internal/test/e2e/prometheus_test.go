@@ -252,7 +252,7 @@ func (m *monitor) alertsOfWorkersFire() {
 // Rows of the dashboard that have data only with a shared store, and only with a link.
 const (
 	sharedRow = "Several balancers on one database"
-	linkRow   = "Tasks exchanged through RabbitMQ"
+	linkRow   = "Tasks exchanged through the link"
 )
 
 // panelsHaveData runs the queries of some rows of the dashboard, for all balancers and

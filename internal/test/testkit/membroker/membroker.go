@@ -21,7 +21,7 @@ type Broker struct {
 	outages   int
 }
 
-// Endpoint implements server.LinkTransport.
+// Endpoint implements link.Connection.
 type Endpoint struct {
 	broker  *Broker
 	frozen  *memnet.Gate

@@ -1676,7 +1676,7 @@ export const GetServerInfoResponseSchema: GenMessage<GetServerInfoResponse> = /*
  */
 export type Stall = Message<"reparto.v1.Stall"> & {
   /**
-   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs" or "relatives".
+   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives" or "link".
    * Later versions may add others.
    *
    * @generated from field: string kind = 1;

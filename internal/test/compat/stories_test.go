@@ -12,9 +12,9 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// A story is a run that depends on its journal, its inbox or its clean-ups. The programs "stories" and "agent" in
-// testdata/halfdone have its handler on each SDK. A step that fails in their phase "begin" would succeed in the phase
-// "finish", so a run that forgets a decision has other effects and another result.
+// A story is a run that depends on its journal, its inbox or its clean-ups. The programs "stories", "decisions" and
+// "agent" in testdata/halfdone have its handler on each SDK. A step that fails in their phase "begin" would succeed in
+// the phase "finish", so a run that forgets a decision has other effects and another result.
 type story struct {
 	handler string
 	// halt is the payload. It says how the run is left, and what lets it end:
@@ -33,7 +33,17 @@ type story struct {
 }
 
 // storiesOf returns the stories of one program.
-func storiesOf(program string) []story {
+func (s sdk) storiesOf(program string) []story {
+	if program == "decisions" {
+		all := []story{
+			{"fallback", "bug", "card bank", "last", "by bank"},
+			{"rounds", "signal", "reply reply", "reply", "signal one two three"},
+		}
+		if s.language == "go" {
+			all = append(all, story{"unique", "signal", "", "", "joined: true false"})
+		}
+		return all
+	}
 	if program == "agent" {
 		return []story{{"support", "approval", "model/0 find track model/1", "refund model/2", "heard find offline refund"}}
 	}
@@ -58,22 +68,28 @@ func storiesOf(program string) []story {
 
 // storyPrograms returns the programs with stories that the SDK could run at a commit.
 func (s sdk) storyPrograms(commit string) []string {
-	switch {
-	case commit == firstWithSteps:
+	if commit == firstWithSteps {
 		return nil
-	case s.language == "go":
-		return []string{"stories"}
-	default:
-		return []string{"stories", "agent"}
 	}
+	all := []string{"stories"}
+	if s.language != "go" {
+		all = append(all, "agent")
+	}
+	if commit != lastWithoutDecisions {
+		all = append(all, "decisions")
+	}
+	return all
 }
+
+// lastWithoutDecisions is the release 0.5.0.
+const lastWithoutDecisions = "c1290973"
 
 func (s sdk) storyID(r story) string { return s.runID(r.handler + "." + r.halt) }
 
 // beginStories leaves each story of a program at its halt.
 func (s sdk) beginStories(t *testing.T, b *balancer, program string) {
 	t.Helper()
-	stories := storiesOf(program)
+	stories := s.storiesOf(program)
 	for _, r := range stories {
 		run := &pb.EnqueueTask{TaskId: s.storyID(r), Function: s.runID(r.handler), Payload: []byte(r.halt)}
 		if r.halt == "bug" {
@@ -82,7 +98,7 @@ func (s sdk) beginStories(t *testing.T, b *balancer, program string) {
 		if refusal := b.enqueue(shop, run).GetError(); refusal != nil {
 			t.Fatal(refusal)
 		}
-		if r.handler == "chat" {
+		if r.handler == "chat" || r.handler == "rounds" {
 			b.send(s.storyID(r), "message", "one", "two", "three")
 		}
 	}
@@ -124,7 +140,7 @@ func (b *balancer) awaitHalt(w *testkit.Process, id, halt string) {
 func (s sdk) finishStories(t *testing.T, shared *balancer, program string) {
 	t.Helper()
 	b := &balancer{t: t, address: shared.address, conn: shared.conn}
-	stories := storiesOf(program)
+	stories := s.storiesOf(program)
 	for _, r := range stories {
 		b.endHalt(s.storyID(r), r.halt)
 	}

@@ -270,9 +270,13 @@ var harmless = map[protoreflect.FullName]string{
 
 	"reparto.v1.Receive.signals": acknowledged, "reparto.v1.Suspend.signals": acknowledged,
 	"reparto.v1.Save.begin_again": acknowledged,
-	"reparto.v1.Save.poll":        "without an answer, waits return in any order, as they did",
-	"reparto.v1.Receive.timeout":  "a late signal is then taken, as it was",
-	"reparto.v1.Step.end_us":      "only the balancer sends it",
+
+	// In a child. For the calls of a client, durableNeeds has them.
+	"reparto.v1.EnqueueTask.unique": acknowledged, "reparto.v1.EnqueueTask.unique_until_start": acknowledged,
+
+	"reparto.v1.Save.poll":       "without an answer, waits return in any order, as they did",
+	"reparto.v1.Receive.timeout": "a late signal is then taken, as it was",
+	"reparto.v1.Step.end_us":     "only the balancer sends it",
 
 	"reparto.v1.Save.receive": acknowledged, "reparto.v1.Suspend.signal": acknowledged,
 	"reparto.v1.Child.on_abort": acknowledged, "reparto.v1.Child.omit_result": acknowledged,

@@ -51,6 +51,9 @@ type TaskInfo struct {
 	Cause      *Cause   `json:"cause,omitempty"`
 	// Manual is that of the DurableTask.
 	Manual bool `json:"manual,omitempty"`
+	// Unique and UniqueUntilStart are those of the DurableTask, until RetryTask removes them.
+	Unique           string `json:"unique,omitempty"`
+	UniqueUntilStart bool   `json:"unique_until_start,omitempty"`
 	// ParentID is the task whose handler has started this one, under ChildName. A Detached child
 	// continues after its parent has ended.
 	ParentID  string `json:"parent_id,omitempty"`
@@ -263,6 +266,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
 		Progress: progressOf(t.GetProgress()), Attempt: int(t.GetAttempt()), Started: convert.Time(t.GetStartTime()), PayloadPreview: t.GetPayloadPreview(),
 		Manual: t.GetManual(), ParentID: t.GetParentId(), ChildName: t.GetChildName(), Detached: t.GetDetached(),
+		Unique: t.GetUnique(), UniqueUntilStart: t.GetUniqueUntilStart(),
 		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
 		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),

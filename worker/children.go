@@ -37,6 +37,10 @@ type ChildTask struct {
 	Detach bool
 	// OmitResult keeps the child's result out of the parent, which gets its state and failure, but an empty result.
 	OmitResult bool
+	// Unique keeps the child from starting while another task holds this value. The start then fails with the reason
+	// KEY_IN_USE; if the handler returns that error, it runs again later.
+	Unique           string
+	UniqueUntilStart bool
 }
 
 // Backoff has the fields of client.Backoff, which can be assigned to it.
@@ -61,6 +65,7 @@ func (t ChildTask) wire(ctx context.Context, name string) *pb.Child {
 		RunAt: t.RunAt, Delay: t.Delay,
 		Priority: t.Priority, Key: t.Key, MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout,
 		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+		Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 	c := &pb.Child{Name: name, Task: &pb.EnqueueTask{}, Detach: t.Detach, OmitResult: t.OmitResult}
 	durable.Enqueue(c.Task)

@@ -25,6 +25,8 @@ type job struct {
 	payload  []byte            // nil once there is an answer
 	metadata map[string]string // likewise
 	key      string
+	owner    string
+	enqueued int64 // as AssignTask.enqueue_time_us
 	deadline time.Time
 	answer   pb.TaskResult
 	// attemptDeadline is true if deadline is that of this attempt, and the task's own is
@@ -88,6 +90,7 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	j.takesSaves, j.keySeed = t.GetTakesSaves(), t.GetKeySeed()
 	j.countedAttempt = int16(t.GetCountedAttempt())
+	j.owner, j.enqueued = t.GetOwner(), t.GetEnqueueTimeUs()
 	j.restore(t)
 	return j
 }
@@ -204,7 +207,10 @@ func (j *job) run() (abandon error) {
 		}
 	}
 	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), LastAttempt: j.lastAttempt, Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
-	t.CountedAttempt = int(j.countedAttempt)
+	t.CountedAttempt, t.Owner = int(j.countedAttempt), j.owner
+	if j.enqueued != 0 {
+		t.Enqueued = time.UnixMicro(j.enqueued)
+	}
 	var err error
 	var step string
 	var returned, suspended bool

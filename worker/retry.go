@@ -35,7 +35,7 @@ type RetryPolicy struct {
 
 // Wrap returns h with the policy.
 func (p RetryPolicy) Wrap(h Handler) Handler {
-	return func(ctx context.Context, t Task) ([]byte, error) {
+	return inheritRetries(h, func(ctx context.Context, t Task) ([]byte, error) {
 		result, err := h(ctx, t)
 		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load() != nil {
 			t.Attempt -= j.steps.Load().Names() // for an older balancer: each wait has taken an attempt
@@ -44,7 +44,7 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 			}
 		}
 		return result, p.Apply(t, err)
-	}
+	})
 }
 
 // Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.

@@ -56,6 +56,12 @@ type Task struct {
 	// CountedAttempt is one more than the attempts that have failed. Unlike Attempt, it does not rise with a snooze,
 	// a wait or a lost worker. 0: an older balancer.
 	CountedAttempt int
+	// Owner is the verified caller to whom the task belongs: a principal such as "shop", or one of its end users such
+	// as "app/alice". It is empty if the balancer identifies no callers, or is older than 0.7.0.
+	Owner string
+	// Enqueued is when the balancer stored the task. It is zero for a task that is not durable, and from a balancer
+	// older than 0.7.0.
+	Enqueued time.Time
 }
 
 // Handler runs one task and returns its result or an error, which fails the task. If it
@@ -83,6 +89,7 @@ type Handlers map[string]Handler
 
 // With returns the handlers wrapped in middleware, e.g. for logging, metrics,
 // authorization or time limits. The first middleware is the outermost. h is not changed.
+// Around a typed.Job, the error of a middleware is retried like that of the handler.
 //
 //	func timed(next worker.Handler) worker.Handler {
 //		return func(ctx context.Context, t worker.Task) ([]byte, error) {
@@ -95,7 +102,7 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 	wrapped := make(Handlers, len(h))
 	for name, handler := range h {
 		for _, wrap := range slices.Backward(middleware) {
-			handler = wrap(handler)
+			handler = inheritRetries(handler, wrap(handler))
 		}
 		wrapped[name] = handler
 	}

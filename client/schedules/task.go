@@ -24,6 +24,9 @@ type Task struct {
 	FailedRetention time.Duration     `json:"failed_retention,omitzero"`
 	OnFinish        client.Callback   `json:"on_finish,omitzero"`
 	Manual          bool              `json:"manual,omitzero"`
+	// Unique skips a run while a task with this value is unfinished, also one that no schedule has made.
+	Unique           string `json:"unique,omitzero"`
+	UniqueUntilStart bool   `json:"unique_until_start,omitzero"`
 }
 
 func (t *Task) wire() *pb.EnqueueTask {
@@ -31,6 +34,7 @@ func (t *Task) wire() *pb.EnqueueTask {
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority, MaxAttempts: t.MaxAttempts,
 		Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
 		Manual: t.Manual,
+		Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 	w := &pb.EnqueueTask{}
 	durable.Enqueue(w)
@@ -46,5 +50,6 @@ func taskOf(w *pb.EnqueueTask) Task {
 		FailedRetention: w.GetFailedRetention().AsDuration(),
 		Manual:          w.GetManual(),
 		OnFinish:        client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
+		Unique:          w.GetUnique(), UniqueUntilStart: w.GetUniqueUntilStart(),
 	}
 }

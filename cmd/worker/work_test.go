@@ -99,9 +99,11 @@ func TestWorker_CommandsFindWhatIsForThem(t *testing.T) {
 REPARTO_FUNCTION=env
 REPARTO_INSECURE=true
 REPARTO_TASK_ATTEMPT=1
+REPARTO_TASK_ENQUEUED=
 REPARTO_TASK_FUNCTION=env
 REPARTO_TASK_ID=t1
 REPARTO_TASK_METADATA={"REPARTO_ID":"evil","room":"a b"}
+REPARTO_TASK_OWNER=
 REPARTO_TIMEOUT=3s
 `
 	if got := string(resp.GetResult()); got != want || resp.GetWorkerId() != "w7" {

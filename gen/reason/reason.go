@@ -264,9 +264,11 @@ const (
 	// FAILED_PRECONDITION: the function has `key_order`, and an earlier task of the same key in the
 	// request was refused.
 	EarlierTaskRefused Reason = "EARLIER_TASK_REFUSED"
-	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task. The
-	// metadata `first_task_id` names it.
+	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task; or another
+	// task holds the value of EnqueueTask.unique. The metadata `first_task_id` names that task.
 	KeyInUse Reason = "KEY_IN_USE"
+	// INVALID_ARGUMENT, about EnqueueTask.unique.
+	Unique Reason = "UNIQUE"
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	UnknownMethod Reason = "UNKNOWN_METHOD"
 	// UNIMPLEMENTED: the call has no request message, or more than one.
@@ -553,6 +555,7 @@ func (r Reason) Known() bool {
 		AfterSeq,
 		EarlierTaskRefused,
 		KeyInUse,
+		Unique,
 		UnknownMethod,
 		NotUnary,
 		MetadataTooLarge,

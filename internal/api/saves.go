@@ -101,6 +101,8 @@ func (s *Tasks) child(ctx context.Context, in *enqueuing, child *pb.Child) (t ta
 		return t, Invalid("payload_ref", "is given for a child; send its payload with it, or a reference of your own")
 	case child.GetOnAbort() && (f.GetAfter() != nil || f.GetManual()):
 		return t, Invalid("after", "or manual is given for a clean-up, which runs when its parent has ended; leave them out")
+	case child.GetOnAbort() && f.GetUnique() != "":
+		return t, Invalid("unique", "is given for a clean-up, which must run for its own parent; leave it out")
 	}
 	t, _, err = s.enqueued(ctx, in, f)
 	t.Priority = int(f.GetPriority()) // 0: that of the parent

@@ -63,6 +63,9 @@ func (s *Schedules) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest)
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old to read L, #, ? or a full name in a cron expression: update the balancer, or give a plain expression")
 	}
+	if err := s.mayBeUnique(req.GetSchedule().GetTask()); err != nil {
+		return nil, err
+	}
 	if err := s.mayKeepFailed(req.GetSchedule().GetTask()); err != nil {
 		return nil, err
 	}

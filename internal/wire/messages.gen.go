@@ -1148,7 +1148,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 38
+	n := 44
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1170,6 +1170,7 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 		n += 4 + len(e)
 	}
 	n += len(m.KeySeed)
+	n += len(m.Owner)
 	return n
 }
 
@@ -1255,6 +1256,12 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if len(m.KeySeed) > 0 {
 		w.bytes(24, m.KeySeed)
 	}
+	if len(m.Owner) > 0 {
+		w.string(25, m.Owner)
+	}
+	if m.EnqueueTimeUs != 0 {
+		w.varint(26, uint64(m.EnqueueTimeUs))
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -1333,6 +1340,10 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.RepeatSteps = append(m.RepeatSteps, d.string(v))
 		case 24<<3 | bytes:
 			m.KeySeed = d.seed(v)
+		case 25<<3 | bytes:
+			m.Owner = d.interned(v)
+		case 26<<3 | varint:
+			m.EnqueueTimeUs = int64(n)
 		default:
 			d.useLibrary = true
 			return
@@ -1467,7 +1478,7 @@ func (d *decoder) readSaved(m *pb.Saved, b []byte) {
 }
 
 func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
-	n := 14
+	n := 17
 	n += len(m.Function)
 	n += len(m.Payload)
 	n += len(m.GetText())
@@ -1508,6 +1519,7 @@ func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
 	if m.Age != nil {
 		n += flatHint
 	}
+	n += len(m.Unique)
 	return n
 }
 
@@ -1584,6 +1596,12 @@ func (w *writer) writeEnqueueTask(m *pb.EnqueueTask) {
 	if m.Manual {
 		w.varint(42, protowire.EncodeBool(m.Manual))
 	}
+	if len(m.Unique) > 0 {
+		w.string(43, m.Unique)
+	}
+	if m.UniqueUntilStart {
+		w.varint(44, protowire.EncodeBool(m.UniqueUntilStart))
+	}
 }
 
 func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
@@ -1635,6 +1653,10 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 			d.flat(orNew(&m.Age), v)
 		case 42<<3 | varint:
 			m.Manual = n != 0
+		case 43<<3 | bytes:
+			m.Unique = d.string(v)
+		case 44<<3 | varint:
+			m.UniqueUntilStart = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -1705,7 +1727,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 58
+	n := 62
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1821,6 +1843,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if m.KeySeedLow != 0 {
 		w.fixed64(51, m.KeySeedLow)
 	}
+	if m.EnqueueTimeUs != 0 {
+		w.varint(52, uint64(m.EnqueueTimeUs))
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1907,6 +1932,8 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.KeySeedHigh = n
 		case 51<<3 | fixed64:
 			m.KeySeedLow = n
+		case 52<<3 | varint:
+			m.EnqueueTimeUs = int64(n)
 		default:
 			d.useLibrary = true
 			return

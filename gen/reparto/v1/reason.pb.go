@@ -289,9 +289,11 @@ const (
 	// FAILED_PRECONDITION: the function has `key_order`, and an earlier task of the same key in the
 	// request was refused.
 	Reason_EARLIER_TASK_REFUSED Reason = 310
-	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task. The
-	// metadata `first_task_id` names it.
+	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task; or another
+	// task holds the value of EnqueueTask.unique. The metadata `first_task_id` names that task.
 	Reason_KEY_IN_USE Reason = 311
+	// INVALID_ARGUMENT, about EnqueueTask.unique.
+	Reason_UNIQUE Reason = 312
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	Reason_UNKNOWN_METHOD Reason = 280
 	// UNIMPLEMENTED: the call has no request message, or more than one.
@@ -579,6 +581,7 @@ var (
 		213: "AFTER_SEQ",
 		310: "EARLIER_TASK_REFUSED",
 		311: "KEY_IN_USE",
+		312: "UNIQUE",
 		280: "UNKNOWN_METHOD",
 		281: "NOT_UNARY",
 		282: "METADATA_TOO_LARGE",
@@ -800,6 +803,7 @@ var (
 		"AFTER_SEQ":                    213,
 		"EARLIER_TASK_REFUSED":         310,
 		"KEY_IN_USE":                   311,
+		"UNIQUE":                       312,
 		"UNKNOWN_METHOD":               280,
 		"NOT_UNARY":                    281,
 		"METADATA_TOO_LARGE":           282,
@@ -911,7 +915,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xc0 \n" +
+	"reparto.v1*\xcd \n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1074,7 +1078,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\tAFTER_SEQ\x10\xd5\x01\x12\x19\n" +
 	"\x14EARLIER_TASK_REFUSED\x10\xb6\x02\x12\x0f\n" +
 	"\n" +
-	"KEY_IN_USE\x10\xb7\x02\x12\x13\n" +
+	"KEY_IN_USE\x10\xb7\x02\x12\v\n" +
+	"\x06UNIQUE\x10\xb8\x02\x12\x13\n" +
 	"\x0eUNKNOWN_METHOD\x10\x98\x02\x12\x0e\n" +
 	"\tNOT_UNARY\x10\x99\x02\x12\x17\n" +
 	"\x12METADATA_TOO_LARGE\x10\x9a\x02\x12\x0f\n" +

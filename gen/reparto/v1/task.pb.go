@@ -1559,9 +1559,16 @@ type EnqueueTask struct {
 	Age *durationpb.Duration `protobuf:"bytes,18,opt,name=age,proto3" json:"age,omitempty"`
 	// The task goes to no worker: it is SCHEDULED until AnswerTask gives it its outcome, or it expires.
 	// It is part of the content. Needs the feature `manual`.
-	Manual        bool `protobuf:"varint,42,opt,name=manual,proto3" json:"manual,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Manual bool `protobuf:"varint,42,opt,name=manual,proto3" json:"manual,omitempty"`
+	// Deduplicates tasks. While another task of the same owner, function and key holds this value, the new task is
+	// dropped, and answered as under ON_LIMIT_KEEP_FIRST. A task holds its value until its first outcome; RetryTask
+	// removes the value. It has the form of a key. A task with `after` and a clean-up can't have it. Needs the
+	// feature `unique`.
+	Unique string `protobuf:"bytes,43,opt,name=unique,proto3" json:"unique,omitempty"`
+	// The task holds `unique` only until its first attempt starts.
+	UniqueUntilStart bool `protobuf:"varint,44,opt,name=unique_until_start,json=uniqueUntilStart,proto3" json:"unique_until_start,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *EnqueueTask) Reset() {
@@ -1753,6 +1760,20 @@ func (x *EnqueueTask) GetAge() *durationpb.Duration {
 func (x *EnqueueTask) GetManual() bool {
 	if x != nil {
 		return x.Manual
+	}
+	return false
+}
+
+func (x *EnqueueTask) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *EnqueueTask) GetUniqueUntilStart() bool {
+	if x != nil {
+		return x.UniqueUntilStart
 	}
 	return false
 }
@@ -2579,8 +2600,11 @@ type Task struct {
 	// How often its handler has begun again, and when it last did. `payload`, `steps` and `signals` are those since then.
 	BegunAgain     int64                  `protobuf:"varint,64,opt,name=begun_again,json=begunAgain,proto3" json:"begun_again,omitempty"`
 	BeginAgainTime *timestamppb.Timestamp `protobuf:"bytes,65,opt,name=begin_again_time,json=beginAgainTime,proto3" json:"begin_again_time,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in EnqueueTask.
+	Unique           string `protobuf:"bytes,66,opt,name=unique,proto3" json:"unique,omitempty"`
+	UniqueUntilStart bool   `protobuf:"varint,67,opt,name=unique_until_start,json=uniqueUntilStart,proto3" json:"unique_until_start,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2947,6 +2971,20 @@ func (x *Task) GetBeginAgainTime() *timestamppb.Timestamp {
 		return x.BeginAgainTime
 	}
 	return nil
+}
+
+func (x *Task) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *Task) GetUniqueUntilStart() bool {
+	if x != nil {
+		return x.UniqueUntilStart
+	}
+	return false
 }
 
 // FailedStep is a step whose error the handler has caught; see StepFailure in worker.proto.
@@ -6687,7 +6725,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
 	"\x0eEnqueueRequest\x12-\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\x12\x16\n" +
-	"\x06shared\x18\x02 \x01(\bR\x06shared\"\x81\b\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\"\xc7\b\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -6714,7 +6752,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12'\n" +
 	"\x05after\x18) \x01(\v2\x11.reparto.v1.AfterR\x05after\x12+\n" +
 	"\x03age\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x16\n" +
-	"\x06manual\x18* \x01(\bR\x06manual\x1a;\n" +
+	"\x06manual\x18* \x01(\bR\x06manual\x12\x16\n" +
+	"\x06unique\x18+ \x01(\tR\x06unique\x12,\n" +
+	"\x12unique_until_start\x18, \x01(\bR\x10uniqueUntilStart\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -6770,7 +6810,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xab\x10\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xf1\x10\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -6828,7 +6868,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\ffailed_steps\x18? \x03(\v2\x16.reparto.v1.FailedStepR\vfailedSteps\x12\x1f\n" +
 	"\vbegun_again\x18@ \x01(\x03R\n" +
 	"begunAgain\x12D\n" +
-	"\x10begin_again_time\x18A \x01(\v2\x1a.google.protobuf.TimestampR\x0ebeginAgainTime\x1a;\n" +
+	"\x10begin_again_time\x18A \x01(\v2\x1a.google.protobuf.TimestampR\x0ebeginAgainTime\x12\x16\n" +
+	"\x06unique\x18B \x01(\tR\x06unique\x12,\n" +
+	"\x12unique_until_start\x18C \x01(\bR\x10uniqueUntilStart\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +

@@ -570,6 +570,7 @@ type Ack struct {
 	//	receive-any  Receive.signals and Suspend.signals
 	//	wait-order   ORDER. Without it, refuse no call, and send no `poll`
 	//	begin-again  BEGINNING AGAIN
+	//	unique       `unique` and `unique_until_start` of Child.task
 	Features      []string `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -827,7 +828,12 @@ type AssignTask struct {
 	// With `takes_saves`: the idempotency key of a step is the first 32 hex digits of the SHA-256 of these bytes and
 	// its name. They change only with a retry from a name, when the task begins again, and for a new task with the same
 	// id. Empty: a balancer is too old.
-	KeySeed       []byte `protobuf:"bytes,24,opt,name=key_seed,json=keySeed,proto3" json:"key_seed,omitempty"`
+	KeySeed []byte `protobuf:"bytes,24,opt,name=key_seed,json=keySeed,proto3" json:"key_seed,omitempty"`
+	// As Task.owner: the verified caller to whom the task belongs. Empty if callers are not identified, or if the
+	// balancer is too old.
+	Owner string `protobuf:"bytes,25,opt,name=owner,proto3" json:"owner,omitempty"`
+	// As Task.enqueue_time, in microseconds since 1970. 0: the task is not durable, or a balancer is too old.
+	EnqueueTimeUs int64 `protobuf:"varint,26,opt,name=enqueue_time_us,json=enqueueTimeUs,proto3" json:"enqueue_time_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1035,6 +1041,20 @@ func (x *AssignTask) GetKeySeed() []byte {
 		return x.KeySeed
 	}
 	return nil
+}
+
+func (x *AssignTask) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *AssignTask) GetEnqueueTimeUs() int64 {
+	if x != nil {
+		return x.EnqueueTimeUs
+	}
+	return 0
 }
 
 // TaskResult is the answer to an assignment.
@@ -2538,7 +2558,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xd2\a\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\x90\b\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -2567,7 +2587,9 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\tnext_page\x18\x15 \x01(\fR\bnextPage\x12#\n" +
 	"\rrepeat_failed\x18\x16 \x01(\bR\frepeatFailed\x12!\n" +
 	"\frepeat_steps\x18\x17 \x03(\tR\vrepeatSteps\x12\x19\n" +
-	"\bkey_seed\x18\x18 \x01(\fR\akeySeed\x1a;\n" +
+	"\bkey_seed\x18\x18 \x01(\fR\akeySeed\x12\x14\n" +
+	"\x05owner\x18\x19 \x01(\tR\x05owner\x12&\n" +
+	"\x0fenqueue_time_us\x18\x1a \x01(\x03R\renqueueTimeUs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x04\n" +

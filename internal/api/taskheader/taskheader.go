@@ -88,6 +88,11 @@ var table = []Header{
 		t.Manual, err = parse.Bool(v)
 		return orAdvise(err, "give 1 or 0")
 	}},
+	{"Unique", Durable, func(t *Task, v string) error { t.Unique = v; return nil }},
+	{"Unique-Until-Start", Durable, func(t *Task, v string) (err error) {
+		t.UniqueUntilStart, err = parse.Bool(v)
+		return orAdvise(err, "give 1 or 0")
+	}},
 	{"Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.Retention, v) }},
 	{"Failed-Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.FailedRetention, v) }},
 }

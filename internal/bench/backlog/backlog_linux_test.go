@@ -26,8 +26,9 @@ import (
 )
 
 var (
-	tasks = flag.Int("tasks", 200_000, "the smaller backlog")
-	keys  = flag.Int("keys", 0, "how many keys the tasks have")
+	tasks  = flag.Int("tasks", 200_000, "the smaller backlog")
+	keys   = flag.Int("keys", 0, "how many keys the tasks have")
+	unique = flag.Bool("unique", false, "give each task a unique value")
 )
 
 const (
@@ -119,6 +120,9 @@ func (r *run) fill() {
 		for i := range all {
 			if all[i] = (client.DurableTask{Function: "echo", Payload: payload}); *keys > 0 {
 				all[i].Key = strconv.Itoa((done + i) % *keys)
+			}
+			if *unique {
+				all[i].Unique = strconv.Itoa(done + i)
 			}
 		}
 		r.enqueue(all[:min(batch, int(r.tasks)-done)])

@@ -177,6 +177,11 @@ func (p *page) facts(t *pb.Task) []fact {
 	if t.Key != "" {
 		all = append(all, fact{p.T["Key"], clean(t.Key), keyPath(t.Key)})
 	}
+	if t.UniqueUntilStart {
+		all = append(all, fact{p.T["UniqueToStart"], clean(t.Unique), ""})
+	} else if t.Unique != "" {
+		all = append(all, fact{p.T["Unique"], clean(t.Unique), ""})
+	}
 	all = append(all, p.relatives(t)...)
 	if len(t.AwaitedSignals) > 0 {
 		all = append(all, fact{Name: p.T["AwaitedSignals"], Value: short(strings.Join(t.AwaitedSignals, ", "), 300)})

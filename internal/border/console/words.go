@@ -64,6 +64,8 @@ var commonWords = map[string]text{
 	"HasSetLimits":  {"The limits are in force.", "Los límites están en vigor."},
 	"BusiestKeys":   {"Busiest keys (%d of %s)", "Claves más activas (%d de %s)"},
 	"Key":           {"Key", "Clave"},
+	"Unique":        {"Unique value", "Valor único"},
+	"UniqueToStart": {"Unique value, until the start", "Valor único, hasta el inicio"},
 	"Keys":          {"Keys", "Claves"},
 	"Weight":        {"Weight", "Peso"},
 	"AtLimit":       {"Held by a limit", "Retenidas por un límite"},

@@ -277,6 +277,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
 		to.Key, to.Priority, to.LastAttempt = a.Key, int32(a.Priority), a.Last
 		to.CountedAttempt = int32(a.Counted)
+		to.Owner, to.EnqueueTimeUs = a.Owner, a.EnqueuedMicros
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs, to.Steps, to.TakesSaves = api.InputsToWire(a.Inputs), api.StepsToWire(a.Steps), a.TakesSaves
 		to.Journal, to.KeySeed = a.Journal, nil

@@ -23,3 +23,15 @@ func TestTasks_KeepFirst_LeadsToTheUnfinishedTask(t *testing.T) {
 		t.Errorf("with an ID: %d %s", got.code, got.body)
 	}
 }
+
+func TestFunctions_UniqueHeader_AnswersWithTheHolder(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	const path, async = "/v1/functions/idle", "Prefer: respond-async"
+	p.do("POST", path, "1", async, "Idempotency-Key: a", "Reparto-Unique: v", "Reparto-Unique-Until-Start: 1")
+	if got := p.do("POST", path, "2", async, "Reparto-Unique: v"); got.header.Get("Location") != "/v1/tasks/a" {
+		t.Errorf("the duplicate: %d %v %s", got.code, got.header, got.body)
+	}
+	if got := p.do("GET", "/v1/tasks/a", ""); !strings.Contains(got.body, `"unique_until_start"`) {
+		t.Errorf("the holder: %s", got.body)
+	}
+}

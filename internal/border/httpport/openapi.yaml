@@ -37,6 +37,8 @@ paths:
         - {name: Reparto-TTL, in: header, schema: {type: string}, description: "How long the task may take in all, from when it may run; instead of Reparto-Timeout. Needs Prefer."}
         - {name: Reparto-Expire-At, in: header, schema: {type: string}, description: "When the task expires; instead of Reparto-TTL. Needs Prefer."}
         - {name: Reparto-Manual, in: header, schema: {type: boolean}, description: "The task goes to no worker, and waits for an answer. Needs Prefer."}
+        - {name: Reparto-Unique, in: header, schema: {type: string, maxLength: 128}, description: "While an unfinished task of the same function and key has this value, the answer is that task. Needs Prefer."}
+        - {name: Reparto-Unique-Until-Start, in: header, schema: {type: boolean}, description: "The value of Reparto-Unique is free again once the task starts. Needs Prefer."}
         - {name: Reparto-Retention, in: header, schema: {type: string}, description: "How long the outcome is kept. Needs Prefer."}
         - {name: Reparto-Failed-Retention, in: header, schema: {type: string}, description: "How long it is kept if the task fails or expires. Needs Prefer."}
       requestBody:
@@ -278,6 +280,8 @@ components:
         progress: {type: object, properties: {percent: {type: number}, message: {type: string}}}
         payload_preview: {type: string, contentEncoding: base64, description: The first 128 bytes of the payload.}
         manual: {type: boolean}
+        unique: {type: string}
+        unique_until_start: {type: boolean}
         parent_id: {type: string, description: The task whose handler has started this one.}
         child_name: {type: string}
         detached: {type: boolean}

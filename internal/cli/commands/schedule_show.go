@@ -104,6 +104,8 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	add(s.Task.TTL > 0, "ttl", cli.FormatDuration(s.Task.TTL))
 	add(s.Task.Retention > 0, "retention", cli.FormatDuration(s.Task.Retention))
 	add(s.Task.Manual, "manual", "yes")
+	add(s.Task.Unique != "", "unique", s.Task.Unique)
+	add(s.Task.UniqueUntilStart, "unique until", "start")
 	add(s.Task.FailedRetention > 0, "failed retention", cli.FormatDuration(s.Task.FailedRetention))
 	add(s.Task.OnFinish.Function != "", "on finish", s.Task.OnFinish.Function)
 	add(true, "overlap", flagName(s.Overlap))

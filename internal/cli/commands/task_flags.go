@@ -50,6 +50,10 @@ func (f *taskFlags) addTemplate(s *pflag.FlagSet) {
 	s.DurationVar(&t.FailedRetention, "failed-retention", 0, "replaces --retention if the task fails or expires (default the longer of that and the balancer's --failed-retention)")
 	s.BoolVar(&t.Manual, "manual", false, "give the task to no worker: it waits for \"client answer\" until it expires")
 	cli.NoVariable(s, "manual")
+	s.StringVar(&t.Unique, "unique", "", "drop the task while an unfinished one of its function and key has this `VALUE`")
+	s.BoolVar(&t.UniqueUntilStart, "unique-until-start", false, "free the value of --unique when the task starts")
+	cli.NoVariable(s, "unique")
+	cli.NoVariable(s, "unique-until-start")
 	s.StringVar(&t.OnFinish.Function, "on-finish", "", "enqueue a task for this `FUNCTION` with each outcome; its payload is the result")
 	s.Var((*cli.Pairs)(&t.OnFinish.Metadata), "on-finish-metadata", "sent to the worker of --on-finish; may be repeated")
 }
@@ -82,6 +86,7 @@ func (f *taskFlags) template(function string) schedules.Task {
 	return schedules.Task{
 		Function: function, AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Key: t.Key, Metadata: t.Metadata,
 		Backoff: t.Backoff, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+		Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 }
 

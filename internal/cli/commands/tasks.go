@@ -168,6 +168,8 @@ func (c *caller) show(t client.TaskInfo) error {
 	}
 	add("key", display.Clean(t.Key), t.Key != "")
 	add("manual", "yes", t.Manual)
+	add("unique", display.Clean(t.Unique), t.Unique != "")
+	add("unique until", "start", t.UniqueUntilStart)
 	add("progress", progressText(t.Progress), t.Progress != nil)
 	add("in step", c.stepTry(t.RunningStep), t.RunningStep.Name != "")
 	add("may run", display.At(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())

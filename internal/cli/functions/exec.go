@@ -105,6 +105,8 @@ func ParseExec(spec string) (name, command string, err error) {
 // REPARTO_ATTEMPT repeat two of them, for commands of version 0.1.0; our programs ignore them
 // while they do.
 //
+// REPARTO_TASK_OWNER and REPARTO_TASK_ENQUEUED are those of worker.Task, or empty. The time has the form of RFC 3339.
+//
 // REPARTO_TASK_INPUTS is a directory with a file for each input; see writeInputs. The
 // variable is never empty, since "$REPARTO_TASK_INPUTS"/* would then name all of /.
 //
@@ -187,9 +189,13 @@ func (o ExecOptions) environment(t worker.Task) []string {
 	if env == nil {
 		env = os.Environ()
 	}
-	attempt := strconv.Itoa(t.Attempt)
+	attempt, enqueued := strconv.Itoa(t.Attempt), ""
+	if !t.Enqueued.IsZero() {
+		enqueued = t.Enqueued.UTC().Format(time.RFC3339Nano)
+	}
 	return append(slices.Clip(env), "REPARTO_TASK_ID="+t.ID, "REPARTO_TASK_FUNCTION="+t.Function,
 		"REPARTO_TASK_ATTEMPT="+attempt, "REPARTO_TASK_METADATA="+metadataJSON(t.Metadata),
+		"REPARTO_TASK_OWNER="+t.Owner, "REPARTO_TASK_ENQUEUED="+enqueued,
 		"REPARTO_FUNCTION="+t.Function, "REPARTO_ATTEMPT="+attempt)
 }
 

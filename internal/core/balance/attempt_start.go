@@ -71,6 +71,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	w.Blob = e.task.Blob
 	w.Metadata = e.task.Metadata
 	w.Key = e.task.Key
+	w.Owner = e.task.Owner
 	w.Priority = uint8(e.task.Priority)
 	w.Deadline = e.task.Deadline
 	w.TakesBlob = e.task.TakesBlob || e.d != nil
@@ -87,6 +88,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	w.HasJournal = e.inRun() && e.task.Durable.Run.Journal.Records > 0
 	if e.d != nil {
 		w.KeySeed = e.task.KeySeed(e.origin())
+		w.EnqueuedMicros = e.enqueued().UnixMicro()
 	}
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size

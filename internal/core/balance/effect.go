@@ -61,6 +61,7 @@ type Effect struct {
 type Work struct {
 	Function string
 	Key      string
+	Owner    string
 	Payload  []byte
 	Blob     *task.Blob // as in task.Task, like TakesBlob
 	Metadata map[string]string
@@ -80,8 +81,9 @@ type Work struct {
 	// HasJournal says likewise that the run's journal has records.
 	HasJournal bool
 	Size       int32
-	// KeySeed is set for a durable task.
-	KeySeed task.KeySeed
+	// KeySeed and EnqueuedMicros, which counts from 1970, are set for a durable task.
+	KeySeed        task.KeySeed
+	EnqueuedMicros int64
 	// After is as in task.Durable. The inputs are only in the store.
 	After *task.After
 	// Origin is set if the session is remote.

@@ -14,6 +14,7 @@ type Assignment struct {
 	Token    uint64
 	Function string
 	Key      string
+	Owner    string
 	Payload  []byte
 	// Blob is set if the payload is in the blob store. Download then says where the worker
 	// gets it; it is nil for a worker that can't download: that one gets the Payload.
@@ -27,6 +28,8 @@ type Assignment struct {
 	Journal [][]byte
 	More    *MoreSaves   // may be nil
 	KeySeed task.KeySeed // zero unless the task is durable
+	// EnqueuedMicros is when a durable task was enqueued, in microseconds since 1970.
+	EnqueuedMicros int64
 	// TakesSaves means that the worker may send saves, and HasSaves that an earlier one has.
 	TakesSaves, HasSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
@@ -76,10 +79,11 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
 		TakesSaves: ses.core.Saves && (e.Durable || e.Foreign && d.state.ForeignSaves(ses.core, e.Token).Receiver != nil), HasSaves: e.Task.HasSaves,
-		KeySeed: e.Task.KeySeed,
+		KeySeed: e.Task.KeySeed, Owner: e.Task.Owner, EnqueuedMicros: e.Task.EnqueuedMicros,
 	}
 	if e.Foreign {
-		a.KeySeed = d.delivery.seeds[e.Ref]
+		seed := d.delivery.seeds[e.Ref]
+		a.KeySeed, a.EnqueuedMicros = seed.key, seed.enqueuedMicros
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps

@@ -173,9 +173,15 @@ func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
 }
 
 // foreignSeeds are apart from foreignInputs, since each durable task has one, and a batch should settle only once.
-type foreignSeeds map[balance.Ref]task.KeySeed
+type foreignSeeds map[balance.Ref]foreignSeed
 
-func (s *foreignSeeds) put(ref balance.Ref, seed task.KeySeed) {
+// foreignSeed is what the owner of a durable task derives from its record for each assignment.
+type foreignSeed struct {
+	key            task.KeySeed
+	enqueuedMicros int64
+}
+
+func (s *foreignSeeds) put(ref balance.Ref, seed foreignSeed) {
 	if *s == nil {
 		*s = foreignSeeds{}
 	}

@@ -61,7 +61,7 @@ func (c *Child) kind() task.StepKind {
 
 // RunFeatures are those that a save may need beside steps.
 const RunFeatures = feature.Signals | feature.CleanUp | feature.OmitResult |
-	feature.ReceiveAny | feature.WaitOrder | feature.BeginAgain
+	feature.ReceiveAny | feature.WaitOrder | feature.BeginAgain | feature.Unique
 
 // Needs returns those of RunFeatures that the balancer which stores the save must have.
 func (s *Save) Needs() feature.Set {
@@ -69,6 +69,7 @@ func (s *Save) Needs() feature.Set {
 		feature.ReceiveAny.If(s.ListsSignals) | feature.BeginAgain.If(s.BeginAgain != nil)
 	for i := range s.Children {
 		needs |= feature.CleanUp.If(s.Children[i].CleanUp) | feature.OmitResult.If(s.Children[i].OmitResult)
+		needs |= feature.Unique.If(s.Children[i].Task.HasUniqueOption())
 	}
 	return needs
 }

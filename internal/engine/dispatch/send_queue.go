@@ -374,7 +374,7 @@ const assignmentOverhead = 128
 
 // size returns the approximate size of the assignment in a frame.
 func (a *Assignment) size() int {
-	n := a.contentBytes() + len(a.Key) + len(a.KeySeed.Bytes()) + assignmentOverhead
+	n := a.contentBytes() + len(a.Key) + len(a.Owner) + len(a.KeySeed.Bytes()) + assignmentOverhead
 	for k, v := range a.Metadata {
 		n += len(k) + len(v) + metadataOverhead
 	}

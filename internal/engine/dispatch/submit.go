@@ -43,8 +43,9 @@ type Submission struct {
 	Steps   []task.Step
 	Journal [][]byte
 	More    *MoreSaves
-	// KeySeed is that of a Foreign task with TakesSaves.
-	KeySeed task.KeySeed
+	// KeySeed and EnqueuedMicros are those of a Foreign task with TakesSaves.
+	KeySeed        task.KeySeed
+	EnqueuedMicros int64
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -127,7 +128,7 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		}
 		if b.TakesSaves {
 			d.state.ForwardSaves(ref)
-			d.delivery.seeds.put(ref, b.KeySeed)
+			d.delivery.seeds.put(ref, foreignSeed{b.KeySeed, b.EnqueuedMicros})
 		}
 		if len(b.Inputs)+len(b.Steps)+len(b.Journal) > 0 || b.More != nil {
 			d.settleWithInputs(ref, b)

@@ -159,7 +159,7 @@ func (r *Router) refusalOf(err error) *refusal {
 		to.Refused = &wireRefused{Reason: e.Reason}
 	}
 	if e, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
-		to.InUse = &wireKeyInUse{TaskID: e.TaskID, State: e.State}
+		to.InUse = &wireKeyInUse{TaskID: e.TaskID, State: e.State, Unique: e.Unique}
 	}
 	if e, ok := errors.AsType[*task.StepError](err); ok {
 		to.Step = &wireStepError{Reason: string(e.Reason), Message: e.Message}
@@ -186,7 +186,7 @@ func (f *refusal) err() error {
 	case f.Dependency != "":
 		return &waits.DependencyError{TaskID: f.Dependency, Refusal: f.Cause.err()}
 	case f.InUse != nil:
-		return &dispatch.KeyInUseError{TaskID: f.InUse.TaskID, State: f.InUse.State}
+		return &dispatch.KeyInUseError{TaskID: f.InUse.TaskID, State: f.InUse.State, Unique: f.InUse.Unique}
 	case f.Step != nil:
 		return &task.StepError{Reason: reason.Reason(f.Step.Reason), Message: f.Step.Message}
 	case f.Earlier != nil:

@@ -107,6 +107,7 @@ func (o *owner) run(m *linkpb.Assign) {
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
 		batch[len(batch)-1].KeySeed = seedFromWire(t)
+		batch[len(batch)-1].EnqueuedMicros = t.EnqueueTimeUs
 		addMoreSaves(&batch[len(batch)-1], t)
 		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}

@@ -131,6 +131,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
 		t.RunJournal = a.Journal
 		t.KeySeedHigh, t.KeySeedLow = seedToWire(a.KeySeed)
+		t.EnqueueTimeUs = a.EnqueuedMicros
 		moreSavesToWire(t, a.More)
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)

@@ -52,6 +52,7 @@ type tables struct {
 	version                                       int
 	indexed, grouped, manualIndexed, plainIndexed bool
 	phased                                        bool // they have phaseIndexes, and all of neededIndexes
+	hasClaims                                     bool // they have claimIndex
 }
 
 // complete reports whether the tables have all indexes that this balancer needs.
@@ -62,9 +63,11 @@ func readTables(ctx context.Context, db querier) (t tables, err error) {
 	const meta = `SELECT version, flags @> '{"indexed": true}', flags @> '{"grouped": true}', flags @> '{"manual_indexed": true}',
 	flags @> '{"plain_indexed": true}',
 	flags @> '{"phased": true}' AND EXISTS (
-		SELECT FROM pg_index WHERE indexrelid = to_regclass('reparto.task_by_phase_enqueued') AND indisvalid)
+		SELECT FROM pg_index WHERE indexrelid = to_regclass('reparto.task_by_phase_enqueued') AND indisvalid),
+	EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass('reparto.task_by_claim') AND indisvalid)
 FROM reparto.meta m, to_jsonb(m) flags`
-	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed, &t.plainIndexed, &t.phased)
+	err = db.QueryRow(ctx, meta).
+		Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed, &t.plainIndexed, &t.phased, &t.hasClaims)
 	return t, err
 }
 
@@ -80,7 +83,8 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, check
 		return err
 	}
 	settled, err := older.settled(ctx, conn, t)
-	if err != nil || t.complete() && settled {
+	done := t.complete() && t.hasClaims && settled
+	if err != nil || done {
 		return err
 	}
 	if err := checkSession(); err != nil {
@@ -95,6 +99,9 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, older olderIndexes, check
 			err = addIndexes(ctx, conn)
 		}
 		if err != nil {
+			return err
+		}
+		if err := createIndex(ctx, conn, claimIndex); err != nil {
 			return err
 		}
 		return older.settle(ctx, conn)
@@ -144,7 +151,11 @@ func createIndex(ctx context.Context, conn *pgx.Conn, x index) error {
 	if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS reparto."+x.name); err != nil {
 		return err
 	}
-	_, err = conn.Exec(ctx, "CREATE INDEX CONCURRENTLY "+x.name+" ON "+x.on)
+	create := "CREATE INDEX"
+	if x == claimIndex {
+		create = "CREATE UNIQUE INDEX"
+	}
+	_, err = conn.Exec(ctx, create+" CONCURRENTLY "+x.name+" ON "+x.on)
 	return err
 }
 

@@ -38,7 +38,7 @@ type part struct {
 // writeInLanes stores a Write with several connections if it can. It returns the lists of entries that are left for
 // Store.write: all of them if it has not divided the Write, and otherwise those of the lanes that have had no effect.
 func (s *Store) writeInLanes(ctx context.Context, changes []task.Change, f *folded) (left [][]*entry, _ error) {
-	whole := [][]*entry{f.entries}
+	whole := uniqueTicksApart(f.entries)
 	if !s.hasPhases.Load() || s.unsure || s.mustSettle(changes) || bytesOf(f.entries) > maxTransaction {
 		return whole, nil
 	}

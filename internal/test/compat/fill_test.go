@@ -164,6 +164,7 @@ func (f *filler) addBacklog() {
 // addWaitingTasks adds the tasks that no worker has seen.
 func (f *filler) addWaitingTasks() {
 	f.add(shop, f.detailed("queued"))
+	f.addUnique()
 	f.add(billing, f.plain("of-billing"))
 	f.add(shop, &pb.EnqueueTask{Function: "without-id"})
 	f.add(shop, &pb.EnqueueTask{Function: "text", TaskId: f.round + ":text", OptionalText: &pb.EnqueueTask_Text{Text: "año"}})

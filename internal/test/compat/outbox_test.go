@@ -71,6 +71,11 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 		if version >= 4 {
 			must(conn.Exec(t.Context(), `SELECT reparto_outbox.send_bytes('timed', 'año', '\x00ff', 'first')`))(t)
 		}
+		if version >= 6 {
+			const twice = `SELECT reparto_outbox.enqueue('index', '', '{"unique":"año","unique_until_start":true}')
+FROM generate_series(1, 2)`
+			must(conn.Exec(t.Context(), twice))(t)
+		}
 		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
 		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
 		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))

@@ -52,6 +52,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantSignalsToWake(r.tasks.Tasks)
 	b.wantStepsToBeRepeated(r.tasks.Tasks)
 	b.wantManualTasksToTakeAnswers(r.requests[shop].Tasks)
+	b.wantDuplicatesToBeDropped(r.tasks.Tasks)
 }
 
 func (b *balancer) wantBacklogToRunInOrder(r *report) {

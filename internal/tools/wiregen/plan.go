@@ -44,7 +44,7 @@ const errorMessage = "reparto.v1.Error"
 // isInterned reports whether a string field has few distinct values.
 func isInterned(f *protogen.Field) bool {
 	return f.Parent.Desc.FullName() == errorMessage ||
-		slices.Contains([]protoreflect.Name{"function", "principal", "worker_id"}, f.Desc.Name())
+		slices.Contains([]protoreflect.Name{"function", "owner", "principal", "worker_id"}, f.Desc.Name())
 }
 
 // shape is how a field is encoded and decoded.

@@ -134,6 +134,7 @@ func (r *Run) batch(children []*pb.Child) (saves []*pb.Save, err error) {
 func needs(children ...*pb.Child) (needed feature.Set) {
 	for _, c := range children {
 		needed |= feature.CleanUp.If(c.GetOnAbort()) | feature.OmitResult.If(c.GetOmitResult())
+		needed |= feature.Unique.If(c.GetTask().GetUnique() != "" || c.GetTask().GetUniqueUntilStart())
 	}
 	return needed
 }

@@ -17,6 +17,7 @@ func TestQueue_NextBalancerLacksAFeature_RefusesOnlyItsSaves(t *testing.T) {
 		{&pb.Save{Receive: &pb.Receive{Name: "a"}}, true},
 		{&pb.Save{Wait: &pb.Suspend{Signal: "message"}}, true},
 		{&pb.Save{Children: []*pb.Child{{Name: "a", OmitResult: true}}}, false},
+		{&pb.Save{Children: []*pb.Child{{Name: "a", Task: &pb.EnqueueTask{Unique: "v"}}}}, true},
 	} {
 		var q Queue
 		answers := q.Add(c.save, nil)

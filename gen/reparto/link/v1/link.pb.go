@@ -1009,8 +1009,10 @@ type Task struct {
 	RepeatFailed bool     `protobuf:"varint,48,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
 	RepeatSteps  []string `protobuf:"bytes,49,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
 	// The halves of reparto.v1.AssignTask.key_seed, big-endian. As numbers, they need no memory of their own.
-	KeySeedHigh   uint64 `protobuf:"fixed64,50,opt,name=key_seed_high,json=keySeedHigh,proto3" json:"key_seed_high,omitempty"`
-	KeySeedLow    uint64 `protobuf:"fixed64,51,opt,name=key_seed_low,json=keySeedLow,proto3" json:"key_seed_low,omitempty"`
+	KeySeedHigh uint64 `protobuf:"fixed64,50,opt,name=key_seed_high,json=keySeedHigh,proto3" json:"key_seed_high,omitempty"`
+	KeySeedLow  uint64 `protobuf:"fixed64,51,opt,name=key_seed_low,json=keySeedLow,proto3" json:"key_seed_low,omitempty"`
+	// As in reparto.v1.AssignTask.
+	EnqueueTimeUs int64 `protobuf:"varint,52,opt,name=enqueue_time_us,json=enqueueTimeUs,proto3" json:"enqueue_time_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1244,6 +1246,13 @@ func (x *Task) GetKeySeedHigh() uint64 {
 func (x *Task) GetKeySeedLow() uint64 {
 	if x != nil {
 		return x.KeySeedLow
+	}
+	return 0
+}
+
+func (x *Task) GetEnqueueTimeUs() int64 {
+	if x != nil {
+		return x.EnqueueTimeUs
 	}
 	return 0
 }
@@ -3090,7 +3099,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xd2\b\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xfa\b\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3125,7 +3134,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\frepeat_steps\x181 \x03(\tR\vrepeatSteps\x12\"\n" +
 	"\rkey_seed_high\x182 \x01(\x06R\vkeySeedHigh\x12 \n" +
 	"\fkey_seed_low\x183 \x01(\x06R\n" +
-	"keySeedLow\x1a;\n" +
+	"keySeedLow\x12&\n" +
+	"\x0fenqueue_time_us\x184 \x01(\x03R\renqueueTimeUs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +

@@ -237,7 +237,7 @@ class EnqueueStreamResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["after", "age", "attempt_timeout", "backoff", "delay", "expire_time", "failed_retention", "fresh_id", "function", "key", "manual", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["after", "age", "attempt_timeout", "backoff", "delay", "expire_time", "failed_retention", "fresh_id", "function", "key", "manual", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live", "unique", "unique_until_start"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -267,6 +267,8 @@ class EnqueueTask(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     TIME_TO_LIVE_FIELD_NUMBER: _ClassVar[int]
+    UNIQUE_FIELD_NUMBER: _ClassVar[int]
+    UNIQUE_UNTIL_START_FIELD_NUMBER: _ClassVar[int]
     after: After
     age: _duration_pb2.Duration
     attempt_timeout: _duration_pb2.Duration
@@ -289,7 +291,9 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., manual: bool = ...) -> None: ...
+    unique: str
+    unique_until_start: bool
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., manual: bool = ..., unique: _Optional[str] = ..., unique_until_start: bool = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "ordered", "run_at", "send_apart", "state", "task_id"]
@@ -890,7 +894,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "begin_again_time", "begun_again", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unread_signals", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "begin_again_time", "begun_again", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unique", "unique_until_start", "unread_signals", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -944,6 +948,8 @@ class Task(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    UNIQUE_FIELD_NUMBER: _ClassVar[int]
+    UNIQUE_UNTIL_START_FIELD_NUMBER: _ClassVar[int]
     UNREAD_SIGNALS_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     after: After
@@ -992,9 +998,11 @@ class Task(_message.Message):
     state: TaskState
     steps: _containers.RepeatedCompositeFieldContainer[TaskStep]
     task_id: str
+    unique: str
+    unique_until_start: bool
     unread_signals: int
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unique: _Optional[str] = ..., unique_until_start: bool = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]

@@ -36,7 +36,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "counted_attempt", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "counted_attempt", "enqueue_time_us", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "owner", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +47,7 @@ class AssignTask(_message.Message):
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     COUNTED_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    ENQUEUE_TIME_US_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +57,7 @@ class AssignTask(_message.Message):
     LAST_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
@@ -72,6 +74,7 @@ class AssignTask(_message.Message):
     attempt: int
     attempt_remaining_ms: int
     counted_attempt: int
+    enqueue_time_us: int
     function: str
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     journal: _containers.RepeatedScalarFieldContainer[bytes]
@@ -81,6 +84,7 @@ class AssignTask(_message.Message):
     last_attempt: bool
     metadata: _containers.ScalarMap[str, str]
     next_page: bytes
+    owner: str
     payload: bytes
     payload_download: _payload_pb2.Download
     priority: int
@@ -94,7 +98,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., counted_attempt: _Optional[int] = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., counted_attempt: _Optional[int] = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ..., owner: _Optional[str] = ..., enqueue_time_us: _Optional[int] = ...) -> None: ...
 
 class BeginAgain(_message.Message):
     __slots__ = ["payload", "undelivered"]

@@ -1622,6 +1622,7 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    *   output          TaskService.ReadOutput
    *   task-filters    ListTasksRequest.filter, beyond `state` and `function`
    *   task-order      ListTasksRequest.order
+   *   unique          EnqueueTask.unique and unique_until_start
    *
    * Empty: an older balancer. If it has `contract_versions`, it has blobs, callbacks,
    * cluster-counts, keys, linger and task-filters; otherwise it has none.

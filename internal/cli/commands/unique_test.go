@@ -1,0 +1,36 @@
+package commands
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestEnqueue_Unique_PrintsTheFirstID(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t, nil)
+	b.want(t, 0, `a\n`, "enqueue", "--id", "a", "--unique", "acme", "--unique-until-start", "export", "1")
+	b.want(t, 0, `a\n`, "enqueue", "--unique", "acme", "export", "acme")
+	b.want(t, 0, `.*\nunique +acme\nunique until +start\n.*`, "get", "a")
+}
+
+func TestDoctor_UniqueJobsUnderKeepFirst_AdvisesACommandThatWorks(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t, nil)
+	enqueue := func(id, payload, want string) { // as Go's Job.Unique does
+		sum := sha256.Sum256([]byte(`"acme"` + payload))
+		b.want(t, 0, want+`\n`, "enqueue", "--id", id, "--key", fmt.Sprintf("acme#%x", sum[:16]), "export", payload)
+	}
+	for _, function := range []string{"export", "by-key"} {
+		b.want(t, 0, `.*`, "functions", "limits", function, "--on-limit", "keep-first")
+	}
+	b.want(t, 0, `.*`, "enqueue", "--key", "acme", "by-key", "1")
+	enqueue("a", "1", "a")
+	const advice = "functions limits export --on-limit wait"
+	b.want(t, 0, `.*turns: export".*`+advice+`.*`, "doctor", "--json", "--largest", "1000")
+	b.want(t, 0, `.*`, strings.Fields(advice)...)
+	enqueue("b", "1", "a")
+	enqueue("c", "2", "c")
+	b.want(t, 0, `.*\nkey +acme\n.*`, "get", "c")
+}

@@ -1,0 +1,36 @@
+package worker
+
+import (
+	"context"
+	"reflect"
+
+	"reparto/worker/internal/failure"
+)
+
+// RetryByDefault returns h with the rule of a typed.Job: an error asks for another attempt, unless it comes from Fatal
+// or Fail, or a RetryPolicy excludes it. The rule also applies to the middleware that Handlers.With adds to the result.
+func RetryByDefault(h Handler) Handler { return retrying{h}.handle }
+
+type retrying struct{ next Handler }
+
+func (r retrying) handle(ctx context.Context, t Task) ([]byte, error) {
+	result, err := r.next(ctx, t)
+	if err == nil || VerdictOf(err).Suspended {
+		return result, err
+	}
+	err = failure.Finite(err)
+	if failure.Combine(err).RetryByDefault == failure.Unset { // otherwise a wrapper further in has decided
+		err = &failure.Error{Err: err, RetryByDefault: failure.Yes}
+	}
+	return result, err
+}
+
+// inheritRetries gives a wrapper the rule of RetryByDefault if the handler inside it has that. A middleware may fail
+// without calling the handler, so only the function itself can tell: all values of one method have the same code.
+func inheritRetries(inner, wrapper Handler) Handler {
+	retries := reflect.ValueOf(inner).Pointer() == reflect.ValueOf(retrying{}.handle).Pointer()
+	if retries && wrapper != nil { // Run refuses nil
+		return RetryByDefault(wrapper)
+	}
+	return wrapper
+}

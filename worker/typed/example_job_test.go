@@ -153,7 +153,7 @@ func ExampleJob_Unique() {
 	// [7 8]
 }
 
-// Declare keeps an operator's other limits.
+// Declare sets a limit only at a balancer older than 0.7.0.
 func ExampleJob_Declare() {
 	b, stop := start()
 	defer stop()
@@ -169,7 +169,7 @@ func ExampleJob_Declare() {
 	fmt.Println(limits.MaxRunning, limits.OnLimit == admin.KeepFirst, err)
 	// Output:
 	// <nil>
-	// 3 true <nil>
+	// 3 false <nil>
 }
 
 // A run waits for a job without holding a slot.

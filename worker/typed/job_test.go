@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/client/admin"
 	"reparto/client/schedules"
 	"reparto/internal/test/testkit"
 	"reparto/repartotest"
@@ -86,19 +85,6 @@ func TestUnique_MiddlewareSetsTheKey_DropsOnlyDuplicatesOfOneTenant(t *testing.T
 	}
 	if got := repartotest.Enqueued(ctx, b, job); !slices.Equal(got, []int{1, 2, 1, 2}) {
 		t.Errorf("got %v", got)
-	}
-}
-
-func TestUnique_FunctionHasAnotherRule_FailsAndKeepsIt(t *testing.T) {
-	ctx, c := t.Context(), repartotest.Start(t).Client()
-	for _, rule := range []admin.FunctionLimits{{OnLimit: admin.KeepLatest}, {KeyDebounce: time.Second}} {
-		if err := admin.New(c).SetFunctionLimits(ctx, "f", rule); err != nil {
-			t.Fatal(err)
-		}
-		_, refusal := typed.DefineJob[int]("f").Unique().Enqueue(ctx, c, 1)
-		if got, _, err := admin.New(c).FunctionLimits(ctx, "f"); refusal == nil || err != nil || got.OnLimit != rule.OnLimit {
-			t.Errorf("got %v, and the limits %+v, %v", refusal, got, err)
-		}
 	}
 }
 

@@ -27,6 +27,9 @@ func (j Job[In]) Schedule(ctx context.Context, c *Client, in In, s Schedule) err
 
 // Schedule stores a schedule for the function, like Job.Schedule.
 func (f Function[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule) error {
+	if c == nil {
+		return f.errNoClient()
+	}
 	t, err := f.prepare(ctx, c, in, optionsOf(s.Task))
 	if err != nil {
 		return err
@@ -46,6 +49,7 @@ func optionsOf(t schedules.Task) Options {
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority,
 		MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL,
 		Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+		Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 }
 
@@ -54,5 +58,6 @@ func scheduledTask(t Options) schedules.Task {
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority,
 		MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL,
 		Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
+		Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 }

@@ -1,0 +1,160 @@
+package typed_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"reparto/client"
+	"reparto/client/admin"
+	"reparto/client/schedules"
+	pb "reparto/gen/reparto/v1"
+	"reparto/repartotest"
+	"reparto/worker"
+	"reparto/worker/typed"
+)
+
+// uniqueJobs is a balancer with the unique job f.
+type uniqueJobs struct {
+	*testing.T
+	b   *repartotest.Balancer
+	c   *client.Client
+	job typed.Job[int]
+}
+
+func startUniqueJobs(t *testing.T, options ...client.Option) uniqueJobs {
+	b := repartotest.Start(t)
+	return uniqueJobs{t, b, b.Client(options...), typed.DefineJob[int]("f").Unique()}
+}
+
+func (u uniqueJobs) check(_ any, err error) {
+	u.Helper()
+	if err != nil {
+		u.Fatal(err)
+	}
+}
+
+func (u uniqueJobs) enqueue(n int, options ...typed.Options) string {
+	u.Helper()
+	id, err := u.job.Enqueue(u.Context(), u.c, n, options...)
+	u.check(nil, err)
+	return id
+}
+
+func (u uniqueJobs) wantTasks(want ...int) {
+	u.Helper()
+	if got := repartotest.Enqueued(u.Context(), u.b, u.job); !slices.Equal(got, want) {
+		u.Errorf("the tasks are %v; want %v", got, want)
+	}
+}
+
+func TestUnique_BehindABacklog_KeepsKeyPriorityAndTurn(t *testing.T) {
+	u := startUniqueJobs(t)
+	for n := range 30 {
+		u.enqueue(n, typed.Options{Key: "large"})
+	}
+	u.enqueue(-1, typed.Options{Key: "small"})
+	u.enqueue(-2, typed.Options{Key: "large", Priority: 1})
+	started := make(chan string, 32)
+	u.b.Work(u.job.Handlers(func(_ context.Context, t worker.Task, n int) error {
+		started <- fmt.Sprint(t.Key, n)
+		return nil
+	}), worker.Options{Slots: 1})
+	first := []string{<-started, <-started, <-started}
+	if !slices.Contains(first, "small-1") || !slices.Contains(first, "large-2") {
+		t.Errorf("the first jobs are %v", first)
+	}
+}
+
+func TestUnique_AnyLimit_DropsOnlyDuplicates(t *testing.T) {
+	for _, limits := range []admin.FunctionLimits{
+		{OnLimit: admin.KeepFirst}, {OnLimit: admin.KeepLatest}, {KeyDebounce: time.Hour}, {KeyOrder: admin.StrictOrder},
+	} {
+		u := startUniqueJobs(t)
+		u.check(nil, admin.New(u.c).SetFunctionLimits(t.Context(), "f", limits))
+		u.check(u.job.EnqueueAll(t.Context(), u.c, []int{1, 1, 2}))
+		u.check(nil, admin.New(u.c).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{MaxRunning: 4}))
+		u.enqueue(2)
+		u.wantTasks(1, 2)
+	}
+}
+
+func TestUnique_BalancerLacksTheFeature_GetsKeepFirst(t *testing.T) {
+	older := func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+		o ...grpc.CallOption,
+	) error {
+		err := invoke(ctx, method, req, resp, conn, o...)
+		if info, ok := resp.(*pb.GetServerInfoResponse); ok {
+			info.Features = slices.DeleteFunc(info.Features, func(name string) bool { return name == "unique" })
+		}
+		return err
+	}
+	u := startUniqueJobs(t, client.WithDialOptions(grpc.WithChainUnaryInterceptor(older)))
+	u.enqueue(1)
+	if limits, _, err := admin.New(u.c).FunctionLimits(t.Context(), "f"); limits.OnLimit != admin.KeepFirst {
+		t.Errorf("the limits are %+v, %v", limits, err)
+	}
+	_, err := u.job.Enqueue(t.Context(), u.c, 1, typed.Options{Unique: "v"})
+	if !strings.Contains(fmt.Sprint(err), "too old") {
+		t.Errorf("an explicit value: got %v", err)
+	}
+}
+
+func TestUnique_RetryByHand_HoldsNoValue(t *testing.T) {
+	u := startUniqueJobs(t)
+	first := u.enqueue(1)
+	u.check(u.c.CancelTask(t.Context(), first))
+	second := u.enqueue(1)
+	u.check(u.c.RetryTask(t.Context(), first))
+	if got := u.enqueue(1); got != second || first == second {
+		t.Errorf("got %s after %s and %s", got, first, second)
+	}
+}
+
+func TestUnique_JobWithDependencies_IsNeverDropped(t *testing.T) {
+	u := startUniqueJobs(t)
+	after := typed.Options{After: client.After{IDs: []string{u.enqueue(0)}}}
+	first := u.enqueue(1, after)
+	u.enqueue(1, after)
+	if got := u.enqueue(1); got != first {
+		t.Errorf("got %s; want %s", got, first)
+	}
+	u.wantTasks(0, 1, 1)
+}
+
+func TestUnique_InvalidOptions_AreRefused(t *testing.T) {
+	u := startUniqueJobs(t)
+	for _, o := range []typed.Options{
+		{Unique: strings.Repeat("é", 65)}, {Unique: "a\n"}, {Unique: "\xff"}, {UniqueUntilStart: true},
+		{Unique: "v", After: client.After{IDs: []string{u.enqueue(0)}}},
+		{Key: "#" + strings.Repeat("0", 32), UniqueUntilStart: true}, // only the right hash is a value
+	} {
+		o.Function = "f"
+		_, err := u.c.Enqueue(t.Context(), o)
+		if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Reason != "UNIQUE" {
+			t.Errorf("%+v: got %v", o, err)
+		}
+	}
+}
+
+func TestUnique_ExplicitValue_AppliesToTicksAndChildren(t *testing.T) {
+	u := startUniqueJobs(t)
+	holder := u.enqueue(1, typed.Options{Unique: "v"})
+	u.check(nil, u.job.Schedule(t.Context(), u.c, 2, typed.Schedule{Cron: []string{"0 0 29 2 *"}, Task: schedules.Task{Unique: "v"}}))
+	u.check(schedules.New(u.c).Trigger(t.Context(), "f", ""))
+	u.b.Work(worker.Handlers{"parent": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		_, err := u.job.Start(ctx, "child", 3, worker.ChildTask{Unique: "v"})
+		return fmt.Append(nil, worker.VerdictOf(err).Reason, " ", err), nil
+	}}, worker.Options{})
+	out, err := u.c.Run(t.Context(), typed.Options{Function: "parent"})
+	if got := string(out.Result); !strings.HasPrefix(got, "KEY_IN_USE") || !strings.Contains(got, holder) {
+		t.Errorf("the child: %s, %v", got, err)
+	}
+	u.wantTasks(1)
+}

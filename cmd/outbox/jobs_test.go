@@ -6,8 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -50,12 +48,13 @@ func TestEnqueueTx_BothDrivers_EnqueueOnlyWithACommit(t *testing.T) {
 	}
 }
 
-func TestUniqueJob_NoRightToSetLimits_OnlyDeclareFails(t *testing.T) {
+func TestUniqueJob_NoRightToSetLimits_IsUnique(t *testing.T) {
 	s := (&shop{t: t}).startBalancer("--auth", authFile(t)).dial(client.WithToken("secret"))
 	job := typed.DefineJob[int]("f").Unique()
-	must(job.Enqueue(t.Context(), s.client, 1))(t)
-	if err := job.Declare(t.Context(), s.client); !strings.Contains(fmt.Sprint(err), "principal shop may not") {
-		t.Errorf("got %v", err)
+	must(0, job.Declare(t.Context(), s.client))(t)
+	first, second := must(job.Enqueue(t.Context(), s.client, 1))(t), must(job.Enqueue(t.Context(), s.client, 1))(t)
+	if first != second {
+		t.Errorf("got the tasks %s and %s", first, second)
 	}
 }
 

@@ -63,7 +63,7 @@ func (r Row) skippedBy(hello *script.Event) string {
 var allRows = slices.Concat(
 	registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows,
 	cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows,
-	waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, rescheduleRows,
+	waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, uniqueRows, rescheduleRows,
 	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, orderRows, lifeRows,
 	questionRows, replayRows, failedStepRows,
 )

@@ -21,7 +21,7 @@ import reparto
 
 Op = dict[str, Any]
 
-FEATURES = ["steps", "journal", "manual", "reschedule", "timeouts", "tries", "step-names"]
+FEATURES = ["steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names"]
 FEATURES += ["pages", "clean-up", "signals", "questions", "replay"]
 
 releases: dict[str, Callable[[], object]] = {}
@@ -194,7 +194,7 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "map_join":
         items = [payload] * op["steps"]
         return {"task": await client.map_join(function, items, function, id=op["id"])}
-    given = options(op, "id", "metadata", "priority", "max_attempts", "manual")
+    given = options(op, "id", "metadata", "priority", "max_attempts", "manual", "unique")
     if op["op"] == "outbox_row":
         row = reparto.outbox_row(function, payload, **given, **options(op, "delay"))
         return {"result": row.args[2]}

@@ -1,4 +1,4 @@
--- Installs version 5 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 6 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -12,7 +12,7 @@ DECLARE
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 5 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 6 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -62,7 +62,7 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 5';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 6';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
@@ -147,7 +147,7 @@ BEGIN
 		ELSE
 			want := 'up to 128 letters, digits and ._:@-';
 		END IF;
-	WHEN 'key', 'signal', 'signal_id' THEN
+	WHEN 'key', 'unique', 'signal', 'signal_id' THEN
 		-- The classes of regular expressions depend on the locale, and bytes do not.
 		IF octet_length(convert_to(plain, 'UTF8')) <= 128 AND encode(convert_to(plain, 'UTF8'), 'hex') !~ '^(..)*([01]|7f|c2[89])' THEN
 			RETURN to_jsonb(plain);
@@ -224,7 +224,7 @@ BEGIN
 		HAVING count(*) <= 10000 AND count(DISTINCT e.id) = count(*) AND bool_and(length(e.id) <= 128 AND e.id ~ '^[A-Za-z0-9._:@-]+$');
 		IF FOUND THEN RETURN normal; END IF;
 		want := 'a list of 1 to 10,000 distinct IDs';
-	WHEN 'after.always', 'after.pipe', 'after.omit_results', 'manual' THEN
+	WHEN 'after.always', 'after.pipe', 'after.omit_results', 'manual', 'unique_until_start' THEN
 		IF plain IN ('true', 'false') THEN RETURN plain::jsonb; END IF;
 		want := 'true or false';
 	END CASE;
@@ -285,13 +285,18 @@ BEGIN
 			"taskid": "task_id", "id": "task_id", "key": "key", "metadata": "metadata", "priority": "priority",
 			"runat": "run_at", "delay": "delay", "expiretime": "expire_time", "expireat": "expire_time", "timetolive": "time_to_live", "ttl": "time_to_live",
 			"maxattempts": "max_attempts", "backoff": "backoff", "attempttimeout": "attempt_timeout",
-			"retention": "retention", "failedretention": "failed_retention", "onfinish": "on_finish", "after": "after", "manual": "manual"}');
+			"retention": "retention", "failedretention": "failed_retention", "onfinish": "on_finish", "after": "after", "manual": "manual",
+			"unique": "unique", "uniqueuntilstart": "unique_until_start"}');
 		id := nullif(options ->> 'task_id', '');
 		problem := CASE
 			WHEN options -> 'run_at' IS NOT NULL AND options -> 'delay' IS NOT NULL THEN 'options: give run_at or delay, not both'
 			WHEN options -> 'expire_time' IS NOT NULL AND options -> 'time_to_live' IS NOT NULL THEN 'options: give expire_time or time_to_live, not both'
 			WHEN options #> '{after,pipe}' = 'true' AND octet_length(payload) > 0 THEN 'options: give after.pipe or a payload, not both'
 			WHEN options #> '{after,task_ids}' @> to_jsonb(id) THEN 'option after: it must not name the task itself'
+			WHEN options ->> 'unique' <> '' AND options -> 'after' IS NOT NULL THEN 'options: give unique or after, not both'
+			-- A unique job of the Go SDK has its value at the end of its key.
+			WHEN options -> 'unique_until_start' = 'true' AND concat(options ->> 'unique') = '' AND concat(options ->> 'key') !~ '#[0-9a-f]{32}$'
+				THEN 'option unique_until_start: give unique too'
 		END;
 	END IF;
 	IF problem IS NOT NULL THEN

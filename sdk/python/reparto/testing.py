@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 import time
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Callable, Collection, Iterator, Mapping, Sequence
 
@@ -67,6 +68,8 @@ async def acall(
     on_emit: Callable[[bytes], object] = lambda data: None,
     on_log: Callable[[str], object] = lambda line: None,
     checkpoints: Mapping[str, object] | None = None,
+    owner: str = "",
+    enqueued_at: datetime | None = None,
 ) -> Any:
     """Call a handler as a worker would, and return its result as its annotated type.
 
@@ -79,6 +82,7 @@ async def acall(
         handler: An `async def` or a plain `def`; it need not belong to a worker.
         payload: As in `Client.submit`.
         task_id, attempt, last_attempt, metadata, key, priority, cancelled: What `Context` reports.
+        owner, enqueued_at: Likewise.
         on_progress: Called for each `Context.progress`.
         on_emit, on_log: Called with the bytes of each `Context.emit`, and each line of `log`.
         codec: As in `Worker.task`.
@@ -99,6 +103,8 @@ async def acall(
         metadata=metadata,
         key=key,
         priority=priority,
+        owner=owner,
+        enqueue_time_us=round(1e6 * enqueued_at.timestamp()) if enqueued_at else 0,
         time_remaining_ms=300_000,
         inputs=[_input(f"{task_id}.{i}", value) for i, value in enumerate(inputs, 1)],
         takes_saves=True,

@@ -239,7 +239,9 @@ const operations = {
   connect: (op) => (client = createClient(connection(op))),
   submit: (op) => call(op, (options) => client.submit(op.function, op.payload ?? "", options)),
   enqueue: (op) =>
-    call(op, (options) => client.enqueue(op.function, op.payload ?? "", { ...options, manual: op.manual })),
+    call(op, (options) =>
+      client.enqueue(op.function, op.payload ?? "", { ...options, manual: op.manual, unique: op.unique }),
+    ),
   answer: (op) =>
     call(
       op,
@@ -290,7 +292,7 @@ const operations = {
 };
 
 const features =
-  "steps journal manual reschedule timeouts tries step-names pages clean-up signals questions replay";
+  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

@@ -29,7 +29,10 @@ const START_MS = 60_000;
 
 type Overrides = Partial<
   Omit<WorkerContext, "emit" | "log" | "suspended"> &
-    Pick<Task, "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority">
+    Pick<
+      Task,
+      "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority" | "owner" | "enqueuedAt"
+    >
 > & {
   /** Gets what the handler emits. */
   emit?: (value: string | Uint8Array) => unknown;
@@ -51,6 +54,8 @@ const checkOverrides = onlyNames<Overrides>("call", {
   log: true,
   key: true,
   priority: true,
+  owner: true,
+  enqueuedAt: true,
   id: true,
   function: true,
   attempt: true,
@@ -84,7 +89,8 @@ export async function call<In, Out>(
   const inputs = await Promise.all(
     (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
   );
-  const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides };
+  const enqueueTimeUs = BigInt(1000 * (overrides.enqueuedAt?.getTime() ?? 0));
+  const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, enqueueTimeUs, ...overrides };
   const task = new Task<In>(assigned, await bytesOf(payload), undefined, inputs);
   const outcomes = new Map<string, Uint8Array | Fail>();
   for (const [name, outcome] of Object.entries(overrides.children ?? {}))

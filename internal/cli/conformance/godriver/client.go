@@ -32,6 +32,7 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	case "enqueue":
 		out.TaskID, err = d.client.Enqueue(ctx, client.DurableTask{
 			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs), Manual: op.Manual,
+			Unique: op.Unique,
 		})
 	case "answer":
 		if op.Reason != "" {

@@ -27,7 +27,7 @@ import (
 
 // features are the announced groups of rows.
 var features = []string{
-	"steps", "journal", "manual", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
+	"steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
 	"questions", "replay",
 }
 

@@ -55,6 +55,7 @@ type Call struct {
 	Kinds       []string          `json:"kinds,omitempty"`
 	Follow      bool              `json:"follow,omitempty"`
 	Manual      bool              `json:"manual,omitempty"`
+	Unique      string            `json:"unique,omitempty"`
 	Reason      string            `json:"reason,omitempty"`
 	Signal      string            `json:"signal,omitempty"`
 	SignalID    string            `json:"signal_id,omitempty"`

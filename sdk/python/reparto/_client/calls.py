@@ -196,7 +196,7 @@ class _Calls(_Results, _Queries, _LimitCalls):
             function, payload: As in `submit`.
             **options: id, delay, run_at, time_to_live, expire_at, retention, failed_retention,
                 backoff, metadata, key, priority, max_attempts, attempt_timeout, on_finish, after,
-                manual; see `EnqueueOptions`.
+                manual, unique, unique_until_start; see `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.

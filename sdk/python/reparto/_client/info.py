@@ -186,6 +186,7 @@ class TaskInfo:
         forget_at: When the balancer deletes it, once it has its outcome.
         payload: Only from `Client.get` with `payload=True`, and if you may see it.
         manual: It gets its outcome from `Client.answer`.
+        unique, unique_until_start: As in `EnqueueOptions`, until `Client.retry` removes them.
         parent_id, child_name, detached: The task whose handler has started it, and how.
         children: How many children it has in each state. Only from `Client.get`.
         steps: What its handler has saved, oldest first. Only from `Client.get` with `steps=True`.
@@ -252,6 +253,8 @@ class TaskInfo:
     begun_again: int = 0
     begun_again_at: datetime | None = None
     maybe_undone: tuple[str, ...] = ()
+    unique: str = ""
+    unique_until_start: bool = False
 
     @property
     def done(self) -> bool:
@@ -296,6 +299,8 @@ def info_of(task: pb.Task) -> TaskInfo:
         expire_at=time_of(task.expire_time),
         forget_at=time_of(task.forget_time),
         manual=task.manual,
+        unique=task.unique,
+        unique_until_start=task.unique_until_start,
         parent_id=task.parent_id or None,
         child_name=task.child_name,
         detached=task.detached,

@@ -17,7 +17,7 @@ from .._backoff import Backoff
 from .._codecs import Content
 from .._function import AnyFunction, target_of
 from .._switches import is_on
-from .._text import quote
+from .._text import quote, warn_once
 from .._time import Duration, milliseconds, seconds, seconds_left
 from .._transport.endpoint import TLS
 from ..v1 import task_pb2 as pb
@@ -99,7 +99,7 @@ class EnqueueOptions(TaskOptions, total=False):
     expire_at: datetime | None
     """Instead of `time_to_live`: the task expires at this time, which needs a time zone."""
     retention: Duration | None
-    """How long the outcome is kept. Default: the balancer's (24 h)."""
+    """How long the outcome is kept. Default, also for 0: the balancer's (24 h)."""
     failed_retention: Duration | None
     """Replaces `retention` if the task fails or expires. Default: the longer of that and the
     balancer's --failed-retention."""
@@ -111,6 +111,11 @@ class EnqueueOptions(TaskOptions, total=False):
     """The IDs of the tasks that must succeed first, or an `After` with options. Default: none."""
     manual: bool
     """The task goes to no worker. It waits for `Client.answer`, until its time to live ends."""
+    unique: str | None
+    """Deduplicates: while your unfinished task of the same function and key has this value, the
+    new one is dropped, and you get the ID of the first. At most 128 bytes; not with `after`."""
+    unique_until_start: bool
+    """The value of `unique` is free again once the task starts, so the next may run beside it."""
 
 
 @_keywords.checked
@@ -190,17 +195,35 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         attempt_timeout=duration("attempt_timeout", options.get("attempt_timeout")),
         time_to_live=duration("time_to_live", options.get("time_to_live")),
         expire_time=timestamp("expire_at", options.get("expire_at")),
-        retention=duration("retention", options.get("retention")),
-        failed_retention=duration("failed_retention", options.get("failed_retention")),
+        retention=_retention("retention", options.get("retention")),
+        failed_retention=_retention("failed_retention", options.get("failed_retention")),
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),
         manual=is_on("manual", options.get("manual")),
+        unique=_unique(options.get("unique")),
+        unique_until_start=is_on("unique_until_start", options.get("unique_until_start")),
         **common(options),
     )
     if not task.task_id:
         task.task_id, task.fresh_id = new_id(), True
     return task
+
+
+def _unique(value: object) -> str | None:
+    if value is None or isinstance(value, str):
+        return value
+    raise TypeError(f"invalid unique {quote(value)}: give a string that duplicates share")
+
+
+def _retention(name: str, value: Duration | None) -> duration_pb2.Duration | None:
+    message = duration(name, value)
+    if value is not None and (message is None or not message.ByteSize()):
+        warn_once(
+            f"a {name} of 0 means the default, usually a day, and the task's id is taken for that "
+            'long: give at least "1s", or use unique in place of id to drop only duplicates'
+        )
+    return message
 
 
 def common(options: TaskOptions) -> dict[str, Any]:

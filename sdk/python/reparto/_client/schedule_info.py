@@ -132,6 +132,8 @@ class ScheduleInfo:
     failures: int
     paused_by_failures: bool
     problem: str
+    unique: str = ""
+    unique_until_start: bool = False
 
 
 def timing_message(timing: Timing) -> pb.Schedule:
@@ -203,6 +205,8 @@ def info_of(s: pb.Schedule) -> ScheduleInfo:
         payload=s.task.payload or s.task.text.encode(),
         content_withheld=s.content_withheld,
         key=s.task.key,
+        unique=s.task.unique,
+        unique_until_start=s.task.unique_until_start,
         metadata=dict(s.task.metadata),
         cron=tuple(s.cron),
         every=s.every.ToTimedelta() or None,

@@ -240,6 +240,7 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         attempt=len(task.attempts),
         last_attempt=task.failed_attempts + 1 >= task.max_attempts,
         counted_attempt=task.failed_attempts + 1,
+        enqueue_time_us=0 if record.submitted else task.enqueue_time.ToMicroseconds(),
         metadata=dict(task.metadata),
         key=task.key,
         priority=task.priority,

@@ -48,6 +48,8 @@ class RecordedTask:
     parent_id: str | None = None
     child_name: str = ""
     clean_up: bool = False
+    unique: str = ""
+    unique_until_start: bool = False
 
 
 class _Recorder:
@@ -82,6 +84,8 @@ class _Recorder:
                     parent_id=record.task.parent_id or None,
                     child_name=record.task.child_name,
                     clean_up=record.task.clean_up,
+                    unique=record.request.unique,
+                    unique_until_start=record.request.unique_until_start,
                 )
                 for record in self._fake.tasks.history
             ]

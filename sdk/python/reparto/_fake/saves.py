@@ -46,7 +46,9 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
             saved.children.add(task_id=started.task.task_id)
             saved.digests.append(started.digest)
         except NoVerdict as error:
-            saved.children.add(error=pb.Error(reason=error.reason, message=error.message))
+            refusal = pb.Error(reason=error.reason, message=error.message)
+            refusal.retry_after_ms = 1000 if error.reason == "KEY_IN_USE" else 0
+            saved.children.add(error=refusal)
             saved.digests.append(0)
     if save.HasField("wait") and all(each.task_id for each in saved.children):
         if (name := save.wait.sleep_name) and name not in record.sleeps:
@@ -183,6 +185,9 @@ def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
         request.after.task_ids.append(inherited.task_id)
         request.after.always = request.after.omit_results = True
     limits.check_new(request, False, tasks.max_payload)
+    if holder := tasks.holder(request):
+        message = f"task {holder.task.task_id} holds the same unique value"
+        raise NoVerdict(Code.ALREADY_EXISTS, "KEY_IN_USE", message)
     if error := _grow(tasks, parent, child.name, _size(child.name, request.task_id.encode())):
         raise NoVerdict(Code.FAILED_PRECONDITION, error.reason, error.message)
     record = parent.children[child.name] = tasks.add(request)

@@ -64,7 +64,10 @@ class ScheduleService:
             now = self._last_trigger = max(run.enqueue_time.ToDatetime(), distinct)
             run.scheduled_time.FromDatetime(now)
             task = _task_of(schedule, now.isoformat(timespec="milliseconds") + "Z")
-            run.task_id = self._tasks.add(task).task.task_id
+            if self._tasks.holder(task):
+                run.status = pb.RUN_STATUS_SKIPPED_OVERLAP
+            else:
+                run.task_id = self._tasks.add(task).task.task_id
             schedule.last_runs.insert(0, run)
             del schedule.last_runs[20:]
             self._triggers[key] = run

@@ -141,6 +141,7 @@ class Tasks:
         self.lock = threading.RLock()
         self.history: list[Record] = []  # also the submitted and deleted ones
         self.stored: dict[str, Record] = {}
+        self._claims: dict[tuple[str, str, str], Record] = {}  # the latest task of each
         self.changes: list[Record] = []  # the index of a change is its seq, less 2
         self.waiters: list[asyncio.Future[None]] = []  # for any change
         self.clock = 0  # milliseconds of sleep that were skipped
@@ -162,6 +163,13 @@ class Tasks:
             raise NoVerdict(Code.NOT_FOUND, "TASK_NOT_FOUND", message, task_id=id)
         return record
 
+    def holder(self, request: pb.EnqueueTask) -> Record | None:
+        """Return the task for which a new one would be dropped as a duplicate."""
+        record = self._claims.get(_claim(request))
+        if not record or record.done or not record.task.unique:
+            return None
+        return None if record.task.unique_until_start and record.task.attempts else record
+
     def add(self, request: pb.EnqueueTask, submitted: bool = False) -> Record:
         request.fresh_id = False
         check(request)
@@ -170,6 +178,9 @@ class Tasks:
                 message = f"the task {request.task_id} exists with other content"
                 raise NoVerdict(Code.ALREADY_EXISTS, "TASK_ID_CONFLICT", message)
             return existing
+        if holder := self.holder(request):
+            request.task_id = holder.task.task_id  # as the real client does
+            return holder
         for id in request.after.task_ids:
             if id not in self.stored:
                 message = f"the dependency {quote(id)} does not exist"
@@ -181,6 +192,8 @@ class Tasks:
         for dependency in record.dependencies:
             dependency.dependents.append(record)
         self.history.append(record)
+        if request.unique:
+            self._claims[_claim(request)] = record
         if not submitted:
             self.stored[request.task_id] = record
         if record.time_to_live > 0:
@@ -314,6 +327,7 @@ class Tasks:
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
             record.task.callback_task_id = ""
+            record.task.unique, record.task.unique_until_start = "", False
             for child in record.children.values():
                 child.retried = True
             record.task.state, record.delayed, record.skipped = pb.TASK_STATE_QUEUED, False, 0
@@ -398,15 +412,26 @@ def check(task: pb.EnqueueTask) -> None:
         "PRIORITY": 0 <= task.priority <= 5,
         "MAX_ATTEMPTS": 0 <= task.max_attempts <= 100,
         "METADATA": len(metadata) <= 64 and size <= 16 << 10,
-        "KEY": len(task.key.encode()) <= 128 and not re.search(r"[\0-\x1f\x7f]", task.key),
+        "KEY": _is_key(task.key),
+        "UNIQUE": _is_key(task.unique) and (task.unique or not task.unique_until_start),
         "AFTER": len(set(after.task_ids)) == len(after.task_ids) and (alone or not after.pipe),
     }
     for reason, valid in rules.items():
         if not valid:
             name = reason.lower()
             raise invalid(reason, f"invalid {name} {quote(getattr(task, name))}")
+    if task.unique and after.task_ids:
+        raise invalid("UNIQUE", "a task with after, or a clean-up, can't be unique")
     if task.HasField("on_finish") and not re.fullmatch(_FUNCTION, task.on_finish.function):
         raise invalid("ON_FINISH_FUNCTION", f"invalid function {quote(task.on_finish.function)}")
+
+
+def _is_key(text: str) -> bool:
+    return len(text.encode()) <= 128 and not re.search(r"[\0-\x1f\x7f]", text)
+
+
+def _claim(task: pb.EnqueueTask) -> tuple[str, str, str]:
+    return task.function, task.key, task.unique
 
 
 def _content(task: pb.EnqueueTask) -> tuple[object, ...]:
@@ -425,6 +450,8 @@ def _new_task(request: pb.EnqueueTask) -> pb.Task:
         after=request.after,
         run_at=request.run_at,
         manual=request.manual,
+        unique=request.unique,
+        unique_until_start=request.unique_until_start,
     )
     task.enqueue_time.GetCurrentTime()
     if delay := request.delay.ToNanoseconds():

@@ -16,7 +16,7 @@ log = logging.getLogger("reparto")
 
 #: All that `Ack.features` may have for this SDK.
 FEATURES = frozenset(
-    {"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again"}
+    {"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again", "unique"}
 )
 
 _warned: set[tuple[str, str]] = set()  # functions, with the kinds of their flaws

@@ -34,6 +34,7 @@ _OPTIONS = {
     "steps": "the conditions parent_id and no_parent",
     "task-filters": "conditions other than state and function",
     "task-order": "an order by time",
+    "unique": "the option unique",
 }
 
 #: What the last release without announcements has. Also assumed if a balancer can't be asked.
@@ -45,6 +46,7 @@ def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
     used = {"blobs": task.payload_ref, "callbacks": callback, "keys": task.key}
     used["after"] = isinstance(task, pb.EnqueueTask) and task.HasField("after")
     used["manual"] = isinstance(task, pb.EnqueueTask) and task.manual
+    used["unique"] = isinstance(task, pb.EnqueueTask) and (task.unique or task.unique_until_start)
     used["failed-retention"] = isinstance(task, pb.EnqueueTask) and task.failed_retention.ByteSize()
     return tuple(feature for feature, value in used.items() if value)
 

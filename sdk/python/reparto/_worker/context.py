@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import Future
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, Awaitable, Callable, Protocol, TypeVar
 
@@ -192,6 +193,20 @@ class Context(_Steps):
     def priority(self) -> int:
         """1 (urgent) to 5 (idle); 0 if the balancer is too old to send it and `key`."""
         return self._assignment.priority
+
+    @property
+    def owner(self) -> str:
+        """The verified caller to whom the task belongs: a principal, or its user as "app/alice".
+
+        Empty if the balancer identifies no callers, or is older than 0.7.0.
+        """
+        return self._assignment.owner
+
+    @property
+    def enqueued_at(self) -> datetime | None:
+        """When the task was stored, in UTC; None if it is not, or the balancer is too old."""
+        micros = self._assignment.enqueue_time_us
+        return datetime.fromtimestamp(micros / 1e6, timezone.utc) if micros else None
 
     @property
     def metadata(self) -> dict[str, str]:

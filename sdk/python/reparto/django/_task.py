@@ -32,7 +32,7 @@ _SWITCHES = "retry_database_errors", "retry_while_running"
 OF_WORKER = ("name", "retry_on", *_SWITCHES)
 _OF_DEFAULTS = (*_COMMON, "retry_on", *_SWITCHES)
 _OF_DEFINITION = (*_OF_DEFAULTS, "name")
-_OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after", "manual")
+_OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after", "manual", "unique", "unique_until_start")
 _OF_DJANGO = "priority", "queue_name", "backend"
 
 

@@ -21,7 +21,7 @@ interface Entry {
 
 export function roomFor(task: EnqueueTask): number {
   // Checking an upload may take long, so such a task travels alone.
-  let bytes = task.payloadRef ? MAX_BYTES : sizeOf(task);
+  let bytes = task.payloadRef ? MAX_BYTES : sizeOf(task) + 3 * task.unique.length;
   if (task.onFinish) bytes += 3 * JSON.stringify(task.onFinish).length;
   if (task.after) for (const id of task.after.taskIds) bytes += id.length + 3;
   return bytes;

@@ -83,8 +83,8 @@ export interface Backend {
  * with `TypeError` or `RangeError` for an invalid argument, and otherwise with `NoVerdict`.
  *
  * An unknown option is a `TypeError`, but one object may serve all calls about a task. A call ignores the options
- * of the others, and warns once if one may have been meant for it. Only `submit` refuses `delay`, `runAt`, `after`
- * and `manual`, and `run` and `wait` refuse `timeout`.
+ * of the others, and warns once if one may have been meant for it. Only `submit` refuses `delay`, `runAt`, `after`,
+ * `manual` and `unique`, and `run` and `wait` refuse `timeout`.
  *
  * If a call other than `retry` or `submit` has no answer for 3 s, the client sends a copy, and takes the first
  * answer. By gRPC it first makes a health check of up to 3 s, and opens a new connection if that fails, to another
@@ -163,7 +163,7 @@ export class Client {
     options: EnqueueOptions = {},
   ): Promise<string> {
     checkNames.enqueue(options, this.#logger);
-    const task = enqueueTask(fn, options);
+    const task = enqueueTask(fn, options, this.#logger);
     const payload = payloadOf(fn, input);
     await this.#sending([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
     return task.taskId;
@@ -264,7 +264,7 @@ export class Client {
   ): Promise<Result<Out>> {
     checkNames.run(options, this.#logger);
     const waitMs = waitOf(options);
-    const task = enqueueTask(fn, options);
+    const task = enqueueTask(fn, options, this.#logger);
     const finished = await this.#sending([{ task }], async () => {
       await this.#enqueuer.storing.before(task, options.signal);
       await this.#contents.attach(task, payloadOf(fn, input), options.signal);

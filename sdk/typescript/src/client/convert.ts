@@ -3,6 +3,7 @@ import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { v7 as newId } from "uuid";
 import { integer, quote, string, strings } from "../check.js";
 import { encode, type Returning, type TypedFunction } from "../content.js";
+import { warnOnce } from "../doubts.js";
 import { flag } from "../flag.js";
 import {
   EnqueueTaskSchema,
@@ -12,6 +13,7 @@ import {
   type SubmitRequest,
 } from "../gen/reparto/v1/task_pb.js";
 import { jsonOf } from "../json.js";
+import type { Logger } from "../log.js";
 import { milliseconds, unlessPassed, type Duration } from "../time.js";
 import { withDefaults } from "./defaults.js";
 import { checkNames } from "./names.js";
@@ -67,7 +69,7 @@ export function submitRequest(fn: AnyFunction, given: SubmitOptions): SubmitRequ
 }
 
 /** Returns the task without its payload. */
-export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask {
+export function enqueueTask(fn: AnyFunction, given: EnqueueOptions, logger?: Logger): EnqueueTask {
   const options = withDefaults(fn, given);
   const { backoff, onFinish } = options;
   checkNames.backoff(backoff || undefined);
@@ -77,13 +79,15 @@ export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask
     taskId: options.id || newId(),
     freshId: !options.id,
     manual: flag("manual", options.manual),
+    unique: string("unique", options.unique ?? ""),
+    uniqueUntilStart: flag("uniqueUntilStart", options.uniqueUntilStart),
     runAt: timestamp("runAt", options.runAt),
     delay: duration("delay", unlessPassed(options.delay)),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
     expireTime: timestamp("expiresAt", options.expiresAt),
     timeToLive: duration("timeToLive", options.timeToLive),
-    retention: duration("retention", options.retention),
-    failedRetention: duration("failedRetention", options.failedRetention),
+    retention: retention("retention", options.retention, logger),
+    failedRetention: retention("failedRetention", options.failedRetention, logger),
     onFinish: onFinish && {
       function: string("onFinish.function", onFinish.function),
       metadata: strings("onFinish.metadata", onFinish.metadata ?? {}),
@@ -97,6 +101,15 @@ export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask
     },
   });
   return withCommonFields(task, fn, options);
+}
+
+function retention(name: string, value: Duration | undefined, logger?: Logger) {
+  if (value !== undefined && milliseconds(name, value) === 0) {
+    const effect = `a ${name} of 0 means the default, usually a day, and the task's id is taken for that long`;
+    const remedy = 'pass at least "1s", or use unique in place of id to drop only duplicates';
+    warnOnce(`zero ${name}`, `${effect}: ${remedy}`, logger);
+  }
+  return duration(name, value);
 }
 
 /** Returns the long form of the option `after`. */

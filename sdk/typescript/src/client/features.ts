@@ -18,6 +18,8 @@ export interface Demands {
   readonly after?: unknown;
   readonly failedRetention?: unknown;
   readonly manual?: boolean;
+  readonly unique?: string;
+  readonly uniqueUntilStart?: boolean;
 }
 
 export function needsFeatures({
@@ -27,8 +29,19 @@ export function needsFeatures({
   after,
   failedRetention,
   manual,
+  unique,
+  uniqueUntilStart,
 }: Demands): boolean {
-  return !!(key || payloadRef || onFinish || after || failedRetention || manual);
+  return !!(
+    key ||
+    payloadRef ||
+    onFinish ||
+    after ||
+    failedRetention ||
+    manual ||
+    unique ||
+    uniqueUntilStart
+  );
 }
 
 /** Returns the error for an option that the balancer at `url` would ignore. */
@@ -51,6 +64,8 @@ export function missingFeature(
   if (task.failedRetention && !features.includes("failed-retention"))
     return missing("failed-retention", "the option failedRetention");
   if (task.manual && !features.includes("manual")) return missing("manual", "the option manual");
+  if ((task.unique || task.uniqueUntilStart) && !features.includes("unique"))
+    return missing("unique", "the option unique");
   if (task.key && !features.includes("keys")) return missing("keys", "the option key");
   if (task.onFinish && !features.includes("callbacks")) return missing("callbacks", "the option onFinish");
   if (task.after && !features.includes("after")) return missing("after", "the option after");

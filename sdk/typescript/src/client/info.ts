@@ -89,6 +89,9 @@ export interface TaskInfo {
   startedAt?: Date;
   /** It takes an answer, and goes to no worker. */
   manual?: boolean;
+  /** As in the options of `enqueue`, until `retry` removes them. */
+  unique?: string;
+  uniqueUntilStart?: boolean;
   /** The task whose handler has started it, and the name under which it did. */
   parent?: { id: string; childName: string; detached: boolean };
   /** Its parent has registered it with `onAbort`. */
@@ -233,6 +236,8 @@ export function infoOf(task: Task): TaskInfo {
     attempt: task.attempt || undefined,
     startedAt: dateOf(task.startTime),
     manual: task.manual || undefined,
+    unique: task.unique || undefined,
+    uniqueUntilStart: task.uniqueUntilStart || undefined,
     parent: parentId ? { id: parentId, childName, detached } : undefined,
     cleanUp: task.cleanUp || undefined,
     unreadSignals: task.unreadSignals || undefined,

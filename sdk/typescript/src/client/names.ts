@@ -71,6 +71,8 @@ const DURABLE: Names<DurableOptions> = {
   onFinish: true,
   after: true,
   manual: true,
+  unique: true,
+  uniqueUntilStart: true,
   wait: true,
   idempotent: true,
 };
@@ -83,7 +85,8 @@ const DURABLE_ADVICE = {
   ttl: "did you mean timeToLive?",
   jobId: "did you mean id?",
   repeat: "use Schedules",
-  removeOnComplete: "pass a time as retention",
+  removeOnComplete: "pass a time as retention; to use a jobId again after its job, pass that as unique",
+  deduplication: "pass its id as unique",
   removeOnFail: "pass a time as failedRetention",
 };
 
@@ -134,7 +137,7 @@ export const checkNames = {
     "submit",
     { ...TASK, timeout: true, failFast: true, idempotent: true },
     SUBMIT_ADVICE,
-    sharedWithout("delay", "runAt", "after", "manual"), // the task would run early
+    sharedWithout("delay", "runAt", "after", "manual", "unique"), // the task would run early, or twice
   ),
   enqueue: onlyNames<DurableOptions>("enqueue", DURABLE, DURABLE_ADVICE, SHARED),
   run: onlyNames<DurableOptions>("run", DURABLE, DURABLE_ADVICE, sharedWithout("timeout")),

@@ -91,7 +91,7 @@ export interface EnqueueOptions extends TaskOptions {
   timeToLive?: Duration;
   /** Set this or `timeToLive`. */
   expiresAt?: Date;
-  /** How long the balancer keeps the outcome. Default: the balancer's (24 hours). */
+  /** How long the balancer keeps the outcome. Default, also for 0: the balancer's (24 hours). */
   retention?: Duration;
   /** Replaces `retention` if the task fails or expires. Default: that, or the balancer's longer setting. */
   failedRetention?: Duration;
@@ -106,6 +106,13 @@ export interface EnqueueOptions extends TaskOptions {
   onFinish?: { function: string; metadata?: Record<string, string> };
   /** The IDs of the tasks that must succeed first. An empty array waits for nothing. */
   after?: string | readonly string[] | After;
+  /**
+   * Deduplicates: while your unfinished task of the same function and key has this value, the new one is dropped,
+   * and you get the ID of the first. At most 128 bytes; not with `after`.
+   */
+  unique?: string;
+  /** The value of `unique` is free again once the task starts, so the next one may run beside it. */
+  uniqueUntilStart?: boolean;
   /** The task goes to no worker: `Client.answer` gives it its outcome, or it expires. */
   manual?: boolean;
 }

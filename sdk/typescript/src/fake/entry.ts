@@ -84,6 +84,8 @@ export class Entry {
     this.task = create(TaskSchema, {
       ...{ taskId, function: name, key, metadata, onFinish, after },
       manual: spec.manual,
+      unique: spec.unique,
+      uniqueUntilStart: spec.uniqueUntilStart,
       afterCount: dependencies.length,
       priority: spec.priority || 3,
       maxAttempts: spec.maxAttempts || 3,

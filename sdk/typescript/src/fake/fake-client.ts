@@ -32,7 +32,7 @@ import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
-  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order " +
+  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order unique " +
   "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
   "failed-steps step-keys drop-signal";
 

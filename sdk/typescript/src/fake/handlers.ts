@@ -224,6 +224,7 @@ function assignmentOf(
     ...{ taskId, function: task.function, key, priority, metadata: { ...task.metadata } },
     attempt: task.attempts.length,
     countedAttempt: task.failedAttempts + 1,
+    enqueueTimeUs: live ? 0n : BigInt(1000 * timestampMs(task.enqueueTime!)),
     lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
     payload: Uint8Array.from(laterPayload ?? piped?.task.result ?? spec.payload),
     ...saved,

@@ -18,10 +18,14 @@ import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
 import { DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
-import { refusal } from "./refusals.js";
+import { invalid, refusal } from "./refusals.js";
 import { extendLife } from "./time-to-live.js";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
+
+function claimOf({ function: name, key, unique }: EnqueueTask): string {
+  return [name, key, unique].join("\n");
+}
 
 export class Ledger {
   /** The stored tasks. */
@@ -33,6 +37,8 @@ export class Ledger {
   /** How far the fake's clock is ahead of the real one. */
   ahead = 0;
   #moment = 0;
+  /** The latest task of each unique value. */
+  readonly #claims = new Map<string, Entry>();
 
   /** `onAdded` gets each new task before it can run. */
   constructor(
@@ -56,6 +62,14 @@ export class Ledger {
     throw refusal(Code.NotFound, "TASK_NOT_FOUND", `there is no task ${quote(id)}`);
   }
 
+  /** Returns the ID of the task for which a new one would be dropped as a duplicate. */
+  holderOf(spec: EnqueueTask): string | undefined {
+    const entry = this.#claims.get(claimOf(spec));
+    if (!entry?.task.unique || entry.finished) return undefined;
+    const { taskId, uniqueUntilStart, attempts } = entry.task;
+    return uniqueUntilStart && attempts.length > 0 ? undefined : taskId;
+  }
+
   /** Stores a task, or returns the one that it joins. */
   enqueue(spec: EnqueueTask): Entry {
     const existing = this.entries.get(spec.taskId);
@@ -66,6 +80,13 @@ export class Ledger {
         "TASK_ID_CONFLICT",
         `the task ${quote(spec.taskId)} has other content`,
       );
+    if (spec.unique && spec.after)
+      throw invalid("UNIQUE", "a task with after, or a clean-up, can't be unique");
+    const holder = this.holderOf(spec);
+    if (holder) {
+      const message = `task ${holder} holds the same unique value`;
+      throw refusal(Code.AlreadyExists, "KEY_IN_USE", message, { first_task_id: holder });
+    }
     const missing = spec.after?.taskIds.find((id) => !this.entries.has(id));
     if (missing !== undefined)
       throw refusal(
@@ -75,6 +96,7 @@ export class Ledger {
       );
     const entry = new Entry(spec, spec.after?.taskIds.map((id) => this.get(id)) ?? [], false, this.now);
     this.entries.set(spec.taskId, entry);
+    if (spec.unique) this.#claims.set(claimOf(spec), entry);
     for (const dependency of entry.dependencies) dependency.dependents.push(entry);
     return this.#add(entry);
   }
@@ -181,6 +203,8 @@ export class Ledger {
         failedAttempts: 0,
         noRetry: 0,
         callbackTaskId: "",
+        unique: "",
+        uniqueUntilStart: false,
       });
       task.runAt = task.failure = task.cause = task.finishTime = task.forgetTime = undefined;
     }

@@ -12,6 +12,8 @@ export class RecordedTask extends Content {
   /** It takes an answer. */
   readonly manual: boolean;
   readonly key: string;
+  /** The option `unique`, or "". */
+  readonly unique: string;
   readonly priority: number;
   readonly maxAttempts: number;
   readonly metadata: Readonly<Record<string, string>>;
@@ -32,6 +34,7 @@ export class RecordedTask extends Content {
     this.submitted = live;
     this.manual = task.manual;
     this.key = task.key;
+    this.unique = spec.unique;
     this.priority = task.priority;
     this.maxAttempts = task.maxAttempts;
     this.metadata = { ...task.metadata };

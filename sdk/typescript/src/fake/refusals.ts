@@ -5,26 +5,28 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { adviceForFunction, quote } from "../check.js";
 import type { Reason } from "../errors.js";
 import { ErrorInfoSchema } from "../gen/error_details_pb.js";
-import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import type { EnqueueTask, Error as FrameError } from "../gen/reparto/v1/task_pb.js";
 import { msOf } from "./entry.js";
 
 export const YEAR_MS = 365 * 86_400_000;
 
 /** Returns an error as a balancer sends it. */
-export function refusal(code: Code, reason: Reason, message: string): ConnectError {
+export function refusal(
+  code: Code,
+  reason: Reason,
+  message: string,
+  metadata: Record<string, string> = {},
+): ConnectError {
   return new ConnectError(message, code, {}, [
-    { desc: ErrorInfoSchema, value: { domain: "reparto", reason } },
+    { desc: ErrorInfoSchema, value: { domain: "reparto", reason, metadata } },
   ]);
 }
 
 /** Converts a refusal to a part of a message, and throws any other error. */
-export function frameErrorOf(error: unknown): { code: Code; reason: string; message: string } {
+export function frameErrorOf(error: unknown): Pick<FrameError, "code" | "reason" | "message" | "metadata"> {
   if (!(error instanceof ConnectError)) throw error;
-  return {
-    code: error.code,
-    reason: error.findDetails(ErrorInfoSchema)[0]!.reason,
-    message: error.rawMessage,
-  };
+  const { reason, metadata } = error.findDetails(ErrorInfoSchema)[0]!;
+  return { code: error.code, reason, message: error.rawMessage, metadata };
 }
 
 export function invalid(reason: Reason, message: string): ConnectError {
@@ -41,8 +43,9 @@ export function checkTask(task: EnqueueTask, maxPayload: number): void {
       "TASK_ID",
       `invalid id ${quote(taskId)}: use letters, digits and ._:@-, in no form of the balancer`,
     );
-  if (/\p{Cc}/u.test(key) || Buffer.byteLength(key) > 128)
-    throw invalid("KEY", `invalid key ${quote(key)}: pass at most 128 bytes, without control characters`);
+  checkKey("KEY", key);
+  checkKey("UNIQUE", task.unique);
+  if (task.uniqueUntilStart && !task.unique) throw invalid("UNIQUE", "uniqueUntilStart needs unique");
   const entries = Object.entries(metadata);
   if (entries.length > 64 || Buffer.byteLength(entries.flat().join("")) > 16 << 10)
     throw invalid("METADATA", "invalid metadata: pass at most 64 entries and 16 KiB");
@@ -62,6 +65,12 @@ export function checkTask(task: EnqueueTask, maxPayload: number): void {
       "AFTER",
       "invalid after.pipe: it needs one dependency, and no payload, always or omitResults",
     );
+}
+
+function checkKey(reason: "KEY" | "UNIQUE", value: string): void {
+  const remedy = "pass at most 128 bytes, without control characters";
+  if (/\p{Cc}/u.test(value) || Buffer.byteLength(value) > 128)
+    throw invalid(reason, `invalid ${reason.toLowerCase()} ${quote(value)}: ${remedy}`);
 }
 
 /** Throws if a balancer with its default limits would refuse a time of this stored task. */

@@ -252,7 +252,8 @@ export class Runs {
       parent.children.set(name, child);
       return { taskId };
     } catch (error) {
-      return { error: frameErrorOf(error) };
+      const refused = frameErrorOf(error);
+      return { error: { ...refused, retryAfterMs: refused.reason === "KEY_IN_USE" ? 1000n : 0n } };
     }
   }
 

@@ -87,15 +87,16 @@ export class ScheduleCalls {
     const time = new Date(this.#triggeredAt).toISOString();
     const taskId = `${scheduleId}@${time}`;
     const metadata = { ...task!.metadata, "reparto-schedule": scheduleId, "reparto-scheduled-time": time };
-    this.ledger.enqueue({ ...task!, taskId, metadata });
+    const skipped = !!this.ledger.holderOf(task!);
+    if (!skipped) this.ledger.enqueue({ ...task!, taskId, metadata });
     const now = timestampFromMs(this.#triggeredAt);
     const fields = {
       cause: RunCause.MANUAL,
-      status: RunStatus.ENQUEUED,
+      status: skipped ? RunStatus.SKIPPED_OVERLAP : RunStatus.ENQUEUED,
       scheduledTime: now,
       enqueueTime: now,
     };
-    const run = create(ScheduleRunSchema, { ...fields, taskId });
+    const run = create(ScheduleRunSchema, { ...fields, taskId: skipped ? "" : taskId });
     lastRuns.unshift(run);
     lastRuns.splice(20);
     this.#triggered.set(request, run);

@@ -111,6 +111,8 @@ function taskInfoOf(task: EnqueueTask | undefined, omitted: boolean): ScheduleIn
     metadata: task.metadata,
     key: task.key || undefined,
     manual: task.manual || undefined,
+    unique: task.unique || undefined,
+    uniqueUntilStart: task.uniqueUntilStart || undefined,
     priority: task.priority || undefined,
     maxAttempts: task.maxAttempts || undefined,
     attemptTimeout: msOf(task.attemptTimeout),

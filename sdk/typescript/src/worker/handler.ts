@@ -32,14 +32,25 @@ export class Task<T = unknown> extends Content<T> {
   readonly key: string;
   /** 1 (urgent) to 5 (idle). 0 if the balancer is too old to send it. */
   readonly priority: number;
+  /**
+   * The verified caller to whom the task belongs: a principal such as "shop", or one of its end users such as
+   * "app/alice". Empty if the balancer identifies no callers, or is older than 0.7.0.
+   */
+  readonly owner: string;
+  /** When the task was stored. Absent if it is not, or the balancer is too old. */
+  readonly enqueuedAt: Date | undefined;
   /** The outcomes of the tasks that this one has waited for, in the order of its `after`. */
   readonly inputs: readonly Input[];
 
   constructor(
-    assigned: { taskId: string; key?: string; priority?: number; lastAttempt?: boolean } & Pick<
-      Task,
-      "function" | "attempt" | "metadata"
-    >,
+    assigned: {
+      taskId: string;
+      key?: string;
+      priority?: number;
+      lastAttempt?: boolean;
+      owner?: string;
+      enqueueTimeUs?: bigint;
+    } & Pick<Task, "function" | "attempt" | "metadata">,
     payload: Source,
     parse?: (value: unknown) => T,
     inputs = NO_INPUTS,
@@ -52,6 +63,10 @@ export class Task<T = unknown> extends Content<T> {
     this.metadata = assigned.metadata;
     this.key = assigned.key ?? "";
     this.priority = assigned.priority ?? 3;
+    this.owner = assigned.owner ?? "";
+    this.enqueuedAt = assigned.enqueueTimeUs
+      ? new Date(Math.round(Number(assigned.enqueueTimeUs) / 1000))
+      : undefined;
     this.inputs = inputs;
   }
 

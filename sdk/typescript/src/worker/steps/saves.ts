@@ -172,11 +172,13 @@ function missingFeature(
   const need = (isUsed: boolean, feature: string, what: string) =>
     isUsed && !features.includes(feature) ? lacks(feature, what) : undefined;
   const [child] = children; // all are of one call
+  const hasUnique = children.some(({ task }) => task?.unique);
   return (
     need(!!receive || !!wait?.signal, "signals", "signals") ??
     need(!!(receive ?? wait)?.signals.length, "receive-any", "a receive with several signals") ??
     need(!!beginAgain, "begin-again", "beginAgain") ??
     need(!!child?.onAbort, "clean-up", "onAbort") ??
+    need(hasUnique, "unique", "the option unique") ??
     need(!!child?.omitResult, "omit-result", "the option omitResult")
   );
 }

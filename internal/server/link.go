@@ -114,7 +114,7 @@ func (s *Server) openLink(ctx context.Context) error {
 	s.o.RPC.Descriptors = descriptors.NewRegistry(cmp.Or(s.o.RPC.MaxDescriptorBytes, grpcport.DefaultOptions().MaxDescriptorBytes))
 	s.link = &exchange{transport: t, Link: link.New(s.dispatch, t, link.Options{
 		Name: c.Node, Grace: s.o.Link.Grace, Silence: s.o.Link.Silence, Journals: journals, Blobs: blobs, Descriptors: s.o.RPC.Descriptors, Log: s.o.Log,
-		Saves: s.services,
+		Saves: s.services, SharedFate: s.o.Dispatch.Balance.SharedFate,
 	})}
 	if s.metrics != nil {
 		s.metrics.WatchLink(s.link.state)

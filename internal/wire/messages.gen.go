@@ -1727,7 +1727,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 62
+	n := 66
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1846,6 +1846,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if m.EnqueueTimeUs != 0 {
 		w.varint(52, uint64(m.EnqueueTimeUs))
 	}
+	if m.TrialUs != 0 {
+		w.varint(53, uint64(m.TrialUs))
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1934,6 +1937,8 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.KeySeedLow = n
 		case 52<<3 | varint:
 			m.EnqueueTimeUs = int64(n)
+		case 53<<3 | varint:
+			m.TrialUs = int64(n)
 		default:
 			d.useLibrary = true
 			return

@@ -67,6 +67,7 @@ func (k *durableSimulation) options() Options {
 		MaxLost: 1000, Backoff: 20 * time.Millisecond, MaxBackoff: 100 * time.Millisecond, Aging: 50 * time.Millisecond,
 		FitWait:     time.Duration(1+k.rng.IntN(30)) * time.Millisecond,
 		MaxResident: 1 + k.rng.IntN(400), KeepFor: 100 * time.Millisecond, TokenKey: key,
+		SharedFate: key[0]%3 == 0,
 	}
 }
 

@@ -96,6 +96,8 @@ type Origin struct {
 	// Journal is where a durable task is stored; zero: the balancer's own journal.
 	Journal task.Journal
 	Durable bool
+	// Trial is for how long a peer with Options.SharedFate must run no other suspect; 0 if the task is none.
+	Trial time.Duration
 }
 
 // originOf returns the origin of e. Successive tasks share one if it is the same.
@@ -103,6 +105,9 @@ func (ses *Session) originOf(e *entry) *Origin {
 	o := Origin{Owner: e.task.Owner, Durable: e.d != nil}
 	if e.d != nil {
 		o.Journal = e.d.journal
+	}
+	if ses.SharedFate && e.suspect() {
+		o.Trial = ses.trialTime(e)
 	}
 	if ses.origin == nil || *ses.origin != o {
 		ses.origin = new(o)

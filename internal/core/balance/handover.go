@@ -161,7 +161,11 @@ func (ho *Handovers) Return(now time.Time, ses *Session, tokens []uint64) {
 		case current:
 			e.fn.totals.Returned++
 			ho.core.measures.All.Returned++
-			ho.core.requeueUnassigned(now, e, 0)
+			var pause time.Duration
+			if ses.SharedFate && e.suspect() {
+				pause = refusedSuspectPause
+			}
+			ho.core.requeueUnassigned(now, e, pause)
 			ho.core.assignWaiting(now, e.fn)
 		case e != nil:
 			e.removeLate(a)

@@ -23,6 +23,8 @@ type Leaving struct {
 	// Broken says that the worker may still run and reconnect: its tasks wait for it
 	// during the reconnect window.
 	Broken bool
+	// Silent says that nothing is heard of the worker or peer any more, although the way to it works.
+	Silent bool
 }
 
 // Leave removes sessions. Pass all those that end at the same time in one call: they
@@ -61,6 +63,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 	ses.pendingResults = nil
 	ses.adopted = nil
 	ses.trial = nil
+	s.Process.leave(ses)
 	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.seq(), b.seq()) })
 	var back []*entry // they go back to their places in the queue
 	for _, a := range held {
@@ -70,6 +73,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 			began: a.started(), lastHeard: l.Heard, lossNoticed: now,
 			company: company, notBlamed: stopping || company.onTrial > 0 && !a.doubtful(),
 		}
+		endedPeer := l.Silent && a.mayHaveEndedPeer()
 		s.recycle(a)
 		switch {
 		case e == nil: // the answer is not needed
@@ -81,7 +85,11 @@ func (s *State) remove(now time.Time, l Leaving) {
 			back = append(back, e)
 		case ses.remote() && !s.draining && !e.task.AtMostOnce:
 			s.Handovers.losePeer(now, e, p, ses.Node)
-			back = append(back, e)
+			if endedPeer {
+				s.Process.blame(now, e, e.findPast(p.token, p.attempt))
+			} else {
+				back = append(back, e)
+			}
 		default:
 			s.awaitWorker(now, e, p, l.Broken)
 		}
@@ -220,7 +228,11 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	if restarted {
 		s.Orphans.addUnclaimed(now, e, p)
 		s.Writes.touch(e)
-		s.endWait(now, e, task.WaitWorker)
+		if s.opt.SharedFate {
+			s.Process.blame(now, e, p)
+		} else {
+			s.endWait(now, e, task.WaitWorker)
+		}
 		return
 	}
 	if p.notBlamed {
@@ -277,6 +289,7 @@ func (s *State) maxLost(e *entry) int {
 func (s *State) endTrial(e *entry) {
 	a := e.current
 	a.trial, e.history.cleared = false, true
+	s.Process.acquit(e)
 	s.setTimer(e)
 	if a.session.trial == a {
 		s.sessions.trialsEnded = append(s.sessions.trialsEnded, a.session)

@@ -90,6 +90,7 @@ func newNetwork(seed uint64) *network {
 	w.calm = w.rng.IntN(2) == 0
 	for i := range 2 + w.rng.IntN(2) {
 		o := Options{ReconnectWindow: time.Duration(w.rng.IntN(50)) * time.Millisecond, TokenKey: [16]byte{byte(i)}, MaxLost: 1 + w.rng.IntN(4)}
+		o.SharedFate = seed%3 == 0 && !w.calm // a restart then counts as a loss
 		n := &node{
 			net: w, name: string(rune('A' + i)), s: New(o), peers: map[*node]*peerLink{}, owners: map[*node]*ownerLink{},
 			foreign: map[Ref]*ownerLink{}, waiting: map[Ref]string{}, stored: map[string]task.Record{},

@@ -226,7 +226,7 @@ func (s *State) updateSubmitCredit(durable bool) {
 // the workers here may not take.
 func (ses *Session) acceptedQueues(f *function) queueSet {
 	switch {
-	case ses.trial != nil:
+	case !ses.takesSuspects():
 		return allQueues &^ suspectQueues
 	case ses.remote() && f.ring.HasWorkers():
 		return allQueues &^ (suspectQueues &^ bigQueues)

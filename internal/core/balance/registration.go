@@ -45,6 +45,8 @@ type Registration struct {
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string
+	// SharedFate is the Options.SharedFate of the workers' balancer. Set it only for a remote session.
+	SharedFate bool
 	// Repeatable lists those of Functions that are gRPC methods and may run again after a loss.
 	Repeatable []string
 }

@@ -24,6 +24,7 @@ type Session struct {
 	urgent         urgentTurn  // between its functions
 	available      bool        // the rings have it as free
 	group          *offerGroup // nil for a remote session
+	process        *Process    // nil unless its worker shares the balancer's process
 	done           int64
 	storeWait      time.Duration // see SessionInfo
 
@@ -90,7 +91,7 @@ func (ses *Session) setAvailable(free bool) {
 
 func (ses *Session) updateRings() {
 	for _, o := range ses.offers {
-		o.fn.ring.SetFree(o.pos, ses.available, ses.trial == nil)
+		o.fn.ring.SetFree(o.pos, ses.available, ses.takesSuspects())
 	}
 }
 
@@ -100,6 +101,9 @@ func (ses *Session) setTrial(a *assignment) {
 		ses.trial = a
 		if (was == nil) != (a == nil) {
 			ses.updateRings()
+		}
+		if ses.process != nil {
+			ses.process.trialsChanged()
 		}
 	}
 }
@@ -127,6 +131,7 @@ func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 	s.deferAssigning()
 	ses := &Session{Registration: r, joined: now}
 	s.sessions.add(ses)
+	s.Process.join(ses)
 	old := s.sessions.byWorker[r.WorkerID]
 	if old != nil {
 		if was.Session != old {

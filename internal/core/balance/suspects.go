@@ -15,7 +15,7 @@ type suspicion struct {
 
 // suspect reports whether e has probably caused the loss of its workers. That lasts until it saves something, a
 // worker reports a failure of it, or an attempt times out. A worker gets one suspect at a time.
-func (e *entry) suspect() bool { return e.lossesSinceFailure > 1 }
+func (e *entry) suspect() bool { return e.lossesSinceFailure >= lossesOfASuspect }
 
 // doubtful reports whether this is the current attempt of a task that is on trial, or was lost and has had no trial.
 func (a *assignment) doubtful() bool {
@@ -74,6 +74,8 @@ func (s *State) blame(e *entry, p *pastAttempt) {
 		e.lossesSinceFailure++
 		p.blamed = true
 	}
-	lived := p.lossNoticed.Sub(p.began)
-	h.suspicion, h.trialTime = suspicion{}, lived+lived/2+100*time.Millisecond
+	h.suspicion, h.trialTime = suspicion{}, trialAfter(p.lossNoticed.Sub(p.began))
 }
+
+// trialAfter returns the length of the trial that follows an attempt which was lost after the given time.
+func trialAfter(lived time.Duration) time.Duration { return lived + lived/2 + 100*time.Millisecond }

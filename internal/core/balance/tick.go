@@ -88,7 +88,7 @@ func (s *State) setTimer(e *entry) {
 			wake = end
 		}
 		if e.current.trial {
-			if end := began.Add(e.history.trialTime); end.Before(wake) {
+			if end := began.Add(e.current.session.trialTime(e)); end.Before(wake) {
 				wake = end
 			}
 		}

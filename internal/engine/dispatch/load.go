@@ -108,7 +108,7 @@ func (d *Dispatcher) restore(page []task.Record, l *loading) error {
 	defer endLookup()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	claimUntil := l.began.Add(d.opt.ClaimWindow)
+	claimUntil := l.began.Add(d.opt.claimWindow())
 	for i := range page {
 		d.prepare(&page[i], l)
 		d.state.Pager.Offer(d.state.Restore(l.began, &page[i], claimUntil))

@@ -64,7 +64,7 @@ func (m marks) restore(all []task.Orphan, mine func(*task.Orphan) bool) (others 
 	now := m.d.now()
 	for i := range all {
 		if o := &all[i]; mine(o) {
-			m.d.state.Orphans.Restore(now, o, now.Add(m.d.opt.ClaimWindow))
+			m.d.state.Orphans.Restore(now, o, now.Add(m.d.opt.claimWindow()))
 		} else {
 			others = append(others, *o)
 		}

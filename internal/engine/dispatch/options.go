@@ -77,6 +77,9 @@ type Options struct {
 	// ClaimWindow is how long after a restart the balancer waits for the workers of tasks
 	// that were running. Workers reconnect sooner than that. Default 20 s.
 	ClaimWindow time.Duration
+	// NobodyClaims reports whether the workers of all tasks that are about to be loaded are known to be gone. These
+	// tasks then get no ClaimWindow. It must not block. Default: false.
+	NobodyClaims func() bool
 	// Survives reports whether the balancer that next holds the stored tasks is the one to
 	// which the workers reconnect. Then Drain does not wait for running durable tasks. It
 	// must not block. Default: Drain waits for them.
@@ -211,4 +214,12 @@ func (o Options) validate() (Options, error) {
 		return o, fmt.Errorf("max lost %d, max lost durable %d: want at least 1", o.Balance.MaxLost, o.Balance.MaxLostDurable)
 	}
 	return o, o.Output.Check()
+}
+
+// claimWindow returns how long the running tasks that are loaded now wait for their workers.
+func (o *Options) claimWindow() time.Duration {
+	if o.NobodyClaims != nil && o.NobodyClaims() {
+		return 0
+	}
+	return o.ClaimWindow
 }

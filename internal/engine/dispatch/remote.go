@@ -66,6 +66,13 @@ func (d *Dispatcher) Offers() []Offer {
 	return d.state.Offers()
 }
 
+// OnTrial reports whether Submit would refuse a task with a Submission.Trial, because another suspect runs.
+func (d *Dispatcher) OnTrial() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Process.OnTrial()
+}
+
 // OffersChanged returns a channel that receives when the free slots of an entry of Offers
 // have left or reached 0, or when the entries have changed. It holds at most one value.
 func (d *Dispatcher) OffersChanged() <-chan struct{} { return d.notices.offers }

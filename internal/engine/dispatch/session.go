@@ -334,6 +334,7 @@ func (d *Dispatcher) endLocked(cause error, all ...*session) {
 		d.methods.count(&s.core.Registration, -1)
 		l := d.leaving(s)
 		l.Broken = errors.Is(cause, ErrBroken) || errors.Is(cause, ErrMessageTooLarge)
+		l.Silent = errors.Is(cause, ErrSilent)
 		leaving = append(leaving, l)
 		d.dropFetches(s, cause)
 		if d.trails != nil {

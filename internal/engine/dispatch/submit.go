@@ -48,6 +48,8 @@ type Submission struct {
 	EnqueuedMicros int64
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
+	// Trial is the Origin.Trial of a Foreign task.
+	Trial  time.Duration
 	Ticket Ticket
 	Err    error
 }
@@ -108,9 +110,12 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 		before := d.state.Accepted()
 		var ref balance.Ref
 		var err error
-		if b.Bidder == 0 {
+		switch {
+		case b.Bidder == 0:
 			ref, err = d.state.Submit(now, &b.Task)
-		} else {
+		case b.Trial > 0:
+			ref, err = d.state.Process.SubmitSuspect(now, &b.Task, b.Bidder, b.Trial)
+		default:
 			ref, err = d.state.Bidding.SubmitReserved(now, &b.Task, b.Bidder)
 		}
 		if err != nil {

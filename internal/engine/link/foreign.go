@@ -108,6 +108,7 @@ func (o *owner) run(m *linkpb.Assign) {
 		}})
 		batch[len(batch)-1].KeySeed = seedFromWire(t)
 		batch[len(batch)-1].EnqueuedMicros = t.EnqueueTimeUs
+		batch[len(batch)-1].Trial = time.Duration(t.TrialUs) * time.Microsecond
 		addMoreSaves(&batch[len(batch)-1], t)
 		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}

@@ -30,6 +30,7 @@ type Backend interface {
 	Progress(tickets []dispatch.Ticket) []dispatch.Progress
 	Attach(r dispatch.Registration) (dispatch.Session, error)
 	Offers() []dispatch.Offer
+	OnTrial() bool
 	OffersChanged() <-chan struct{}
 	SetBids(b dispatch.Bidder, bids []dispatch.Bid, released map[string]int)
 	DropBids(b dispatch.Bidder)

@@ -33,6 +33,9 @@ func (l *Link) send(to string, m *linkpb.Message) bool {
 func (l *Link) handle(e Event) {
 	m, err := l.reader.Unmarshal(e.Body)
 	understood := e.From != "" && e.Body != nil && err == nil && m.Magic == magic
+	if understood && m.Assign != nil {
+		l.confirmSuspect(e.From, m.Assign)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

@@ -129,5 +129,6 @@ func (l *Link) sendReport(to string) {
 	l.send(to, &linkpb.Message{Report: &linkpb.Report{
 		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs,
 		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true, Descriptions: l.descriptorsVersion(),
+		SharedFate: l.opt.SharedFate,
 	}})
 }

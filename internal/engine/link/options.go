@@ -29,6 +29,8 @@ type Options struct {
 	Descriptors Descriptors
 	// Saves reads the saves that peers pass on. Default: peers refuse them, as for an older balancer.
 	Saves SaveCodec
+	// SharedFate says that the workers run in this balancer's process, so owners blame their tasks for its death.
+	SharedFate bool
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger
 }

@@ -22,6 +22,7 @@ type peer struct {
 	quiet         time.Duration // the longest pause between its reports; 0: it is an older balancer
 	idleAt        time.Time     // when it was last seen without tasks of this balancer
 	draining      bool
+	sharedFate    bool            // see Options.SharedFate
 	offers        []*linkpb.Offer // as last reported, like blobs
 	blobs         string
 	sessions      map[uint32]*remote
@@ -68,6 +69,7 @@ func (l *Link) heardReport(from string, r *linkpb.Report) {
 		p = l.addPeer(from, r.Name)
 		l.log.Info("found another balancer", "node", p.name, "address", from)
 	}
+	p.sharedFate = r.SharedFate
 	p.quiet = min(time.Duration(r.QuietMs)*time.Millisecond, maxQuiet)
 	p.offers, p.draining, p.blobs, p.bidding.accepted = r.Offers, r.Draining, r.Blobs, r.TakesBids
 	switch {
@@ -126,14 +128,16 @@ func (p *peer) close() {
 }
 
 // leave ends all sessions. Their tasks go back to their queues.
-func (p *peer) leave(reason string) {
+func (p *peer) leave(reason string) { p.detach(reason, dispatch.ErrGone) }
+
+func (p *peer) detach(reason string, cause error) {
 	p.open = false
 	if len(p.sessions) > 0 {
 		p.l.log.Info("no more tasks are handed over", "node", p.name, "reason", reason)
 	}
 	for id, r := range p.sessions {
 		delete(p.sessions, id)
-		r.ses.Detach(dispatch.ErrGone)
+		r.ses.Detach(cause)
 	}
 }
 
@@ -149,7 +153,7 @@ func (p *peer) check(now time.Time) {
 	case l.silent(now, p.expected(now)):
 		l.log.Warn("another balancer is silent; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.heard))
 		delete(l.peers, p.address)
-		p.leave("it is silent")
+		p.detach("it is silent", dispatch.ErrSilent)
 	case !p.open && now.Sub(p.closed) >= l.opt.Grace && len(p.sessions) > 0:
 		l.log.Warn("another balancer can't be reached; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.closed))
 		p.leave("it can't be reached")
@@ -255,6 +259,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 		WorkerID: p.workerID(offer.Id), Node: p.name, Address: p.address, Functions: offer.Functions, Repeatable: offer.Repeatable,
 		Slots: min(max(free, 0), task.MaxSlots), MaxPayload: int(most), Blobs: shared,
 		Notes: offer.Notes, Saves: offer.Saves, Pages: offer.Pages, Repeats: offer.Repeats, Running: claims,
+		SharedFate: p.sharedFate,
 	})
 	if err != nil {
 		if !errors.Is(err, dispatch.ErrDraining) && !errors.Is(err, dispatch.ErrClosed) {

@@ -142,6 +142,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 			t.AttemptRemainingUs = max((left - a.AttemptMargin).Microseconds(), 1)
 		}
 		o := a.Origin
+		t.TrialUs = o.Trial.Microseconds()
 		t.Principal, t.Key, t.Priority, t.Journal = o.Owner, a.Key, int32(a.Priority), o.Journal.ID
 		if o.Durable && t.Journal == 0 && len(own) > 0 {
 			t.Journal = own[0].ID

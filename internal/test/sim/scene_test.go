@@ -72,6 +72,7 @@ type member struct {
 	store   storeFaults
 	log     testkit.Output
 	exit    func() error
+	server  *server.Server
 }
 
 // balancer starts a balancer on the shared store. The number determines its name and its address.
@@ -101,6 +102,7 @@ func (s *scene) balancerOn(store *memory.Store, number int) *member {
 	}
 	b, err := server.Listen(o)
 	s.check(err)
+	m.server = b
 	m.exit = s.launch(m.life, func() error { return b.Run(m.ctx) })
 	m.Client, err = client.Dial(m.address, client.WithDialOptions(grpc.WithContextDialer(s.network.Host().Dial)))
 	s.check(err)

@@ -177,6 +177,8 @@ type Report struct {
 	// The longest time until the next Report, while no tasks are handed over. 0: an older
 	// balancer, which sends one every second and expects the same of all others.
 	QuietMs uint32 `protobuf:"varint,7,opt,name=quiet_ms,json=quietMs,proto3" json:"quiet_ms,omitempty"`
+	// Its workers run in its own process, so a task may have caused its death.
+	SharedFate bool `protobuf:"varint,8,opt,name=shared_fate,json=sharedFate,proto3" json:"shared_fate,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -260,6 +262,13 @@ func (x *Report) GetQuietMs() uint32 {
 		return x.QuietMs
 	}
 	return 0
+}
+
+func (x *Report) GetSharedFate() bool {
+	if x != nil {
+		return x.SharedFate
+	}
+	return false
 }
 
 func (x *Report) GetDescriptions() uint64 {
@@ -1013,6 +1022,9 @@ type Task struct {
 	KeySeedLow  uint64 `protobuf:"fixed64,51,opt,name=key_seed_low,json=keySeedLow,proto3" json:"key_seed_low,omitempty"`
 	// As in reparto.v1.AssignTask.
 	EnqueueTimeUs int64 `protobuf:"varint,52,opt,name=enqueue_time_us,json=enqueueTimeUs,proto3" json:"enqueue_time_us,omitempty"`
+	// Set for a task that may have ended processes, if the peer has shared_fate. The peer runs no other
+	// such task for this long, and sends Progress for this one before it starts it.
+	TrialUs       int64 `protobuf:"varint,53,opt,name=trial_us,json=trialUs,proto3" json:"trial_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1253,6 +1265,13 @@ func (x *Task) GetKeySeedLow() uint64 {
 func (x *Task) GetEnqueueTimeUs() int64 {
 	if x != nil {
 		return x.EnqueueTimeUs
+	}
+	return 0
+}
+
+func (x *Task) GetTrialUs() int64 {
+	if x != nil {
+		return x.TrialUs
 	}
 	return 0
 }
@@ -3029,7 +3048,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xf6\x01\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\x97\x02\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
@@ -3038,7 +3057,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\x1d\n" +
 	"\n" +
 	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
-	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\"\n" +
+	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\x1f\n" +
+	"\vshared_fate\x18\b \x01(\bR\n" +
+	"sharedFate\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\x97\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
@@ -3099,7 +3120,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xfa\b\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x95\t\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3135,7 +3156,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\rkey_seed_high\x182 \x01(\x06R\vkeySeedHigh\x12 \n" +
 	"\fkey_seed_low\x183 \x01(\x06R\n" +
 	"keySeedLow\x12&\n" +
-	"\x0fenqueue_time_us\x184 \x01(\x03R\renqueueTimeUs\x1a;\n" +
+	"\x0fenqueue_time_us\x184 \x01(\x03R\renqueueTimeUs\x12\x19\n" +
+	"\btrial_us\x185 \x01(\x03R\atrialUs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +

@@ -1,0 +1,181 @@
+package balance
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// A handler that runs in a balancer's process can end that balancer too; see Options.SharedFate. Suspects then work
+// as in suspects.go, with three differences:
+//
+//   - The loss of a balancer counts against the tasks that its workers ran.
+//   - No State lives to see who was lost together, so all follows from the task's record. Every loss counts, and a
+//     task that outlives its trial gets back the losses that made it a suspect.
+//   - The whole process has one trial at a time, whichever worker runs the task and whichever balancer owns it.
+
+const (
+	// lossesOfASuspect is after how many losses entry.suspect is true.
+	lossesOfASuspect = 2
+	// peerTrialMargin extends a trial at a peer, whose death its owner notices only after a silence.
+	peerTrialMargin = 30 * time.Second
+	// refusedSuspectPause keeps a suspect that a peer has returned from blocking its queue.
+	refusedSuspectPause = time.Second
+)
+
+// Process is the balancer's own process, as the place where suspects are on trial. It has no sessions without
+// Options.SharedFate.
+type Process struct {
+	core     *State
+	sessions []*Session
+	trials   int // how many of them have a suspect on trial
+}
+
+// OnTrial reports whether a worker of this process has a suspect on trial.
+func (pr *Process) OnTrial() bool { return pr.trials > 0 }
+
+// join adds a session that is in no ring yet, if its worker shares the process.
+func (pr *Process) join(ses *Session) {
+	if pr.core.opt.SharedFate && !ses.remote() {
+		ses.process, ses.SharedFate = pr, true
+		pr.sessions = append(pr.sessions, ses)
+	}
+}
+
+func (pr *Process) leave(ses *Session) {
+	if ses.process == nil {
+		return
+	}
+	ses.process = nil
+	pr.sessions = slices.DeleteFunc(pr.sessions, func(other *Session) bool { return other == ses })
+	pr.trialsChanged()
+}
+
+// trialsChanged closes or opens all sessions for suspects, after one of them has begun or ended a trial.
+func (pr *Process) trialsChanged() {
+	was := pr.OnTrial()
+	pr.trials = 0
+	for _, ses := range pr.sessions {
+		pr.trials += btoi(ses.trial != nil)
+	}
+	if pr.OnTrial() == was {
+		return
+	}
+	for _, ses := range pr.sessions {
+		ses.updateRings()
+		for i := 0; was && i < len(ses.offers); i++ {
+			pr.core.pending.reopen(ses.offers[i].fn)
+		}
+	}
+}
+
+// takesSuspects reports whether the session may begin a trial.
+func (ses *Session) takesSuspects() bool {
+	return ses.trial == nil && (ses.process == nil || !ses.process.OnTrial())
+}
+
+// SubmitSuspect is Bidding.SubmitReserved for a foreign task with an Origin.Trial. During another trial it returns
+// ErrNoFreeSlot.
+func (pr *Process) SubmitSuspect(now time.Time, t *task.Task, from Bidder, trial time.Duration) (Ref, error) {
+	if pr.OnTrial() {
+		return Ref{}, ErrNoFreeSlot
+	}
+	ref, err := pr.core.Bidding.SubmitReserved(now, t, from)
+	if err != nil {
+		return ref, err
+	}
+	if e := pr.core.tasks.get(ref); e != nil && e.current != nil {
+		e.lossesSinceFailure, e.ensureHistory().trialTime = lossesOfASuspect, trial
+		e.current.trial = true
+		e.current.session.setTrial(e.current)
+		pr.core.setTimer(e)
+	}
+	return ref, nil
+}
+
+// trialTime returns for how long a suspect is on trial at the session.
+func (ses *Session) trialTime(e *entry) time.Duration {
+	if ses.isSharedPeer() {
+		return e.history.trialTime + peerTrialMargin
+	}
+	return e.history.trialTime
+}
+
+// isSharedPeer reports whether the session stands for workers in the process of another balancer.
+func (ses *Session) isSharedPeer() bool { return ses.SharedFate && ses.remote() }
+
+// mayHaveEndedPeer reports whether the death of the session's balancer counts against this attempt. A peer confirms
+// a suspect before it starts it. Without that, the peer was dead already, or had another one on trial.
+func (a *assignment) mayHaveEndedPeer() bool {
+	confirmed := a.extra != nil && a.extra.progress.WorkerID != ""
+	return a.session.isSharedPeer() && (!a.trial || confirmed)
+}
+
+// blame counts the loss of the process that ran an attempt, which has been ended. The task fails at its limit, and
+// otherwise returns to its place after a pause.
+func (pr *Process) blame(now time.Time, e *entry, p *pastAttempt) {
+	s := pr.core
+	e.lost++
+	e.lossesSinceFailure, e.keepsPlace = e.lost, true
+	p.counted, p.blamed = true, true
+	lived := e.lastLifetime()
+	if !p.began.IsZero() {
+		lived = now.Sub(p.began)
+	}
+	e.history.suspicion, e.history.trialTime = suspicion{}, trialAfter(lived)
+	s.Writes.touch(e)
+	if int(e.lost) < s.maxLost(e) {
+		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(int(e.lost))))
+		return
+	}
+	s.finish(now, e, task.Outcome{
+		State: task.Failed, Attempt: p.attempt, WorkerID: p.worker,
+		Failure: &task.Failure{
+			Reason:  task.ReasonWorkerLost,
+			Message: fmt.Sprintf("%d processes were lost while they ran it; not tried again", e.lost),
+		},
+	}, task.CancelSuperseded)
+}
+
+// acquit is for a running suspect that has outlived its trial. Its count does not begin again, or a task whose time
+// to a crash varies would never reach its limit.
+func (pr *Process) acquit(e *entry) {
+	if !e.current.session.SharedFate {
+		return
+	}
+	e.lost = max(0, e.lost-lossesOfASuspect)
+	e.lossesSinceFailure = min(e.lossesSinceFailure, e.lost)
+	pr.core.Writes.touch(e)
+}
+
+// restore makes a stored task a suspect again, unless a worker has answered for it since its losses. Call it before
+// the task enters a queue.
+func (pr *Process) restore(e *entry) {
+	if !pr.core.opt.SharedFate || e.lost == 0 {
+		return
+	}
+	f := e.lastEnded().Failure
+	if f != nil && (f.Reason == task.ReasonWorkerLost || f.Reason == task.ReasonPeerLost) {
+		e.lossesSinceFailure, e.ensureHistory().trialTime = e.lost, trialAfter(e.lastLifetime())
+	}
+}
+
+// lastEnded returns the latest stored attempt that has ended; zero if there is none.
+func (e *entry) lastEnded() task.Attempt {
+	if e.d != nil {
+		for _, a := range slices.Backward(e.d.attempts) {
+			if !a.Ended.IsZero() {
+				return a
+			}
+		}
+	}
+	return task.Attempt{}
+}
+
+// lastLifetime returns the time from the start of lastEnded until its loss was noticed.
+func (e *entry) lastLifetime() time.Duration {
+	a := e.lastEnded()
+	return max(0, a.Ended.Sub(a.Started))
+}

@@ -12,6 +12,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
+	"reparto/internal/wire/dial"
 	"reparto/internal/wire/spans"
 )
 
@@ -55,6 +56,7 @@ func OutboxRow(ctx context.Context, t DurableTask) (Row, error) {
 	if t.ID == "" {
 		t.ID = newID()
 	}
+	dial.OutboxWrites.Give()
 	row := Row{ID: t.ID, function: t.Function, payload: t.Payload}
 	if row.payload == nil {
 		row.payload = []byte{} // drivers send nil as NULL

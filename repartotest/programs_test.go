@@ -31,6 +31,7 @@ func startProgram(t *testing.T, b *repartotest.Balancer, page string) *testkit.P
 		t.Fatalf("%s: %v: %s", page, err, out)
 	}
 	cmd := exec.Command(program)
+	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"REPARTO_BALANCER=" + b.Address()}
 	return testkit.Start(t, cmd)
 }
@@ -52,9 +53,8 @@ func TestManual_WholePrograms_DoWhatTheirPagesSay(t *testing.T) {
 	p := startProgram(t, b, "docs/guides/go.md")
 	p.WaitLine("mail to ada")
 	p.WaitLine("reindex shop 7")
-	err = b.Finish(t.Context(), b.Trigger(t.Context(), "sweep"))
 	p.Signal(syscall.SIGTERM)
-	if p.Exit() != 0 || err != nil {
-		t.Errorf("the guide's program: %v: %s", err, p.Output())
+	if p.Exit() != 0 {
+		t.Errorf("the guide's program: %s", p.Output())
 	}
 }

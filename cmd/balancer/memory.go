@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math"
 	"os"
 	"runtime"
@@ -41,28 +42,9 @@ const (
 func (o *settings) size() error {
 	bytes, _ := o.available()
 	l := heap.Derive(bytes)
-	set := func(to *int, derived int) {
-		if *to == 0 {
-			*to = derived
-		}
-	}
-	b := &o.Dispatch.Balance
-	set(&o.RPC.IntakeLimit, l.Intake)
-	set(&o.RPC.Window, l.Window)
-	set(&o.API.MaxEnqueueBytes, l.Enqueues)
-	set(&o.RPC.MaxOutbox, l.Outbox)
-	set(&o.Disk.Memory, l.Store)
-	set(&o.Dispatch.MaxReads, l.Reads)
-	set(&o.Dispatch.Output.MaxMemory, l.Output)
-	set(&o.RPC.MaxStreams, l.Streams)
-	b.BoundedByDisk = b.MaxDurableTasks == 0 // a number that was given is exact
-	set(&b.MaxDurableTasks, l.DurableTasks)
-	set(&b.MaxWarmTasks, l.DurableTasks)
-	set(&b.MaxBytes, l.Tasks)
-	set(&b.MaxFunctionQueuedBytes, min(l.FunctionTasks, b.MaxBytes))
-	set(&b.MaxResident, l.Resident)
-	set(&b.MaxKeptBytes, l.Kept)
-	b.MaxMemory = o.accountLimit(l)
+	o.Size(l)
+	o.RPC.IntakeLimit = cmp.Or(o.RPC.IntakeLimit, l.Intake)
+	o.Dispatch.Balance.MaxMemory = o.accountLimit(l)
 	if w := o.RPC.Window; w < minStreamWindow || w > maxStreamWindow {
 		return cli.Usagef("--stream-window is %d; give %d to %d, or 0", w, minStreamWindow, maxStreamWindow)
 	}

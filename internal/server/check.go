@@ -19,11 +19,12 @@ import (
 // calls Check too.
 func (o *Options) Check(tls bool) error {
 	for _, port := range []struct{ flag, address string }{{"--grpc", o.Address}, {"--http", o.HTTP.Address}} {
-		if err := listen.Check(port.address); err != nil && (port.address != "" || port.flag == "--grpc") {
+		required := port.flag == "--grpc" && !o.embedded()
+		if err := listen.Check(port.address); err != nil && (port.address != "" || required) {
 			return fmt.Errorf("%s: %w", port.flag, err)
 		}
 	}
-	if err := checkStore(cmp.Or(o.Store, "memory:")); err != nil && o.Dispatch.Store == nil {
+	if err := CheckStore(cmp.Or(o.Store, "memory:")); err != nil && o.Dispatch.Store == nil {
 		return err
 	}
 	if err := httpport.CheckOrigins(o.HTTP.Origins); err != nil {

@@ -25,6 +25,9 @@ func (s *Server) newConsole() *console.Console {
 			return s.http.As(caller)
 		},
 	}
+	if s.o.portless() {
+		o.Balancer = ""
+	}
 	if s.cluster != nil {
 		o.Others, o.Sessions = s.cluster.Mail(), s.dispatch
 	}

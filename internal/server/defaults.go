@@ -10,6 +10,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/link"
 	"reparto/internal/engine/payloads"
+	"reparto/internal/host/heap"
 	"reparto/internal/server/metrics"
 	"reparto/internal/store/file"
 	"reparto/internal/store/postgres"
@@ -36,4 +37,28 @@ func DefaultOptions() Options {
 		LegacyPrincipal:   defaultLegacyPrincipal,
 		DrainTimeout:      defaultDrainTimeout,
 	}
+}
+
+// Size sets the limits that are zero, except those that concern the whole heap.
+func (o *Options) Size(l heap.Limits) {
+	set := func(to *int, derived int) {
+		if *to == 0 {
+			*to = derived
+		}
+	}
+	b := &o.Dispatch.Balance
+	set(&o.RPC.Window, l.Window)
+	set(&o.API.MaxEnqueueBytes, l.Enqueues)
+	set(&o.RPC.MaxOutbox, l.Outbox)
+	set(&o.Disk.Memory, l.Store)
+	set(&o.Dispatch.MaxReads, l.Reads)
+	set(&o.Dispatch.Output.MaxMemory, l.Output)
+	set(&o.RPC.MaxStreams, l.Streams)
+	b.BoundedByDisk = b.MaxDurableTasks == 0 // a number that was given is exact
+	set(&b.MaxDurableTasks, l.DurableTasks)
+	set(&b.MaxWarmTasks, l.DurableTasks)
+	set(&b.MaxBytes, l.Tasks)
+	set(&b.MaxFunctionQueuedBytes, min(l.FunctionTasks, b.MaxBytes))
+	set(&b.MaxResident, l.Resident)
+	set(&b.MaxKeptBytes, l.Kept)
 }

@@ -34,7 +34,7 @@ func CheckFunctions(ctx context.Context, path string) ([]byte, error) {
 
 // openFunctions reads the file of Options.Functions, if there is one.
 func (s *Server) openFunctions(ctx context.Context) (err error) {
-	if s.o.Functions == "" || s.wentBack > 0 {
+	if s.o.Functions == "" || s.restarted {
 		return nil
 	}
 	if s.functions, err = readFunctions(ctx, s.o.Functions); err != nil {

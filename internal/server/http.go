@@ -42,6 +42,10 @@ type HTTP struct {
 // listenHTTP binds the HTTP port and creates the metrics, which must count from the
 // start.
 func (s *Server) listenHTTP() (err error) {
+	if s.o.embedded() {
+		s.openMetrics()
+		return nil
+	}
 	if s.o.HTTP.Address == "" {
 		return nil
 	}
@@ -55,16 +59,23 @@ func (s *Server) listenHTTP() (err error) {
 		}
 		return fmt.Errorf("HTTP: %w", err)
 	}
+	s.openMetrics()
+	return nil
+}
+
+func (s *Server) openMetrics() {
 	s.metrics = metrics.New(metrics.Build{Version: s.o.API.Version, Commit: s.o.Commit, GoVersion: runtime.Version()})
 	unary, stream := s.metrics.Interceptors()
 	s.o.RPC.UnaryInterceptors = append(unary, s.o.RPC.UnaryInterceptors...)
 	s.o.RPC.StreamInterceptors = append(stream, s.o.RPC.StreamInterceptors...)
-	return nil
 }
 
 // serveHTTP serves the HTTP port until the returned function is called, which waits for
 // the server to end.
 func (s *Server) serveHTTP(failed chan<- error) (end func()) {
+	if s.mounted != nil {
+		return s.mounted.Close
+	}
 	if s.web == nil {
 		return func() {}
 	}
@@ -106,7 +117,7 @@ func (s *Server) serveHTTP(failed chan<- error) (end func()) {
 
 // openBorder creates the HTTP border.
 func (s *Server) openBorder() {
-	if s.web == nil {
+	if s.web == nil && !s.o.embedded() {
 		return
 	}
 	o := &s.o.HTTP
@@ -115,6 +126,9 @@ func (s *Server) openBorder() {
 		MaxBodies: s.o.API.MaxEnqueueBytes, // which follows the memory of the machine
 		Observe:   s.metrics.HTTPRequest, Log: s.o.Log,
 	})
+	if s.o.embedded() {
+		s.mounted = s.newConsole()
+	}
 }
 
 // pages returns the handlers of the HTTP port. The probes need no credentials, because a

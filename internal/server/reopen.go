@@ -35,7 +35,8 @@ type inheritance struct {
 	// only the goroutines that watch these use them.
 	functions    functionsFile
 	scheduleFile []byte
-	wentBack     int // how often the store has gone back; 0 for the first Server
+	wentBack     int  // how often the store has gone back; 0 for the first Server
+	restarted    bool // it is not the first Server
 }
 
 // serving returns the Server that serves in the place of s, or did so last.
@@ -50,11 +51,16 @@ func (s *Server) serving() *Server {
 // everything that it started. It returns nil if all tasks finished in time.
 //
 // If a shared store has gone back in time, nothing in memory can be trusted. Run then drains, and
-// starts the balancer again on the same ports.
+// starts the balancer again on the same ports. It does so after any failure of an embedded balancer, which has
+// no supervisor.
 func (s *Server) Run(ctx context.Context) error {
 	for {
 		err := s.serve(ctx)
-		if !errors.Is(err, task.ErrWentBack) {
+		switch {
+		case errors.Is(err, task.ErrWentBack):
+		case s.o.embedded() && ctx.Err() == nil:
+			s.o.Log.Warn("the balancer starts again within the application", "cause", err)
+		default:
 			return err
 		}
 		if s, err = s.reopen(ctx); s == nil {
@@ -86,7 +92,7 @@ func (s *Server) reopen(ctx context.Context) (*Server, error) {
 		}
 		if ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
-			s.o.Log.Error("the balancer can't start again after the store has gone back; it keeps trying", "error", err)
+			s.o.Log.Error("the balancer can't start again; it keeps trying", "error", err)
 		}
 	}
 	return nil, nil
@@ -113,7 +119,10 @@ func (s *Server) successorOptions() (o Options, err error) {
 
 func (s *Server) openSuccessor(ctx context.Context) (*Server, error) {
 	from := s.inheritance
-	from.wentBack++
+	from.restarted = true
+	if s.untrusted.Load() {
+		from.wentBack++
+	}
 	var next *Server
 	o, err := s.successorOptions()
 	if err == nil {

@@ -36,7 +36,7 @@ func (s *Server) openSchedules(ctx context.Context) (err error) {
 		s.metrics.WatchSchedules(s.services.Scheduler().Stats, s.o.MeasuredSchedules)
 	}
 	switch {
-	case s.o.Schedules != "" && s.wentBack > 0:
+	case s.o.Schedules != "" && s.restarted:
 		err = s.setSchedules(s.scheduleFile)
 	case s.o.Schedules != "":
 		if s.scheduleFile, err = smallfile.Read(ctx, s.o.Schedules); err == nil {

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
+	"reparto/internal/border/console"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/httpport"
 	"reparto/internal/border/textport"
@@ -26,6 +27,7 @@ import (
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/inmemory"
 	"reparto/internal/host/listen"
 	"reparto/internal/host/rawsocket"
 	"reparto/internal/host/secure"
@@ -42,6 +44,9 @@ type Options struct {
 	Address string
 	// Listener is the gRPC port, in place of Address. The Server closes it. Default: Address is opened.
 	Listener net.Listener
+	// Embedded is the port of an application that runs the balancer in its own process. Address is then optional,
+	// the application serves Server.Console and Server.Metrics, and Run starts the balancer again after any failure.
+	Embedded *inmemory.Port
 	// Store names the store of durable tasks: "file:DIRECTORY", "postgres://…" for several
 	// balancers, or "memory:", which loses them when the process ends. Default: "memory:".
 	Store string
@@ -113,7 +118,9 @@ type Server struct {
 	listener net.Listener
 	legacy   *textport.Adapter // nil if the text protocol is off
 	web      net.Listener      // nil if there is no HTTP port
-	http     *httpport.Border  // nil if there is no HTTP port
+	http     *httpport.Border  // nil without an HTTP port or Options.Embedded
+	inner    net.Listener      // of Options.Embedded; nil without that, or if it is the listener above
+	mounted  *console.Console  // nil without Options.Embedded
 	metrics  *metrics.Metrics
 	cluster  *cluster.Cluster // nil unless several balancers share the store
 	postgres *postgres.Store  // nil with any other store
@@ -170,7 +177,7 @@ func openServer(ctx context.Context, o Options, from inheritance) (*Server, erro
 	if err != nil {
 		return nil, err
 	}
-	if s.listener, err = openPort(o.Listener, o.Address); err != nil {
+	if err := s.listenGRPC(); err != nil {
 		return nil, fmt.Errorf("gRPC: %w", err)
 	}
 	if o.servesText() {
@@ -199,22 +206,6 @@ func openServer(ctx context.Context, o Options, from inheritance) (*Server, erro
 	return s, nil
 }
 
-// openPort returns given, or else a listener at address.
-func openPort(given net.Listener, address string) (net.Listener, error) {
-	if given != nil {
-		return given, nil
-	}
-	return listen.Open(address)
-}
-
-// grpcListener returns the listener that the gRPC border serves.
-func (s *Server) grpcListener() net.Listener {
-	if s.o.BypassScheduler {
-		return rawsocket.Listener(s.listener)
-	}
-	return s.listener
-}
-
 // openAuth opens the file of principals.
 func (s *Server) openAuth() (err error) {
 	if s.o.Auth == "" {
@@ -241,12 +232,14 @@ const authInterval = 200 * time.Millisecond
 // open opens the store and starts the dispatcher, the services and their borders.
 func (s *Server) open(ctx context.Context) (err error) {
 	o := s.o.Dispatch
-	o.FileLimits = s.functions.limits
+	o.FileLimits, o.NobodyClaims = s.functions.limits, s.nobodyClaims
 	if o.StoreName = cmp.Or(s.o.Store, "memory:"); o.Store == nil {
 		if s.closeStore, err = s.openStore(ctx, &o); err != nil {
 			return err
 		}
-		o.Store = startingStore{o.Store, ctx}
+		starting, started := untilStarted(ctx)
+		defer started()
+		o.Store = startingStore{o.Store, starting}
 	}
 	if s.metrics != nil && o.Store != nil {
 		o.Store = s.metrics.Store(o.Store)
@@ -308,6 +301,9 @@ func (s *Server) endBlobs() error {
 
 func (s *Server) closePorts() error {
 	err := s.listener.Close()
+	if s.inner != nil {
+		err = errors.Join(err, s.inner.Close())
+	}
 	if s.web != nil {
 		err = errors.Join(err, s.web.Close())
 	}
@@ -319,6 +315,9 @@ func (s *Server) closePorts() error {
 
 // Close closes a Server that was never run.
 func (s *Server) Close() error {
+	if s.mounted != nil {
+		s.mounted.Close()
+	}
 	if s.link != nil {
 		s.link.transport.Close()
 	}
@@ -366,12 +365,7 @@ func (s *Server) serve(ctx context.Context) (err error) {
 		})
 		s.cluster.AwaitFeatures(ctx)
 	}
-	s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
-	serving.Go(func() {
-		if err := s.rpc.Serve(s.grpcListener()); err != nil {
-			failed <- fmt.Errorf("gRPC: %w", err)
-		}
-	})
+	s.serveGRPC(&serving, failed)
 	defer func() { err = errors.Join(err, s.endBlobs()) }()
 	endHTTP := s.serveHTTP(failed) // serves until draining is complete, so that it can be observed
 	defer endHTTP()
@@ -401,7 +395,7 @@ func (s *Server) serve(ctx context.Context) (err error) {
 	s.o.Log.Info("stopping", "within", s.o.DrainTimeout)
 	drain, cancel := context.WithTimeout(outlive, s.o.DrainTimeout)
 	defer cancel()
-	if late := s.rpc.Drain(drain); late != nil {
+	if late := s.rpc.Drain(drain); late != nil && !s.o.embedded() { // its tasks continue at other replicas
 		s.o.Log.Warn("tasks were still running at the drain timeout; their clients get an error", "running", s.dispatch.Info().Running)
 		err = errors.Join(err, fmt.Errorf("drain: %w", late))
 	}

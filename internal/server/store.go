@@ -31,7 +31,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 	if s.o.Cluster.Store != nil {
 		return s.share(s.o.Cluster.Store, o)
 	}
-	if err := checkStore(o.StoreName); err != nil {
+	if err := CheckStore(o.StoreName); err != nil {
 		return nil, err
 	}
 	switch technology, where, _ := strings.Cut(o.StoreName, ":"); technology {
@@ -82,8 +82,8 @@ func InPostgres(name string) bool {
 	return technology == "postgres" || technology == "postgresql"
 }
 
-// checkStore returns an error unless openStore accepts the name.
-func checkStore(name string) error {
+// CheckStore returns an error unless openStore accepts the name.
+func CheckStore(name string) error {
 	technology, where, named := strings.Cut(name, ":")
 	switch {
 	case technology == "file" && where != "":
@@ -102,6 +102,13 @@ func RedactStore(name string) string {
 		return name
 	}
 	return redact.URL(name)
+}
+
+// untilStarted returns a context that ends with ctx, unless started was called before. Adoptions use the same store
+// later, when the context of the start may have ended.
+func untilStarted(ctx context.Context) (_ context.Context, started func() bool) {
+	starting, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	return starting, context.AfterFunc(ctx, func() { abort(context.Cause(ctx)) })
 }
 
 // startingStore is a store whose Load and Settings are also cancelled when the context of

@@ -32,15 +32,21 @@ func (r *Relay) Handler() http.Handler {
 		case <-req.Context().Done():
 			return
 		}
-		s, err := r.status(req.Context())
+		all, err := r.Metrics(req.Context())
 		<-scraping
 		if err != nil {
 			http.Error(w, "the outbox can't be read", http.StatusServiceUnavailable)
 			return
 		}
-		promhttp.HandlerFor(r.metrics(s), promhttp.HandlerOpts{}).ServeHTTP(w, req)
+		promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, req)
 	})
 	return mux
+}
+
+// Metrics counts the rows, on a connection of its own.
+func (r *Relay) Metrics(ctx context.Context) (prometheus.Gatherer, error) {
+	s, err := r.status(ctx)
+	return r.metrics(s), err
 }
 
 func (r *Relay) status(ctx context.Context) (Status, error) {

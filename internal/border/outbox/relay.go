@@ -23,20 +23,25 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/client"
+	"reparto/internal/wire/loop"
 )
 
-// Options configure a Relay. All fields are required.
+// Options configure a Relay. All fields except Written are required.
 type Options struct {
 	// Connect returns a new connection that prepares no statements.
 	Connect func(context.Context) (*pgx.Conn, error)
 	// Poll is the longest pause between two rounds.
 	Poll time.Duration
+	// Written receives when a row is about to be committed. The pauses then begin again with the shortest.
+	Written <-chan struct{}
 	// Log receives a line when rows can't be passed on, and why.
 	Log *slog.Logger
 }
 
 const (
 	shortestPause = 5 * time.Millisecond
+	// commitTime is about how long an application takes to insert a row and to commit.
+	commitTime = 2 * time.Millisecond
 	// sendTimeout is for the balancer's answer. PostgreSQL ends a round that is idle for 15 s, so that
 	// a relay that hangs releases the lock. roundTimeout is for a database that hangs.
 	sendTimeout  = 10 * time.Second
@@ -61,14 +66,15 @@ type Relay struct {
 	limit int
 }
 
-var errStarting = errors.New("the relay is starting")
+// ErrStarting is the result of Relay.Ready until the first round has ended.
+var ErrStarting = errors.New("the relay is starting")
 
 // NewRelay returns a Relay that has not connected yet.
 func NewRelay(c *client.Client, o Options) *Relay {
 	r := &Relay{client: c, o: o, held: newHolds(), apart: map[string]*call{}, limit: maxRows}
 	r.distant.last = time.Now()
 	r.signals = newSignalRelay(c, o.Log)
-	r.trouble.Store(&errStarting)
+	r.trouble.Store(&ErrStarting)
 	return r
 }
 
@@ -96,7 +102,10 @@ func (r *Relay) Run(ctx context.Context) {
 		if idle = min(max(2*idle, shortestPause), r.o.Poll); busy {
 			idle = 0
 		}
-		pause := idle
+		pause, written := idle, r.o.Written
+		if busy || err != nil {
+			written = nil
+		}
 		if err != nil {
 			pause = afterErrors.NextBackOff()
 		} else {
@@ -104,6 +113,9 @@ func (r *Relay) Run(ctx context.Context) {
 		}
 		select {
 		case <-time.After(pause):
+		case <-written:
+			idle = 0
+			loop.Sleep(ctx, commitTime)
 		case <-ctx.Done():
 		}
 	}

@@ -117,6 +117,7 @@ func (c *Cluster) adopting(j task.JournalInfo) {
 	c.held[j.ID] = false
 	c.previous[j.ID] = j
 	c.witnesses.adopted(j)
+	c.company.adopted(j.ID)
 	c.log.Info("adopting the tasks of another balancer", "balancer", cmp.Or(j.HolderName, j.Name), "journal", j.ID) // reading many takes seconds
 	if j.Holder == "" {
 		c.counts.AdoptedReleased++
@@ -130,6 +131,7 @@ func (c *Cluster) adopting(j task.JournalInfo) {
 func (c *Cluster) seen(journals []task.JournalInfo) {
 	first := c.own == 0
 	c.journals = journals
+	c.company.see(journals)
 	for _, j := range journals {
 		if !j.Mine {
 			continue

@@ -77,6 +77,7 @@ type Options struct {
 // Cluster connects this balancer to the others. All methods may be called concurrently.
 type Cluster struct {
 	witnesses witnesses // has its own lock
+	company   company   // likewise
 
 	opt     Options
 	store   Store

@@ -18,6 +18,7 @@ type witnesses struct {
 // FindRunning notes which other balancers run. Call it before dispatch.Open.
 func (c *Cluster) FindRunning(ctx context.Context) error {
 	journals, err := c.store.Beat(ctx)
+	c.company.see(journals)
 	c.witnesses.journals = slices.DeleteFunc(journals, func(j task.JournalInfo) bool { return j.Mine || !j.Connected })
 	return err
 }

@@ -192,6 +192,9 @@ func (l *Link) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopped = true
+	for _, p := range l.peers {
+		p.flushAcks()
+	}
 	l.send("", &linkpb.Message{Report: &linkpb.Report{Name: l.opt.Name, Leaving: true}})
 	for _, p := range l.peers {
 		p.leave("this balancer stops")

@@ -141,14 +141,19 @@ func (p *peer) detach(reason string, cause error) {
 	}
 }
 
-// check runs every reportInterval.
-func (p *peer) check(now time.Time) {
-	l := p.l
+// flushAcks sends the acknowledgements that wait for another message.
+func (p *peer) flushAcks() {
 	for _, r := range p.sessions {
 		if len(r.acked) > 0 {
 			r.send(&dispatch.Frame{})
 		}
 	}
+}
+
+// check runs every reportInterval.
+func (p *peer) check(now time.Time) {
+	l := p.l
+	p.flushAcks()
 	switch {
 	case l.silent(now, p.expected(now)):
 		l.log.Warn("another balancer is silent; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.heard))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 )
 
@@ -64,5 +65,5 @@ func (p Port) String() string {
 // isLoopback reports whether other machines can't reach the address.
 func isLoopback(a net.Addr) bool {
 	tcp, ok := a.(*net.TCPAddr)
-	return ok && tcp.IP.IsLoopback() || a.Network() == "unix" || a.Network() == "bufconn"
+	return ok && tcp.IP.IsLoopback() || slices.Contains([]string{"unix", "bufconn", "memory"}, a.Network())
 }

@@ -107,9 +107,13 @@ func (m *Metrics) Watch(dispatcher Dispatcher, border Border) {
 
 // Handler serves all metrics in the formats that Prometheus requests. Native histograms
 // are only available in the protobuf format. A series that cannot be served is omitted,
-// logged, and counted in promhttp_metric_handler_errors_total.
-func (m *Metrics) Handler(log *slog.Logger) http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
+// logged, and counted in promhttp_metric_handler_errors_total. It also serves the metrics of others.
+func (m *Metrics) Handler(log *slog.Logger, others ...prometheus.Gatherer) http.Handler {
+	var all prometheus.Gatherer = m.registry
+	if len(others) > 0 {
+		all = append(prometheus.Gatherers{m.registry}, others...)
+	}
+	return promhttp.HandlerFor(all, promhttp.HandlerOpts{
 		MaxRequestsInFlight: 4, Timeout: 10 * time.Second,
 		ErrorHandling: promhttp.ContinueOnError, ErrorLog: errorLog{log}, Registry: m.registry,
 	})

@@ -21,7 +21,7 @@ var floors = [][]string{
 	{"internal/api", "worker/typed"},
 	{"internal/border"},
 	{"internal/server", "internal/cli", "repartotest"},
-	{"cmd"},
+	{"cmd", "."},
 }
 
 // annexes are not part of the product. They may import any room.
@@ -87,6 +87,9 @@ func roomOf(dir string) (room string, floor int, ok bool) {
 
 // checkImport returns why a non-test file in dir may not have this import; nil if it may.
 func checkImport(dir, imported string) error {
+	if imported == module {
+		imported += "/."
+	}
 	other, ours := strings.CutPrefix(imported, module+"/")
 	if ours {
 		imported = "./" + other
@@ -137,6 +140,7 @@ func TestCheckImport_ForbiddenImport_IsRejected(t *testing.T) {
 		{"internal/api", ours("internal/border/grpcport"), "lower floors"},
 		{"internal/wire", ours("internal/core/task"), "lower floors"},
 		{"internal/store/file", ours("internal/engine/dispatch"), "lower floors"},
+		{"repartotest", module, "lower floors"},
 		{"worker", ours("client"), "lower floors"},
 		{"cmd/client", ours("internal/tools/release"), "lower floors"},
 		{"internal/core/balance", "sync/atomic", "replayed"},
@@ -156,20 +160,43 @@ func TestCheckImport_ForbiddenImport_IsRejected(t *testing.T) {
 	}
 }
 
-func TestWorkerProgram_Imports_DoNotReachTheBalancer(t *testing.T) {
+// reachedFrom returns the directories that a package links, and the outside packages that these import, each with
+// one of its importers.
+func reachedFrom(t *testing.T, start string) map[string]string {
 	imports := map[string][]string{}
 	for file, all := range sources(t) {
 		imports[path.Dir(file)] = append(imports[path.Dir(file)], all...)
 	}
-	importer := map[string]string{"cmd/worker": ""}
-	for open := []string{"cmd/worker"}; len(open) > 0; open = open[1:] {
+	importer := map[string]string{start: ""}
+	for open := []string{start}; len(open) > 0; open = open[1:] {
 		for _, imported := range imports[open[0]] {
-			dir, ours := strings.CutPrefix(imported, module+"/")
-			if _, seen := importer[dir]; ours && !seen {
+			dir := strings.TrimPrefix(imported, module+"/")
+			if _, seen := importer[dir]; !seen {
 				importer[dir], open = open[0], append(open, dir)
 			}
 		}
 	}
+	return importer
+}
+
+func TestRootPackage_Imports_LeaveOutWhatOnlyTheProgramNeeds(t *testing.T) {
+	importer := reachedFrom(t, ".")
+	if importer["github.com/jackc/pgx/v5"] == "" {
+		t.Fatal("the search does not reach the driver of PostgreSQL")
+	}
+	unwanted := []string{
+		"net/http/pprof", "flag", "os/signal", "internal/cli/...",
+		"github.com/aws/...", "github.com/rabbitmq/...", "go.opentelemetry.io/otel/exporters/...",
+	}
+	for dir, by := range importer {
+		if matches(dir, unwanted) {
+			t.Errorf("an application that embeds the balancer links %s, through %s", dir, by)
+		}
+	}
+}
+
+func TestWorkerProgram_Imports_DoNotReachTheBalancer(t *testing.T) {
+	importer := reachedFrom(t, "cmd/worker")
 	if importer["worker"] == "" {
 		t.Fatal("the search does not reach the worker's SDK")
 	}

@@ -21,7 +21,7 @@ var rewrite = flag.Bool("rewrite", false, "take the screenshots in docs/operate/
 
 const patience = time.Minute
 
-// programs has the balancer, the worker, the client and the shop.
+// programs has the balancer, the worker, the client, the shop and the application.
 var programs string
 
 func TestMain(m *testing.M) {
@@ -38,6 +38,7 @@ func run(m *testing.M) int {
 	for _, what := range [][]string{
 		{programs, "./cmd/balancer", "./cmd/worker", "./cmd/client"},
 		{filepath.Join(programs, "shop"), "internal/test/browser/" + shopSource},
+		{filepath.Join(programs, "application"), "internal/test/browser/testdata/application/main.go"},
 	} {
 		build := exec.Command("go", append([]string{"build", "-ldflags=-s -w", "-o"}, what...)...)
 		build.Dir = filepath.Join("..", "..", "..")

@@ -86,8 +86,8 @@ func rename(root, path string) (changed int, err error) {
 }
 
 type renamer struct {
-	packages, mod *regexp.Regexp
-	path          string
+	packages, root, mod *regexp.Regexp
+	path                string
 }
 
 func newRenamer(old, path string) *renamer {
@@ -95,6 +95,8 @@ func newRenamer(old, path string) *renamer {
 	return &renamer{
 		// A package path is preceded by nothing that could make it part of a longer path.
 		packages: regexp.MustCompile(`(^|[^\w./-])` + quoted + `/(client|cmd|gen|internal|repartotest|typed|worker)\b`),
+		// An import of the root package has a line of its own.
+		root: regexp.MustCompile(`(?m)^(\t|import )"` + quoted + `"$`),
 		// The lines of a go.mod: module, require, and replace of modules within the tree.
 		mod:  regexp.MustCompile(`(?m)^(module |\t|require |replace )` + quoted + `( |/|$)`),
 		path: strings.ReplaceAll(path, "$", "$$"),
@@ -118,5 +120,6 @@ func (r *renamer) file(name string, data []byte) ([]byte, error) {
 
 // text returns data with the new path in each name of a package.
 func (r *renamer) text(data []byte) []byte {
+	data = r.root.ReplaceAll(data, []byte(`${1}"`+r.path+`"`))
 	return r.packages.ReplaceAll(data, []byte("${1}"+r.path+"/${2}"))
 }

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/internal/border/console"
+	"reparto/internal/engine/link/notify"
+	"reparto/internal/server/metrics"
+	"reparto/internal/wire/loop"
+)
+
+// This file has what only a Server with Options.Embedded needs.
+
+func (o *Options) embedded() bool { return o.Embedded != nil }
+
+// portless reports whether only the application's own process can connect.
+func (o *Options) portless() bool { return o.embedded() && o.Address == "" }
+
+// nobodyClaims is dispatch.Options.NobodyClaims: the workers of the stored tasks have ended with their process, and
+// no other replica can be running any of these tasks.
+func (s *Server) nobodyClaims() bool {
+	if !s.o.portless() || s.restarted {
+		return false
+	}
+	return s.cluster == nil || s.cluster.Solitary()
+}
+
+// Console returns the present console of an embedded Server.
+func (s *Server) Console() *console.Console { return s.serving().mounted }
+
+// Metrics returns the present metrics of an embedded Server.
+func (s *Server) Metrics() *metrics.Metrics { return s.serving().metrics }
+
+// Ready returns why tasks can't be stored, or handed over to other balancers; nil if they can.
+func (s *Server) Ready() error {
+	s = s.serving()
+	info := s.dispatch.Info()
+	if info.Draining {
+		return errors.New("the balancer is starting again, and its log says why")
+	}
+	err := info.StoreError
+	if err == nil && s.cluster != nil {
+		err = s.cluster.BeatError()
+	}
+	if err != nil {
+		return fmt.Errorf("the store fails: %w", err)
+	}
+	return linkFailure(s.LinkError())
+}
+
+// AwaitLink returns the result of the first attempt to connect a StoreLink; nil without a link.
+func (s *Server) AwaitLink(ctx context.Context) error {
+	for errors.Is(s.LinkError(), notify.ErrConnecting) {
+		if !loop.Sleep(ctx, time.Millisecond) {
+			return context.Cause(ctx)
+		}
+	}
+	return linkFailure(s.LinkError())
+}
+
+func linkFailure(err error) error {
+	if err != nil {
+		return fmt.Errorf("jobs can't reach other replicas: %w", err)
+	}
+	return nil
+}
+
+// DeliverResults waits until the results of other balancers' tasks are stored, for at most the claim window. Call it
+// before the Server drains: if the owner of a task has stopped, this Server may have to adopt the task first.
+func (s *Server) DeliverResults(ctx context.Context) {
+	s = s.serving()
+	if s.link == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.dispatch.Limits().ClaimWindow)
+	defer cancel()
+	if left := s.link.AwaitAcknowledgements(ctx); left > 0 {
+		s.o.Log.Warn("no replica has confirmed the results of some tasks, so they may run again", "tasks", left)
+	}
+}

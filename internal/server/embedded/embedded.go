@@ -1,0 +1,129 @@
+// Package embedded runs a balancer, the relay of its outbox and its workers inside an application. The module's root
+// package is its public face, and documents its options and methods.
+package embedded
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"reparto/client"
+	"reparto/internal/host/inmemory"
+	"reparto/internal/server"
+	"reparto/worker"
+)
+
+var errClosed = errors.New("the balancer is closed")
+
+// Balancer is a running balancer with a connection to it.
+type Balancer struct {
+	Client *client.Client
+	Conn   *grpc.ClientConn
+
+	log    *slog.Logger
+	server *server.Server
+	relay  *relay // nil without PostgreSQL
+	close  func() error
+
+	mu          sync.Mutex      // orders workers.Add and stopWorkers
+	open        context.Context // ends when Close begins
+	stopWorkers context.CancelFunc
+	workers     sync.WaitGroup
+}
+
+// Start returns once the balancer is ready. After an error, nothing is left open.
+func Start(ctx context.Context, o Options) (*Balancer, error) {
+	if err := o.complete(ctx); err != nil {
+		return nil, err
+	}
+	port := new(inmemory.Port)
+	s, err := server.ListenContext(ctx, o.server(port))
+	if err != nil {
+		return nil, err
+	}
+	dial := append(worker.DialOptions(nil), grpc.WithContextDialer(port.Dial))
+	conn, err := grpc.NewClient("passthrough:///in-process", dial...)
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	b := &Balancer{Client: client.New(conn), Conn: conn, log: o.Log, server: s}
+	b.run(context.WithoutCancel(ctx))
+	if server.InPostgres(o.Store) {
+		b.relay, err = startRelay(ctx, conn, o)
+	}
+	if err == nil {
+		err = s.AwaitLink(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+	return b, nil
+}
+
+// run serves until Close.
+func (b *Balancer) run(ctx context.Context) {
+	ctx, stop := context.WithCancel(ctx)
+	b.open, b.stopWorkers = context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- b.server.Run(ctx) }()
+	b.close = sync.OnceValue(func() error {
+		b.mu.Lock()
+		b.stopWorkers()
+		b.mu.Unlock()
+		b.workers.Wait()
+		b.server.DeliverResults(ctx)
+		if b.relay != nil {
+			b.relay.close()
+		}
+		err := errors.Join(b.Client.Close(), b.Conn.Close()) // first, so that the server waits for no call
+		stop()
+		return errors.Join(err, <-ended)
+	})
+}
+
+// Close drains the workers, and then stops the balancer.
+func (b *Balancer) Close() error { return b.close() }
+
+// Work runs a worker until ctx ends or Close is called.
+func (b *Balancer) Work(ctx context.Context, h worker.Handlers, o worker.Options) error {
+	if !b.addWorker() {
+		return nil
+	}
+	defer b.workers.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(b.open, cancel)()
+	if o.Log == nil {
+		o.Log, o.LogErrorText = b.log, true
+	}
+	err := worker.Run(ctx, b.Conn, h, o)
+	if err != nil { // a go statement would drop it
+		o.Log.Error("the worker has ended with an error", "error", err)
+	}
+	return err
+}
+
+// addWorker makes Close wait for one more worker, unless Close has begun.
+func (b *Balancer) addWorker() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.open.Err() != nil {
+		return false
+	}
+	b.workers.Add(1)
+	return true
+}
+
+// Ready returns why jobs can't be stored or passed on; nil if they can.
+func (b *Balancer) Ready() error {
+	if b.open.Err() != nil {
+		return errClosed
+	}
+	if err := b.server.Ready(); err != nil || b.relay == nil {
+		return err
+	}
+	return b.relay.ready()
+}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"fmt"
+	"net"
+	"sync"
+
+	"reparto/internal/host/listen"
+	"reparto/internal/host/rawsocket"
+)
+
+// listenGRPC binds the gRPC port, and the port in memory of an embedded Server.
+func (s *Server) listenGRPC() (err error) {
+	if s.o.portless() {
+		s.listener = s.o.Embedded.Listen()
+		return nil
+	}
+	s.listener, err = openPort(s.o.Listener, s.o.Address)
+	if err == nil && s.o.embedded() {
+		s.inner = s.o.Embedded.Listen()
+	}
+	return err
+}
+
+// serveGRPC serves these ports until the border is closed.
+func (s *Server) serveGRPC(serving *sync.WaitGroup, failed chan<- error) {
+	if !s.o.portless() {
+		s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
+	}
+	for _, l := range []net.Listener{s.grpcListener(), s.inner} {
+		if l == nil {
+			continue
+		}
+		serving.Go(func() {
+			if err := s.rpc.Serve(l); err != nil {
+				failed <- fmt.Errorf("gRPC: %w", err)
+			}
+		})
+	}
+}
+
+// openPort returns given, or else a listener at address.
+func openPort(given net.Listener, address string) (net.Listener, error) {
+	if given != nil {
+		return given, nil
+	}
+	return listen.Open(address)
+}
+
+// grpcListener returns the listener that the gRPC border serves.
+func (s *Server) grpcListener() net.Listener {
+	if s.o.BypassScheduler {
+		return rawsocket.Listener(s.listener)
+	}
+	return s.listener
+}

@@ -1,0 +1,101 @@
+// Package reparto runs a balancer inside your application. You get jobs, durable runs and the console, on a directory
+// or on your own PostgreSQL, with no further process and no port:
+//
+//	b, err := reparto.Start(ctx, reparto.Options{Store: os.Getenv("DATABASE_URL")})
+//	if err != nil {
+//		return err
+//	}
+//	defer b.Close()
+//	go b.Work(ctx, SendMail.Handlers(sendMail), worker.Options{Slots: 16})
+//	id, err := SendMail.EnqueueTx(ctx, b.Client(), tx, mail)
+//	mux.Handle("/admin/jobs/", adminsOnly(b.Console("/admin/jobs/")))
+//
+// Replicas on one database act as one, and a job runs at a free worker of any of them. The program reparto-balancer
+// opens the same data. docs/guides/embedded.md is the guide.
+//
+// If you only connect to a balancer, import client and worker instead, which link far less.
+package reparto
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"google.golang.org/grpc"
+
+	"reparto/client"
+	"reparto/internal/server/embedded"
+	"reparto/worker"
+)
+
+// Options configure a Balancer. Only Store is required.
+type Options struct {
+	// Store is where jobs are kept: "postgres://USER@HOST/DATABASE", "file:DIRECTORY" for an application with one
+	// process, or "memory:", which loses them at Close. EnqueueTx needs PostgreSQL.
+	Store string
+	// Name tells this replica from the others on its database. After a crash, a replica with the same name continues
+	// its jobs at once. Default: the host's name, with a number if a running replica has that name.
+	Name string
+	// Memory is the size in bytes from which the limits of the balancer's queues and buffers are derived. It is not
+	// reserved, and your own data does not count. A larger backlog waits in the store. Default: 256 MiB.
+	Memory int
+	// Listen opens a gRPC port for the command line and other programs on this machine, such as "localhost:9090" or
+	// "unix:/run/shop.sock". Whoever connects may do everything, so Start refuses an address that other machines can
+	// reach. Default: no port.
+	Listen string
+	// SkipMigrations keeps Start from creating and upgrading the tables in PostgreSQL. Start then fails if they are
+	// missing or too old.
+	SkipMigrations bool
+	// Log receives the balancer's messages, and those of workers without a Log of their own. Default: slog.Default().
+	Log *slog.Logger
+}
+
+// Balancer is a running balancer. Its methods may be called concurrently.
+type Balancer struct{ running *embedded.Balancer }
+
+// Start opens the store, and returns a Balancer that runs until you call Close. ctx limits only the start.
+//
+// If the store can't be used, the error says what to change. A later outage ends nothing: calls fail meanwhile, and
+// the Balancer continues once the store is back.
+func Start(ctx context.Context, o Options) (*Balancer, error) {
+	running, err := embedded.Start(ctx, embedded.Options(o))
+	if err != nil {
+		return nil, fmt.Errorf("reparto: %w", err)
+	}
+	return &Balancer{running}, nil
+}
+
+// Client returns the Balancer's one client, which has all permissions. Balancer.Close closes it.
+func (b *Balancer) Client() *client.Client { return b.running.Client }
+
+// Conn returns a connection within the process. Pass it to client.New for a client with options, such as middleware.
+func (b *Balancer) Conn() grpc.ClientConnInterface { return b.running.Conn }
+
+// Work runs a worker, like worker.Serve. When ctx ends or Close is called, it lets the running handlers finish within
+// o.DrainTimeout, and returns. After Close it returns nil at once. Call it once for each set of handlers that needs
+// slots of its own.
+//
+// Work also logs the error that it returns, so you may start it with a plain go statement.
+func (b *Balancer) Work(ctx context.Context, h worker.Handlers, o worker.Options) error {
+	return b.running.Work(ctx, h, o)
+}
+
+// Console makes everyone who reaches it an administrator, who can read every payload, and run or delete any job. Put
+// it behind your own login.
+//
+// It serves the web console for the paths below prefix, such as "/admin/jobs/". Give the whole prefix that browsers
+// see, even if your router strips it.
+func (b *Balancer) Console(prefix string) http.Handler { return b.running.Console(prefix) }
+
+// Metrics returns a handler that serves this replica's metrics to Prometheus. It asks for no credentials.
+func (b *Balancer) Metrics() http.Handler { return b.running.Metrics() }
+
+// Ready returns nil while this replica can store jobs and pass them on, and otherwise why it can't. It does not wait
+// for the store. Don't use it as a liveness probe, since the Balancer recovers by itself.
+func (b *Balancer) Ready() error { return b.running.Ready() }
+
+// Close waits for all calls of Work, whose handlers can still enqueue. Then it leaves the unfinished jobs to the other
+// replicas or to the next Start, and closes the store. No job is lost if it returns an error. You may call it
+// repeatedly, but not from a handler.
+func (b *Balancer) Close() error { return b.running.Close() }

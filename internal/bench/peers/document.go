@@ -37,10 +37,13 @@ func (t table) markdown(r results) string {
 	return strings.Join(append(lines, "", note), "\n")
 }
 
-// publish writes the table, the setup and the headline into the repository at root.
+// publish writes the table, the setup unless it is empty, and the headline into the repository at root.
 func (t table) publish(root, setup string, r results) error {
 	page := filepath.Join(root, "docs", "benchmarks.md")
-	err := errors.Join(rewrite(page, t.name, t.markdown(r)), rewrite(page, "setup", setup))
+	err := rewrite(page, t.name, t.markdown(r))
+	if setup != "" {
+		err = errors.Join(err, rewrite(page, "setup", setup))
+	}
 	if err != nil || t.headline == nil {
 		return err
 	}

@@ -33,7 +33,9 @@ type options struct {
 }
 
 func allTables(z scale) []table {
-	return []table{jobsTable(z), runsTable(z), outputTable(z), callsTable(z), costTable(z), delayTable(z)}
+	return []table{
+		jobsTable(z), insideTable(z), runsTable(z), outputTable(z), callsTable(z), costTable(z), delayTable(z),
+	}
 }
 
 func main() {
@@ -43,7 +45,7 @@ func main() {
 	}
 	var o options
 	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
-		"only the tables that match this `regexp`: jobs, calls, runs, cost, output, delay")
+		"only the tables that match this `regexp`: jobs, inside, calls, runs, cost, output, delay")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
@@ -70,11 +72,19 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := prepare(ctx, o.install); err != nil || o.install {
+	onlyInside := len(chosen) == 1 && chosen[0].name == "inside" && !o.install // it needs none of the other systems
+	err = runAll(ctx, [][]string{{"go", "build", "-o", cached("application"), "./application"}})
+	if err == nil && !onlyInside {
+		err = prepare(ctx, o.install)
+	}
+	if err != nil || o.install {
 		return err
 	}
 	write := o.write && o.rows.String() == "" && o.scale >= 1
-	setup := describeSetup()
+	var setup string
+	if !onlyInside { // it would lack the versions of the others
+		setup = describeSetup()
+	}
 	all := make([]results, len(chosen))
 	var failures error
 	for turn := 0; turn < o.rounds*len(chosen) && ctx.Err() == nil; turn++ {

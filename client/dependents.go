@@ -42,6 +42,8 @@ func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (
 	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, req)
 	info := infoOf(resp.GetTask())
 	info.MaybeUndone = resp.GetMaybeUndone()
+	info.NewKeys, info.KeptChildren = resp.GetNewKeys(), resp.GetKeptChildren()
+	info.RetriedAncestors = resp.GetRetriedAncestors()
 	return info, addDependents(nil, resp.GetDependents()), err
 }
 

@@ -264,6 +264,10 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.pages": ability, "reparto.v1.Save.page": "it follows a next_page",
 
 	"reparto.v1.Register.repeats":          ability,
+	"reparto.v1.Suspend.error_type":        "it is only shown to people",
+	"reparto.v1.Suspend.error_message":     "it is only shown to people",
+	"reparto.v1.Save.handles_children":     "a retry then runs the child again, as it did",
+	"reparto.v1.GetTaskRequest.value_of":   "the first values are returned, as they were",
 	"reparto.v1.Save.failed_steps":         "it is only shown to people",
 	"reparto.v1.TaskResult.failed_steps":   "it is only shown to people",
 	"reparto.v1.TaskResult.repeated_steps": "it is only shown to people",

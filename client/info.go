@@ -84,6 +84,14 @@ type TaskInfo struct {
 	// MaybeUndone, only from RetryTaskWith, names the steps and children that count as done, although a clean-up may
 	// have undone them.
 	MaybeUndone []string `json:"maybe_undone,omitempty"`
+	// NewKeys, also only from RetryTaskWith, names the steps and children that have run, and that RetryOptions.From
+	// repeats with new idempotency keys. KeptChildren names those that stay failed, because the handler has gone on
+	// without them. RetriedAncestors has the IDs of the tasks that were retried with a child, its parent first.
+	NewKeys          []string `json:"new_keys,omitempty"`
+	KeptChildren     []string `json:"kept_children,omitempty"`
+	RetriedAncestors []string `json:"retried_ancestors,omitempty"`
+	// StepBackoff says that a step waits for its next try. The last of Attempts has that step and its error.
+	StepBackoff bool `json:"step_backoff,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -266,7 +274,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
 		Progress: progressOf(t.GetProgress()), Attempt: int(t.GetAttempt()), Started: convert.Time(t.GetStartTime()), PayloadPreview: t.GetPayloadPreview(),
 		Manual: t.GetManual(), ParentID: t.GetParentId(), ChildName: t.GetChildName(), Detached: t.GetDetached(),
-		Unique: t.GetUnique(), UniqueUntilStart: t.GetUniqueUntilStart(),
+		Unique: t.GetUnique(), UniqueUntilStart: t.GetUniqueUntilStart(), StepBackoff: t.GetStepBackoff(),
 		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
 		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),

@@ -977,7 +977,7 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 }
 
 func (w *writer) hintOfSave(m *pb.Save) int {
-	n := 16
+	n := 17
 	n += 2 * baseHint * len(m.Steps)
 	for _, e := range m.Children {
 		n += taskHint + w.hintOfChild(e)
@@ -1053,6 +1053,9 @@ func (w *writer) writeSave(m *pb.Save) {
 		w.writeBeginAgain(m.BeginAgain)
 		w.close(at, hint)
 	}
+	if m.HandlesChildren {
+		w.varint(13, protowire.EncodeBool(m.HandlesChildren))
+	}
 }
 
 func (d *decoder) readSave(m *pb.Save, b []byte) {
@@ -1104,6 +1107,8 @@ func (d *decoder) readSave(m *pb.Save, b []byte) {
 			m.Poll = append(m.Poll, e)
 		case 12<<3 | bytes:
 			d.readBeginAgain(orNew(&m.BeginAgain), v)
+		case 13<<3 | varint:
+			m.HandlesChildren = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -2257,7 +2262,7 @@ func (d *decoder) readError(m *pb.Error, b []byte) {
 }
 
 func (w *writer) hintOfSuspend(m *pb.Suspend) int {
-	n := 9
+	n := 13
 	for _, e := range m.Children {
 		n += 4 + len(e)
 	}
@@ -2266,6 +2271,8 @@ func (w *writer) hintOfSuspend(m *pb.Suspend) int {
 	for _, e := range m.Signals {
 		n += 4 + len(e)
 	}
+	n += len(m.ErrorType)
+	n += len(m.ErrorMessage)
 	return n
 }
 
@@ -2287,6 +2294,12 @@ func (w *writer) writeSuspend(m *pb.Suspend) {
 	}
 	for _, e := range m.Signals {
 		w.string(6, e)
+	}
+	if len(m.ErrorType) > 0 {
+		w.string(7, m.ErrorType)
+	}
+	if len(m.ErrorMessage) > 0 {
+		w.string(8, m.ErrorMessage)
 	}
 }
 
@@ -2313,6 +2326,10 @@ func (d *decoder) readSuspend(m *pb.Suspend, b []byte) {
 				return
 			}
 			m.Signals = append(m.Signals, d.string(v))
+		case 7<<3 | bytes:
+			m.ErrorType = d.string(v)
+		case 8<<3 | bytes:
+			m.ErrorMessage = d.string(v)
 		default:
 			d.useLibrary = true
 			return
@@ -2753,12 +2770,14 @@ func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
 }
 
 func (w *writer) hintOfLinkSuspend(m *linkpb.Suspend) int {
-	n := 9
+	n := 13
 	for _, e := range m.Children {
 		n += 4 + len(e)
 	}
 	n += len(m.SleepName)
 	n += len(m.Signal)
+	n += len(m.ErrorType)
+	n += len(m.ErrorMessage)
 	return n
 }
 
@@ -2777,6 +2796,12 @@ func (w *writer) writeLinkSuspend(m *linkpb.Suspend) {
 	}
 	if len(m.Signal) > 0 {
 		w.string(5, m.Signal)
+	}
+	if len(m.ErrorType) > 0 {
+		w.string(6, m.ErrorType)
+	}
+	if len(m.ErrorMessage) > 0 {
+		w.string(7, m.ErrorMessage)
 	}
 }
 
@@ -2798,6 +2823,10 @@ func (d *decoder) readLinkSuspend(m *linkpb.Suspend, b []byte) {
 			m.SleepUs = int64(n)
 		case 5<<3 | bytes:
 			m.Signal = d.string(v)
+		case 6<<3 | bytes:
+			m.ErrorType = d.string(v)
+		case 7<<3 | bytes:
+			m.ErrorMessage = d.string(v)
 		default:
 			d.useLibrary = true
 			return

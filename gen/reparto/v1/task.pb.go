@@ -2603,8 +2603,11 @@ type Task struct {
 	// As in EnqueueTask.
 	Unique           string `protobuf:"bytes,66,opt,name=unique,proto3" json:"unique,omitempty"`
 	UniqueUntilStart bool   `protobuf:"varint,67,opt,name=unique_until_start,json=uniqueUntilStart,proto3" json:"unique_until_start,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// It is SCHEDULED, and a step waits for its next try. The failure of its last attempt is SUSPENDED, with that `step`.
+	// Except for end users and in WatchTasks, that failure also has the message and the type of the step's error.
+	StepBackoff   bool `protobuf:"varint,70,opt,name=step_backoff,json=stepBackoff,proto3" json:"step_backoff,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2983,6 +2986,13 @@ func (x *Task) GetUnique() string {
 func (x *Task) GetUniqueUntilStart() bool {
 	if x != nil {
 		return x.UniqueUntilStart
+	}
+	return false
+}
+
+func (x *Task) GetStepBackoff() bool {
+	if x != nil {
+		return x.StepBackoff
 	}
 	return false
 }
@@ -3490,7 +3500,9 @@ type GetTaskRequest struct {
 	Blobs bool `protobuf:"varint,3,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	// Include Task.steps and Task.signals, which add up to 2 MiB each without their values. Values are left out
 	// from where they exceed `max_payload_bytes` together. An older balancer has none.
-	Steps         bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
+	Steps bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
+	// With `steps`: only the step or the receive of this name has its value, however large the others are.
+	ValueOf       string `protobuf:"bytes,5,opt,name=value_of,json=valueOf,proto3" json:"value_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3551,6 +3563,13 @@ func (x *GetTaskRequest) GetSteps() bool {
 		return x.Steps
 	}
 	return false
+}
+
+func (x *GetTaskRequest) GetValueOf() string {
+	if x != nil {
+		return x.ValueOf
+	}
+	return ""
 }
 
 type GetTaskResponse struct {
@@ -4552,9 +4571,16 @@ type RetryTaskResponse struct {
 	Dependents *RetriedDependents `protobuf:"bytes,2,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	// The steps and children that count as done, although a clean-up may have undone them: those that the task keeps
 	// after its first clean-up. Oldest first.
-	MaybeUndone   []string `protobuf:"bytes,3,rep,name=maybe_undone,json=maybeUndone,proto3" json:"maybe_undone,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaybeUndone []string `protobuf:"bytes,3,rep,name=maybe_undone,json=maybeUndone,proto3" json:"maybe_undone,omitempty"`
+	// With `from_name`: the steps and children that have run, and now run again with new idempotency keys. A step that
+	// was interrupted gets a new key too, but is not known by name.
+	NewKeys []string `protobuf:"bytes,4,rep,name=new_keys,json=newKeys,proto3" json:"new_keys,omitempty"`
+	// The names of the children that stay failed, because the handler has gone on after their failures.
+	KeptChildren []string `protobuf:"bytes,5,rep,name=kept_children,json=keptChildren,proto3" json:"kept_children,omitempty"`
+	// The IDs of the ancestors that were retried with a child, its parent first.
+	RetriedAncestors []string `protobuf:"bytes,6,rep,name=retried_ancestors,json=retriedAncestors,proto3" json:"retried_ancestors,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RetryTaskResponse) Reset() {
@@ -4604,6 +4630,27 @@ func (x *RetryTaskResponse) GetDependents() *RetriedDependents {
 func (x *RetryTaskResponse) GetMaybeUndone() []string {
 	if x != nil {
 		return x.MaybeUndone
+	}
+	return nil
+}
+
+func (x *RetryTaskResponse) GetNewKeys() []string {
+	if x != nil {
+		return x.NewKeys
+	}
+	return nil
+}
+
+func (x *RetryTaskResponse) GetKeptChildren() []string {
+	if x != nil {
+		return x.KeptChildren
+	}
+	return nil
+}
+
+func (x *RetryTaskResponse) GetRetriedAncestors() []string {
+	if x != nil {
+		return x.RetriedAncestors
 	}
 	return nil
 }
@@ -4814,7 +4861,7 @@ type RescheduleTasksRequest struct {
 	RunAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
 	Delay      *durationpb.Duration   `protobuf:"bytes,5,opt,name=delay,proto3" json:"delay,omitempty"`
 	TimeToLive *durationpb.Duration   `protobuf:"bytes,6,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// Only the tasks of which an attempt has failed or was lost. Delayed ones keep their times.
+	// Only the tasks of which an attempt has failed or was lost, or with `step_backoff`. Delayed ones keep their times.
 	RetriesOnly   bool `protobuf:"varint,7,opt,name=retries_only,json=retriesOnly,proto3" json:"retries_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6810,7 +6857,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xf1\x10\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\x94\x11\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -6870,7 +6917,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"begunAgain\x12D\n" +
 	"\x10begin_again_time\x18A \x01(\v2\x1a.google.protobuf.TimestampR\x0ebeginAgainTime\x12\x16\n" +
 	"\x06unique\x18B \x01(\tR\x06unique\x12,\n" +
-	"\x12unique_until_start\x18C \x01(\bR\x10uniqueUntilStart\x1a;\n" +
+	"\x12unique_until_start\x18C \x01(\bR\x10uniqueUntilStart\x12!\n" +
+	"\fstep_backoff\x18F \x01(\bR\vstepBackoff\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
@@ -6922,12 +6970,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1f\n" +
 	"\vanswered_by\x18\x06 \x01(\tR\n" +
-	"answeredBy\"\x7f\n" +
+	"answeredBy\"\x9a\x01\n" +
 	"\x0eGetTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12(\n" +
 	"\x04view\x18\x02 \x01(\x0e2\x14.reparto.v1.TaskViewR\x04view\x12\x14\n" +
 	"\x05blobs\x18\x03 \x01(\bR\x05blobs\x12\x14\n" +
-	"\x05steps\x18\x04 \x01(\bR\x05steps\"7\n" +
+	"\x05steps\x18\x04 \x01(\bR\x05steps\x12\x19\n" +
+	"\bvalue_of\x18\x05 \x01(\tR\avalueOf\"7\n" +
 	"\x0fGetTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9f\x01\n" +
 	"\x0fWaitTaskRequest\x12\x17\n" +
@@ -7002,13 +7051,16 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rrepeat_failed\x18\x04 \x01(\bR\frepeatFailed\x12!\n" +
 	"\frepeat_steps\x18\x05 \x03(\tR\vrepeatSteps\x12\x1f\n" +
 	"\vdrop_signal\x18\x06 \x01(\bR\n" +
-	"dropSignal\"\x9b\x01\n" +
+	"dropSignal\"\x88\x02\n" +
 	"\x11RetryTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
 	"\n" +
 	"dependents\x18\x02 \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
 	"dependents\x12!\n" +
-	"\fmaybe_undone\x18\x03 \x03(\tR\vmaybeUndone\"\x8d\x01\n" +
+	"\fmaybe_undone\x18\x03 \x03(\tR\vmaybeUndone\x12\x19\n" +
+	"\bnew_keys\x18\x04 \x03(\tR\anewKeys\x12#\n" +
+	"\rkept_children\x18\x05 \x03(\tR\fkeptChildren\x12+\n" +
+	"\x11retried_ancestors\x18\x06 \x03(\tR\x10retriedAncestors\"\x8d\x01\n" +
 	"\x11RetriedDependents\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x03R\x04left\x12*\n" +

@@ -170,10 +170,14 @@ type TaskServiceClient interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	// A task with clean-ups is refused with CLEAN_UP_BEGUN, unless these have ended and the call has `from_name`.
+	//
+	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
+	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
 	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	// It also moves the next try of a step (Task.step_backoff), whatever the handler's other branches wait for.
 	//
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
 	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,
@@ -628,10 +632,14 @@ type TaskServiceServer interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	// A task with clean-ups is refused with CLEAN_UP_BEGUN, unless these have ended and the call has `from_name`.
+	//
+	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
+	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
 	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	// It also moves the next try of a step (Task.step_backoff), whatever the handler's other branches wait for.
 	//
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
 	// started the task. TASK_WAITING is for one that sleeps in its handler, or waits for dependencies,

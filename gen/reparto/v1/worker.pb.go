@@ -1481,9 +1481,12 @@ type Save struct {
 	// else, and names at most 10,000 children, sleeps and signals.
 	Poll []*Suspend `protobuf:"bytes,11,rep,name=poll,proto3" json:"poll,omitempty"`
 	// See BEGINNING AGAIN. Such a save has nothing else.
-	BeginAgain    *BeginAgain `protobuf:"bytes,12,opt,name=begin_again,json=beginAgain,proto3" json:"begin_again,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BeginAgain *BeginAgain `protobuf:"bytes,12,opt,name=begin_again,json=beginAgain,proto3" json:"begin_again,omitempty"`
+	// The handler is about to call the function of a step, after it has got the failure of a child. A retry of the task
+	// then keeps all failures that waits have returned, even if that step saves nothing. An older balancer ignores it.
+	HandlesChildren bool `protobuf:"varint,13,opt,name=handles_children,json=handlesChildren,proto3" json:"handles_children,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Save) Reset() {
@@ -1598,6 +1601,13 @@ func (x *Save) GetBeginAgain() *BeginAgain {
 		return x.BeginAgain
 	}
 	return nil
+}
+
+func (x *Save) GetHandlesChildren() bool {
+	if x != nil {
+		return x.HandlesChildren
+	}
+	return false
 }
 
 // BeginAgain starts the next life of a task.
@@ -2240,7 +2250,10 @@ type Suspend struct {
 	// The wait is over while the inbox has an unread signal of this name. It takes none; see SIGNALS.
 	Signal string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
 	// In place of `signal`, for any of at most 100 names. Only in a save: a result has one Suspend for each name.
-	Signals       []string `protobuf:"bytes,6,rep,name=signals,proto3" json:"signals,omitempty"`
+	Signals []string `protobuf:"bytes,6,rep,name=signals,proto3" json:"signals,omitempty"`
+	// Beside the sleep NAME~retry/N: the error of the try that has failed, as in StepFailure. Operators see it.
+	ErrorType     string `protobuf:"bytes,7,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	ErrorMessage  string `protobuf:"bytes,8,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2315,6 +2328,20 @@ func (x *Suspend) GetSignals() []string {
 		return x.Signals
 	}
 	return nil
+}
+
+func (x *Suspend) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *Suspend) GetErrorMessage() string {
+	if x != nil {
+		return x.ErrorMessage
+	}
+	return ""
 }
 
 // CancelTask cancels an assignment.
@@ -2629,7 +2656,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xd1\x03\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xfc\x03\n" +
 	"\x04Save\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
@@ -2644,7 +2671,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	" \x03(\v2\x17.reparto.v1.StepFailureR\vfailedSteps\x12'\n" +
 	"\x04poll\x18\v \x03(\v2\x13.reparto.v1.SuspendR\x04poll\x127\n" +
 	"\vbegin_again\x18\f \x01(\v2\x16.reparto.v1.BeginAgainR\n" +
-	"beginAgain\"H\n" +
+	"beginAgain\x12)\n" +
+	"\x10handles_children\x18\r \x01(\bR\x0fhandlesChildren\"H\n" +
 	"\n" +
 	"BeginAgain\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\x12 \n" +
@@ -2699,7 +2727,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x15\n" +
 	"\x06end_us\x18\f \x03(\x03R\x05endUs\x12\x1f\n" +
 	"\vslot_needed\x18\r \x01(\bR\n" +
-	"slotNeeded\"\xa3\x01\n" +
+	"slotNeeded\"\xe7\x01\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
@@ -2707,7 +2735,10 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
 	"\bsleep_ms\x18\x04 \x01(\x03R\asleepMs\x12\x16\n" +
 	"\x06signal\x18\x05 \x01(\tR\x06signal\x12\x18\n" +
-	"\asignals\x18\x06 \x03(\tR\asignals\"q\n" +
+	"\asignals\x18\x06 \x03(\tR\asignals\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\a \x01(\tR\terrorType\x12#\n" +
+	"\rerror_message\x18\b \x01(\tR\ferrorMessage\"q\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +

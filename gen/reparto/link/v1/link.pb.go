@@ -1575,6 +1575,8 @@ type Suspend struct {
 	SleepName     string                 `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
 	SleepUs       int64                  `protobuf:"varint,4,opt,name=sleep_us,json=sleepUs,proto3" json:"sleep_us,omitempty"`
 	Signal        string                 `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	ErrorType     string                 `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	ErrorMessage  string                 `protobuf:"bytes,7,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1640,6 +1642,20 @@ func (x *Suspend) GetSleepUs() int64 {
 func (x *Suspend) GetSignal() string {
 	if x != nil {
 		return x.Signal
+	}
+	return ""
+}
+
+func (x *Suspend) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *Suspend) GetErrorMessage() string {
+	if x != nil {
+		return x.ErrorMessage
 	}
 	return ""
 }
@@ -3181,14 +3197,17 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05Saved\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
-	"\x06answer\x18\x03 \x01(\fR\x06answer\"\x89\x01\n" +
+	"\x06answer\x18\x03 \x01(\fR\x06answer\"\xcd\x01\n" +
 	"\aSuspend\x12\x1a\n" +
 	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
 	"\n" +
 	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
 	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\x12\x16\n" +
-	"\x06signal\x18\x05 \x01(\tR\x06signal\"\xc8\x03\n" +
+	"\x06signal\x18\x05 \x01(\tR\x06signal\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x06 \x01(\tR\terrorType\x12#\n" +
+	"\rerror_message\x18\a \x01(\tR\ferrorMessage\"\xc8\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +

@@ -449,16 +449,18 @@ class FailureReason(_message.Message):
     def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ..., error_type: _Optional[str] = ...) -> None: ...
 
 class GetTaskRequest(_message.Message):
-    __slots__ = ["blobs", "steps", "task_id", "view"]
+    __slots__ = ["blobs", "steps", "task_id", "value_of", "view"]
     BLOBS_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    VALUE_OF_FIELD_NUMBER: _ClassVar[int]
     VIEW_FIELD_NUMBER: _ClassVar[int]
     blobs: bool
     steps: bool
     task_id: str
+    value_of: str
     view: TaskView
-    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ..., steps: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ..., steps: bool = ..., value_of: _Optional[str] = ...) -> None: ...
 
 class GetTaskResponse(_message.Message):
     __slots__ = ["task"]
@@ -655,14 +657,20 @@ class RetryTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., drop_signal: bool = ...) -> None: ...
 
 class RetryTaskResponse(_message.Message):
-    __slots__ = ["dependents", "maybe_undone", "task"]
+    __slots__ = ["dependents", "kept_children", "maybe_undone", "new_keys", "retried_ancestors", "task"]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    KEPT_CHILDREN_FIELD_NUMBER: _ClassVar[int]
     MAYBE_UNDONE_FIELD_NUMBER: _ClassVar[int]
+    NEW_KEYS_FIELD_NUMBER: _ClassVar[int]
+    RETRIED_ANCESTORS_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     dependents: RetriedDependents
+    kept_children: _containers.RepeatedScalarFieldContainer[str]
     maybe_undone: _containers.RepeatedScalarFieldContainer[str]
+    new_keys: _containers.RepeatedScalarFieldContainer[str]
+    retried_ancestors: _containers.RepeatedScalarFieldContainer[str]
     task: Task
-    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., maybe_undone: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., retried_ancestors: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RetryTasksRequest(_message.Message):
     __slots__ = ["dry_run", "filter", "include_dependents", "page_token"]
@@ -894,7 +902,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "begin_again_time", "begun_again", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "steps", "task_id", "unique", "unique_until_start", "unread_signals", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "awaited_signals", "begin_again_time", "begun_again", "callback_task_id", "cause", "child_name", "children", "clean_up", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failed_steps", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "running_step", "signals", "start_time", "state", "step_backoff", "steps", "task_id", "unique", "unique_until_start", "unread_signals", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -947,6 +955,7 @@ class Task(_message.Message):
     START_TIME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
+    STEP_BACKOFF_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     UNIQUE_FIELD_NUMBER: _ClassVar[int]
     UNIQUE_UNTIL_START_FIELD_NUMBER: _ClassVar[int]
@@ -996,13 +1005,14 @@ class Task(_message.Message):
     signals: _containers.RepeatedCompositeFieldContainer[TaskSignal]
     start_time: _timestamp_pb2.Timestamp
     state: TaskState
+    step_backoff: bool
     steps: _containers.RepeatedCompositeFieldContainer[TaskStep]
     task_id: str
     unique: str
     unique_until_start: bool
     unread_signals: int
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unique: _Optional[str] = ..., unique_until_start: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unique: _Optional[str] = ..., unique_until_start: bool = ..., step_backoff: bool = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]

@@ -264,10 +264,11 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Save(_message.Message):
-    __slots__ = ["begin_again", "children", "failed_steps", "journal", "number", "page", "poll", "receive", "steps", "token", "traceparent", "wait"]
+    __slots__ = ["begin_again", "children", "failed_steps", "handles_children", "journal", "number", "page", "poll", "receive", "steps", "token", "traceparent", "wait"]
     BEGIN_AGAIN_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
     FAILED_STEPS_FIELD_NUMBER: _ClassVar[int]
+    HANDLES_CHILDREN_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
@@ -280,6 +281,7 @@ class Save(_message.Message):
     begin_again: BeginAgain
     children: _containers.RepeatedCompositeFieldContainer[Child]
     failed_steps: _containers.RepeatedCompositeFieldContainer[StepFailure]
+    handles_children: bool
     journal: bytes
     number: int
     page: bytes
@@ -289,7 +291,7 @@ class Save(_message.Message):
     token: int
     traceparent: str
     wait: Suspend
-    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., poll: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., begin_again: _Optional[_Union[BeginAgain, _Mapping]] = ...) -> None: ...
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ..., journal: _Optional[bytes] = ..., receive: _Optional[_Union[Receive, _Mapping]] = ..., page: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., poll: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., begin_again: _Optional[_Union[BeginAgain, _Mapping]] = ..., handles_children: bool = ...) -> None: ...
 
 class Saved(_message.Message):
     __slots__ = ["children", "digests", "end_us", "error", "inputs", "next_page", "number", "ready", "signals", "slot_needed", "steps", "token", "warning"]
@@ -364,20 +366,24 @@ class StepFailure(_message.Message):
     def __init__(self, name: _Optional[str] = ..., error_type: _Optional[str] = ..., message: _Optional[str] = ..., tries: _Optional[int] = ...) -> None: ...
 
 class Suspend(_message.Message):
-    __slots__ = ["any", "children", "signal", "signals", "sleep_ms", "sleep_name"]
+    __slots__ = ["any", "children", "error_message", "error_type", "signal", "signals", "sleep_ms", "sleep_name"]
     ANY_FIELD_NUMBER: _ClassVar[int]
     CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     SIGNALS_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_FIELD_NUMBER: _ClassVar[int]
     SLEEP_MS_FIELD_NUMBER: _ClassVar[int]
     SLEEP_NAME_FIELD_NUMBER: _ClassVar[int]
     any: bool
     children: _containers.RepeatedScalarFieldContainer[str]
+    error_message: str
+    error_type: str
     signal: str
     signals: _containers.RepeatedScalarFieldContainer[str]
     sleep_ms: int
     sleep_name: str
-    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ..., signals: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ..., signals: _Optional[_Iterable[str]] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ...) -> None: ...
 
 class TaskResult(_message.Message):
     __slots__ = ["attempt", "failed_steps", "failure", "journal", "output_items", "repeated_steps", "replaces_journal", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]

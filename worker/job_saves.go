@@ -46,6 +46,7 @@ func (j *job) host() steps.Host {
 		Attempt: j, Save: j.save, Contact: j.awaitContact, Warn: j.warn, Running: j.reportRunning,
 		Journals: j.pool.balancerJournals.Load(), Features: feature.Set(j.pool.balancerFeatures.Load()),
 		Function: j.function, TaskID: j.answer.GetTaskId(), KeySeed: j.keySeed, Originals: j.pool.originals,
+		KeepsFailures: j.pool.keepsFailures,
 	}
 }
 

@@ -47,6 +47,8 @@ type pool struct {
 	// warned has the warnings about steps that were logged; see job.warn.
 	warned    sync.Map
 	originals *standin.Originals
+	// keepsFailures is Options.KeepFailures.
+	keepsFailures bool
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
@@ -88,6 +90,7 @@ func newPool(values context.Context, h Handlers, o *Options, onAbandon func(erro
 	}
 	p.runners.work.L, p.output, p.errorLog = &p.mu, output.Queue{Mu: &p.mu, Wake: p.signal}, newErrorLog(o)
 	p.originals = standin.NewOriginals(o.Errors)
+	p.keepsFailures = o.KeepFailures
 	if !o.Text { // an adapter gives its own reason
 		p.blobs.refusesAbove = o.MaxPayload
 	}

@@ -32,6 +32,7 @@ type StepOptions struct {
 	RetryIf func(error) bool
 	// Decision marks the step's failure as one on which the handler decides, as a saga or a fallback does. Once the
 	// handler has begun something after it, only an operator repeats the step; see client.RetryOptions.
+	// Options.KeepFailures sets it for all steps.
 	Decision bool
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
@@ -41,6 +42,8 @@ type failures struct {
 	all []*received
 	// unhandled are those with an entry that are not handled, and unacted those whose entries lack Acted.
 	unhandled, unacted []*received
+	// children counts those of children, and handledChildren is that count at the last Save.handles_children.
+	children, handledChildren int
 	// causes caches the results of isCause, by key.
 	causes map[any]bool
 }
@@ -72,7 +75,28 @@ func (r *Run) Failed(ctx context.Context, name string, err error) error {
 	defer r.mu.Unlock()
 	outer, _ := ctx.Value(callKey{}).(*call)
 	r.add(&received{name: name, err: err}, outer)
+	if r.saved[name].kind == child {
+		r.failures.children++
+	}
 	return err
+}
+
+// handleChildren is called before the function of a step. It saves that the handler goes on after the failures of its
+// children, since the step may have its effect and yet save nothing.
+func (r *Run) handleChildren(ctx context.Context, step string) error {
+	r.mu.Lock()
+	got, handled := r.failures.children, r.failures.handledChildren
+	r.mu.Unlock()
+	if got == handled {
+		return nil
+	}
+	if _, err := r.send(ctx, step, &pb.Save{HandlesChildren: true}); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures.handledChildren = max(r.failures.handledChildren, got)
+	return nil
 }
 
 // fail notes the failure of a call. savedError is nil unless it is new, and the journal is kept.

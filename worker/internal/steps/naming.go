@@ -20,6 +20,8 @@ type naming struct {
 	// alike have an error or a text in common, and the error has that less often than they do. So it names some of
 	// them, but doesn't tell which.
 	alike []*received
+	// byText means that the error only quotes them, which may be by accident.
+	byText bool
 }
 
 func (n naming) possible() []*received { return slices.Concat(n.named, n.alike) }
@@ -40,7 +42,9 @@ func findNamed(err error, among []*received) naming {
 	if counts := wrapped(err, among); len(counts) > 0 {
 		return tellApart(among, counts, func(f *received) any { return f.key })
 	}
-	return tellApart(among, quoted(standin.Text(err), among), func(f *received) any { return f.text })
+	n := tellApart(among, quoted(standin.Text(err), among), func(f *received) any { return f.text })
+	n.byText = true
+	return n
 }
 
 // tellApart sorts out the failures whose marks an error has so many times. Those of one name count as one.

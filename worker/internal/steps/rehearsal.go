@@ -79,7 +79,8 @@ func (r *Run) rehearse(copied []*received, toEnd bool) *rehearsal {
 func (r *Run) dryCopy(ctx context.Context, copied []*received) *Run {
 	dry := NewRun(Host{
 		Attempt: ctx, Hurries: true, Dry: true, Features: r.host.Features, Warn: func(Warning) {},
-		Save: func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
+		KeepsFailures: r.host.KeepsFailures,
+		Save:          func(context.Context, *pb.Save) (*pb.Saved, error) { return &pb.Saved{}, nil },
 	}, State{Records: [][]byte{r.journal.Whole()}})
 	dry.saved, dry.signals = maps.Clone(r.saved), maps.Clone(r.signals)
 	maps.Copy(dry.contents.digests, r.contents.digests)
@@ -175,7 +176,7 @@ func (r *Run) tellAlikeApart(n naming) naming {
 	if seen == nil || len(seen.missing) > 0 {
 		return n
 	}
-	told := naming{among: n.among, named: n.named}
+	told := naming{among: n.among, named: n.named, byText: n.byText}
 	for _, f := range copied {
 		if seen.escaped[keyOf(seen.given[f.call.failureID].err)] > 0 {
 			told.named = append(told.named, f)

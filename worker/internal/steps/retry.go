@@ -1,6 +1,6 @@
 package steps
 
-// This file has the rules of "What a retry repeats" in docs/guides/replay.md. A step is repeated by dropping its
+// This file has the rules of "What a retry repeats" in docs/reference/replay.md. A step is repeated by dropping its
 // failure from the journal.
 
 import (
@@ -19,9 +19,13 @@ import (
 func (r *Run) prepareRetry(err error, n naming) (again bool) {
 	retries := failure.Combine(err).Retry == failure.Yes
 	age := leastAge(n.named)
-	if (age == journal.Behind || age == journal.Old && retries) && r.repeat(n.named, n.among) > 0 {
-		return true
+	if age == journal.Behind || age == journal.Old && retries {
+		r.warnOfQuotes(n)
+		if r.repeat(n.named, n.among) > 0 {
+			return true
+		}
 	}
+	r.warnOfKept(n)
 	r.forget(err, n)
 	r.tryCopies()
 	r.ageFailures(n.named, retries)
@@ -30,6 +34,7 @@ func (r *Run) prepareRetry(err error, n naming) (again bool) {
 
 // forget repeats what a retry must, after the handler or the function of a step has ended with err.
 func (r *Run) forget(err error, n naming) {
+	r.warnOfQuotes(n)
 	var handled, unhandled []*received
 	for _, f := range lastOfEachName(n.among) {
 		switch {
@@ -48,7 +53,7 @@ func (r *Run) forget(err error, n naming) {
 	case repeatsAll:
 		repeated = append(repeated, handled...)
 		r.advise(handled, "the handler's error names no failure, so the next attempt calls steps again whose errors it "+
-			"has handled: wrap the error that is meant, or set StepOptions.Decision")
+			"has handled: wrap the error that is meant, or set Options.KeepFailures or StepOptions.Decision")
 	case !slices.ContainsFunc(n.alike, func(f *received) bool { return !f.handled }):
 		r.advise(n.alike, "the handler's error fits the failures of several steps, so a retry repeats none of them: "+
 			"wrap the ones that are meant with %w or errors.Join")
@@ -152,6 +157,30 @@ func leastAge(failures []*received) journal.Age {
 		return journal.Fresh
 	}
 	return slices.MinFunc(failures, func(a, b *received) int { return int(a.age) - int(b.age) }).age
+}
+
+// warnOfQuotes names the handled failures that are about to be repeated only because of an error's text.
+func (r *Run) warnOfQuotes(n naming) {
+	if !n.byText {
+		return
+	}
+	quoted := slices.DeleteFunc(lastOfEachName(n.named), func(f *received) bool { return !f.handled || !r.repeatable(f) })
+	r.advise(quoted, "the handler's error quotes the error of a step that it has handled, so a retry calls that step "+
+		"again: if a fallback has done its work, set Options.KeepFailures")
+}
+
+// warnOfKept names the failure with which the handler has ended, if Host.KeepsFailures keeps it.
+func (r *Run) warnOfKept(n naming) {
+	if !r.host.KeepsFailures {
+		return
+	}
+	for _, f := range lastOfEachName(n.named) {
+		if f.handled && f.call.decides() {
+			r.host.Warn(Warning{Name: f.name, Unproven: true, Message: "the handler has ended with a kept failure, which " +
+				`each retry gets again: give the step more Attempts, or use "reparto retry ID --repeat NAME"`})
+			return
+		}
+	}
 }
 
 // advise warns with the names of some failures, if there are any.

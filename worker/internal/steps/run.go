@@ -56,6 +56,8 @@ type Host struct {
 	KeySeed          []byte
 	// Originals are those of the process, or nil.
 	Originals *standin.Originals
+	// KeepsFailures makes every step a decision.
+	KeepsFailures bool
 
 	// The other fields are for a fake or a rehearsal.
 

@@ -14,12 +14,13 @@ func (r *Run) Step(ctx context.Context, name string, o Options, f Function) ([]b
 	if err := o.validate(name); err != nil {
 		return nil, err
 	}
+	o.Decision = o.Decision || r.host.KeepsFailures
 	for t := (&try{options: &o, number: 1}); ; {
 		value, err := r.tryStep(ctx, name, t, f)
 		if t.next == nil {
 			return value, err
 		}
-		if err := r.sleepAfter(ctx, name, t); err != nil {
+		if err := r.sleepAfter(ctx, name, t, err); err != nil {
 			return nil, err
 		}
 		t = &try{options: &o, before: t, number: t.number + 1, lastError: standin.Text(err)}
@@ -52,6 +53,9 @@ func (r *Run) tryStep(ctx context.Context, name string, t *try, f Function) ([]b
 // perform calls the function of a step, and saves its value.
 func (r *Run) perform(ctx context.Context, c *call, f Function) ([]byte, error) {
 	if err := r.begin(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := r.handleChildren(ctx, c.name); err != nil {
 		return nil, err
 	}
 	untrack := r.track(c)

@@ -11,6 +11,8 @@ import (
 	"reparto/gen/reason"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/names"
+	"reparto/worker/internal/standin"
 )
 
 const (
@@ -126,8 +128,8 @@ func pauseName(step string, number int) string {
 	return derivedName(step, fmt.Sprint("~retry/", number))
 }
 
-// sleepAfter returns nil once a long pause after a try is over.
-func (r *Run) sleepAfter(ctx context.Context, step string, t *try) error {
+// sleepAfter returns nil once a long pause after a try is over. failed is the error of that try.
+func (r *Run) sleepAfter(ctx context.Context, step string, t *try, failed error) error {
 	if t.next.Sleep == 0 {
 		return nil
 	}
@@ -136,7 +138,9 @@ func (r *Run) sleepAfter(ctx context.Context, step string, t *try) error {
 	}
 	c := newCall(ctx, sleep, pauseName(step, t.next.Sleep))
 	c.first = t.call.whole()
-	return r.sleep(ctx, c, t.next.Pause)
+	wait := sleepFor(c.name, t.next.Pause)
+	wait.ErrorType, wait.ErrorMessage = failure.TypeOf(failed), names.Text(standin.Text(failed), maxReportLen)
+	return r.sleep(ctx, c, wait)
 }
 
 // storeTry stores the failure of a new try before its sleep. If the journal turns out to be full, each pass would

@@ -68,12 +68,16 @@ type waits struct {
 
 // Sleep returns nil if the sleep is over.
 func (r *Run) Sleep(ctx context.Context, name string, d time.Duration) error {
-	return r.sleep(ctx, newCall(ctx, sleep, name), d)
+	return r.sleep(ctx, newCall(ctx, sleep, name), sleepFor(name, d))
 }
 
-func (r *Run) sleep(ctx context.Context, c *call, d time.Duration) error {
+func sleepFor(name string, d time.Duration) *pb.Suspend {
+	return &pb.Suspend{SleepName: name, SleepMs: convert.Millis(max(d, 0))}
+}
+
+func (r *Run) sleep(ctx context.Context, c *call, until *pb.Suspend) error {
 	c.names = []string{c.name}
-	c.awaits = &pb.Suspend{SleepName: c.name, SleepMs: convert.Millis(max(d, 0))}
+	c.awaits = until
 	done := func() bool {
 		_, over := r.saved[c.name]
 		return over

@@ -36,6 +36,8 @@ type retrier struct {
 	refused atomic.Int64
 	// selection is nil unless bulk is set.
 	selection *selection
+	// ancestors has the IDs of those that a childRepair has retried, the parent first.
+	ancestors []string
 }
 
 func newRetrier(backend TaskBackend, include bool) *retrier {

@@ -107,6 +107,7 @@ type DurableTasks interface {
 type Details interface {
 	LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error)
 	StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error)
+	StoredValues(ctx context.Context, q task.NoteQuery) (task.Values, error)
 	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 }
 

@@ -48,6 +48,9 @@ func (s *Tasks) about(
 }
 
 func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTaskResponse, error) {
+	if name := req.GetValueOf(); name != "" && !task.IsName(name) {
+		return nil, invalidFor(reason.InvalidStep, "value_of", fmt.Sprintf("is %.64q; give the name of a step", name))
+	}
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -119,13 +122,13 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
 		ctx, cancel := graph.outlasting(ctx)
 		defer cancel()
-		var err error
-		if resp.MaybeUndone, err = s.maybeUndone(ctx, id, opt.From); err != nil {
+		if err := s.describeRetry(ctx, resp, id, opt.From); err != nil {
 			return nil, err
 		}
 		r, err := s.retry(ctx, graph, id, opt)
 		if err == nil {
 			graph.note(r)
+			resp.RetriedAncestors = graph.ancestors
 			failedSteps = s.failedStepsAfterRetry(ctx, r)
 			resp.Dependents, err = graph.dependents(ctx, func(*task.Record) bool { return false })
 		}
@@ -162,10 +165,17 @@ func (s *Tasks) retry(ctx context.Context, graph *retrier, id string, opt dispat
 	if err == nil && graph.include && !task.RetryableStates.Has(r.State) { // only its dependents are left
 		return r, nil
 	}
-	if err == nil {
-		err = graph.dependencies(ctx, r)
-	}
 	if err != nil {
+		return nil, err
+	}
+	repair, err := graph.planRepair(ctx, r, opt)
+	if err != nil {
+		return nil, err
+	}
+	if repair != nil {
+		return repair.run(ctx, opt)
+	}
+	if err := graph.dependencies(ctx, r); err != nil {
 		return nil, err
 	}
 	r, err = s.backend.RetryTask(ctx, id, opt)

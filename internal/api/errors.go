@@ -180,6 +180,11 @@ func Refuse(err error) error {
 		}
 		return r
 	}
+	if _, ok := errors.AsType[*dispatch.RepairPendingError](err); ok {
+		return &refusal{
+			code: codes.FailedPrecondition, reason: string(reason.CleanUpBegun), message: err.Error(), retryAfter: retryHint,
+		}
+	}
 	if early, ok := errors.AsType[*task.EarlyAnswerError](err); ok {
 		return NewRefusal(codes.FailedPrecondition, reason.TaskWaiting, early.Error())
 	}

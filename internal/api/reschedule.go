@@ -86,7 +86,8 @@ func (s *Tasks) RescheduleTasks(
 	who := admission.From(ctx)
 	var leftOut int64
 	movable := func(r *task.Record) bool {
-		if req.GetRetriesOnly() && r.FailedAttempts+r.LostAttempts == 0 {
+		isRetry := r.FailedAttempts+r.LostAttempts > 0 || r.InStepBackoff()
+		if req.GetRetriesOnly() && !isRetry {
 			return false
 		}
 		allowed := who.MayChange("") == nil || mayCause(who, &r.Task) == nil

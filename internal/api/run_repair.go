@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/explain"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/feature"
@@ -18,18 +20,20 @@ func (s *Tasks) checkDropSignal(opt dispatch.RetryOptions) error {
 	return s.needFeature(feature.DropSignal)
 }
 
-// maybeUndone returns task.Saves.MaybeUndone. Call it before the retry, after which the handler saves more.
-func (s *Tasks) maybeUndone(ctx context.Context, id, from string) ([]string, error) {
-	if from == "" {
-		return nil, nil
-	}
+// describeRetry says in resp what a retry from a name, which may be empty, keeps and repeats. Call it before the retry,
+// after which the handler saves more.
+func (s *Tasks) describeRetry(ctx context.Context, resp *pb.RetryTaskResponse, id, from string) error {
 	r, err := seen(ctx, s.backend, id)
-	if err != nil || r.Run().CleanUps == 0 || !task.RetryableStates.Has(r.State) {
-		return nil, err
+	if err != nil || !task.RetryableStates.Has(r.State) {
+		return err
 	}
-	saves, err := s.backend.StoredSaves(ctx, task.StepNotes(id, 0, task.MaxSteps-1), 0)
+	saves, failedSteps, err := explain.ReadSteps(ctx, s.backend, r)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return saves.MaybeUndone(from), nil
+	resp.KeptChildren = saves.KeptChildren(from)
+	if from != "" {
+		resp.MaybeUndone, resp.NewKeys = saves.MaybeUndone(from), r.NewKeys(saves, failedSteps, from)
+	}
+	return nil
 }

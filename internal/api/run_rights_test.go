@@ -31,7 +31,7 @@ func startRun(t *testing.T, owner string, handler worker.Handler) *ownedRun {
 	t.Helper()
 	d, as := endUsers(t)
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
-	r := &ownedRun{house: h, as: func(name string) context.Context { return as(h.ctx, name) }}
+	r := &ownedRun{house: h, as: func(name string) context.Context { return as(t.Context(), name) }}
 	handlers := worker.Handlers{"ask": handler, "f": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }}
 	var working sync.WaitGroup
 	working.Go(func() {

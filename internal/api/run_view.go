@@ -15,7 +15,7 @@ import (
 
 // describeRun sets what a record says about its task's part in a run.
 func describeRun(to *pb.Task, r *task.Record) {
-	to.HasSaves = r.HasSaves
+	to.HasSaves, to.StepBackoff = r.HasSaves, r.InStepBackoff()
 	if p := r.Parent(); p != nil {
 		to.ParentId, to.ChildName, to.Detached = p.ID, p.Name, p.Detached
 		to.CleanUp = p.CleanUp
@@ -63,7 +63,12 @@ func (s *Tasks) completeRun(ctx context.Context, t *pb.Task, r *task.Record, req
 	if req.GetSteps() && req.GetView() == pb.TaskView_TASK_VIEW_FULL && admission.From(ctx).SeesSteps() {
 		valueBytes = s.limits.MaxPayload
 	}
-	saves, err := s.backend.StoredSaves(ctx, q, valueBytes)
+	var saves *task.Saves
+	if valueBytes > 0 && req.GetValueOf() != "" {
+		saves, err = s.readWithValueOf(ctx, q, req.GetValueOf())
+	} else {
+		saves, err = s.backend.StoredSaves(ctx, q, valueBytes)
+	}
 	if err != nil {
 		return failed(ctx, s.log.log, err)
 	}

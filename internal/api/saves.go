@@ -56,6 +56,7 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 		}
 		to.Encode = saveEncoder(f, to.Children)
 		to.Traceparent = f.GetTraceparent()
+		to.HandlesChildren = f.GetHandlesChildren()
 		if err := requestFromWire(to, f); err != nil {
 			return nil, err
 		}
@@ -117,6 +118,7 @@ func suspendFromWire(w *pb.Suspend) task.Suspend {
 	return task.Suspend{
 		Children: w.GetChildren(), Any: w.GetAny(), Signals: task.SignalNames(w.GetSignal(), w.GetSignals()),
 		SleepName: w.GetSleepName(), Sleep: boundedMillis(w.GetSleepMs()),
+		Error: task.TryError{Type: w.GetErrorType(), Message: w.GetErrorMessage()}.Clean(),
 	}
 }
 

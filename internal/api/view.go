@@ -38,6 +38,7 @@ func viewed(ctx context.Context, r *task.Record, view pb.TaskView) *pb.Task {
 		t.Payload = nil
 	}
 	withhold(admission.From(ctx), t)
+	addStepErrors(admission.From(ctx), t, r)
 	return t
 }
 

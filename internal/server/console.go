@@ -60,6 +60,7 @@ func (s *Server) sample() console.Sample {
 		}
 		r := &sample.Functions[i]
 		r.Submitted, r.Finished, r.Failed, r.Expired, r.Retried = 0, 0, 0, 0, 0
+		r.RevivedFailed, r.RevivedExpired = 0, 0
 		addTotals(r, &m)
 	}
 	return sample
@@ -73,6 +74,8 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 	r.Failed += failed
 	r.Expired += expired
 	r.Retried += t.Retried
+	r.RevivedFailed += t.RevivedFailed
+	r.RevivedExpired += t.RevivedExpired
 }
 
 // consoleHealth returns what the consoles of other balancers show of this one.

@@ -69,3 +69,29 @@ func TestRetry_DropSignal_TheReceiveTakesTheNext(t *testing.T) {
 		h.want(taken(h.resume().GetSignals()), "[kept=later m=good]")
 	})
 }
+
+func TestRetry_StepHasBegunAfterAChildsFailure_KeepsThatFailure(t *testing.T) {
+	inSimulation(t, Options{}, func(s *outputScene) {
+		h := &handler{outputScene: s}
+		for _, name := range []string{"handled", "escaped"} {
+			id := h.start(&pb.Child{Name: name, Task: &pb.EnqueueTask{Function: "unserved"}})
+			_, err := h.tasks().CancelTask(h.Context(), &pb.CancelTaskRequest{TaskId: id})
+			h.want(err, "<nil>")
+		}
+		see := func(name string) {
+			testkit.Eventually(s.T, "the wait is over", func() bool {
+				return h.must(&pb.Save{Wait: &pb.Suspend{Children: []string{name}}}).GetReady()
+			})
+		}
+		see("handled")
+		h.must(&pb.Save{HandlesChildren: true})
+		see("escaped")
+		for _, from := range []string{"", "fallback"} {
+			h.fail("fallback")
+			resp, err := h.retryFrom(from, false)
+			h.want([]any{resp.GetKeptChildren(), err, len(h.resume().GetInputs())}, "[[handled] <nil> 1]")
+		}
+		counted := h.holder.s.sample().All
+		h.want([]int64{counted.Failed, counted.RevivedFailed}, "[2 2]")
+	})
+}

@@ -34,6 +34,8 @@ type Explainer struct {
 	// Sees reports whether the caller may know of a task. With SeesAll, it may know of those of all owners.
 	Sees    func(*task.Record) bool
 	SeesAll bool
+	// SeesStepErrors says that the caller may see the errors of steps, and repeat failed steps.
+	SeesStepErrors bool
 
 	// WhyNot returns why a task has not succeeded, or nil.
 	WhyNot func(*task.Record) *pb.Failure
@@ -78,6 +80,9 @@ func explanationToWire(x *dispatch.Explanation, why *pb.Failure) *pb.ExplainTask
 	r := x.Record
 	to := &pb.ExplainTaskResponse{TaskId: r.ID, State: pb.TaskState(r.State), Explanation: State(x, why), Stuck: len(x.StuckAt) > 0}
 	waits := x.Waits()
+	if r.InStepBackoff() && waits.Has(task.WaitSleep) {
+		waits |= task.WaitBackoff
+	}
 	to.WaitsFor = waits.Names()
 	if r.State.Terminal() || x.Holder != "" || x.Unread {
 		return to

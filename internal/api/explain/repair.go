@@ -3,6 +3,7 @@ package explain
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/task"
@@ -21,8 +22,59 @@ func (s *Explainer) explainRepair(ctx context.Context, r *task.Record) (string, 
 	if err != nil {
 		return "", err
 	}
+	kept, err := s.explainKeptFailures(ctx, r)
+	if err != nil {
+		return "", err
+	}
 	cleanUps, err := s.explainFailedCleanUps(ctx, r)
-	return text + signal + cleanUps, err
+	return text + signal + kept + cleanUps, err
+}
+
+// ReadSteps returns the names that a task has saved, without their values, and its failed steps.
+func ReadSteps(ctx context.Context, from Backend, r *task.Record) (saves *task.Saves, _ []task.FailedStep, err error) {
+	saves = &task.Saves{}
+	if r.HasSaves {
+		saves, err = from.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
+	}
+	log := r.Run().Failures
+	if err != nil || log.Events == 0 {
+		return saves, nil, err
+	}
+	events, err := from.StoredSaves(ctx, log.Notes(r.ID), 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	return saves, events.FailedSteps(saves.Steps), nil
+}
+
+// explainKeptFailures names the failed steps that a plain retry does not call again, and the remedies.
+func (s *Explainer) explainKeptFailures(ctx context.Context, r *task.Record) (string, error) {
+	if !s.SeesStepErrors || r.Run().Failures.Events == 0 {
+		return "", nil
+	}
+	saves, failed, err := ReadSteps(ctx, s.Backend, r)
+	var kept []string
+	for _, f := range failed {
+		if f.Kept {
+			kept = append(kept, f.Name)
+		}
+	}
+	if len(kept) == 0 {
+		return "", err
+	}
+	name := kept[0]
+	text := fmt.Sprintf(" Its handler has gone on after these steps failed, so their failures are kept: %s.",
+		task.FewNames(kept))
+	if slices.Contains(kept, r.FailedIn()) {
+		name = r.FailedIn()
+		text += fmt.Sprintf(" It has ended with the kept failure of %s, which a plain retry gets again.", name)
+	}
+	text += fmt.Sprintf(" If nothing else has done the work of %s, repeat that step with %s.",
+		name, r.RepeatCommand(name, saves))
+	if len(kept) > 1 {
+		text += " Add --repeat-failed to repeat all."
+	}
+	return text + " To outlast an outage, give the step more tries.", nil
 }
 
 func (s *Explainer) explainBadSignal(ctx context.Context, r *task.Record) (string, error) {
@@ -38,7 +90,7 @@ func (s *Explainer) explainBadSignal(ctx context.Context, r *task.Record) (strin
 	for i, step := range saves.Steps {
 		if _, took := step.TakenSignal(); took && (step.Name == culprit || culprit == "" && i == len(saves.Steps)-1) {
 			return fmt.Sprintf(" A retry gets the same signal again: to go on without it, "+
-				`use "reparto retry %s --from %s --drop-signal".`, r.ID, step.Name), nil
+				"use %s.", task.RetryCommand(r.ID, "--from", step.Name, "--drop-signal")), nil
 		}
 	}
 	return "", nil
@@ -59,8 +111,8 @@ func (s *Explainer) explainFailedCleanUps(ctx context.Context, r *task.Record) (
 				continue
 			}
 			if count++; count <= mostNamed {
-				text += fmt.Sprintf(` Its clean-up %q has failed with %s: run it again with "reparto retry %s".`,
-					c.Parent().Name, c.Reason(), c.ID)
+				text += fmt.Sprintf(" Its clean-up %q has failed with %s: run it again with %s.",
+					c.Parent().Name, c.Reason(), task.RetryCommand(c.ID))
 			}
 		}
 		q.Before = next

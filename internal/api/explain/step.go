@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -40,6 +41,17 @@ func (s *Explainer) explainStep(ctx context.Context, resp *pb.ExplainTaskRespons
 	case x.Waits().Has(task.WaitSleep) && x.Record.HasSaves:
 		resp.Explanation = explainSleep(s.currentSleep(ctx, x.Record)) + resp.Explanation
 	}
+	if r := x.Record; r.InStepBackoff() && len(r.Attempts) > 0 {
+		resp.Explanation += s.explainFailedTry(r.Attempts[len(r.Attempts)-1].Failure)
+	}
+}
+
+// explainFailedTry returns a space and a sentence for a task.Suspension, if the caller may see its error.
+func (s *Explainer) explainFailedTry(f *task.Failure) string {
+	if !s.SeesStepErrors || f == nil || f.ErrorType+f.Message == "" {
+		return ""
+	}
+	return fmt.Sprintf(" The last try of the step %s failed with: %s.", f.Step, cmp.Or(f.Message, f.ErrorType))
 }
 
 // currentSleep returns the name of the sleep at whose end a suspended task continues, or "" if it finds none.

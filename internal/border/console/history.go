@@ -48,6 +48,8 @@ type Reading struct {
 	// Counters of tasks, and of attempts after the first. They may start again from 0. Failed and Expired lack the
 	// children for which a parent answers.
 	Submitted, Finished, Failed, Expired, Retried int64
+	// Counters of the tasks among Failed and Expired that were retried by hand, perhaps at another balancer.
+	RevivedFailed, RevivedExpired int64
 	// Present numbers of tasks.
 	Queued, Running int
 	// Workers is how many offer the function; 0 in Sample.All.
@@ -61,6 +63,8 @@ func (r Reading) since(a Reading) Reading {
 	if r.Submitted >= a.Submitted && r.Finished >= a.Finished && r.Failed >= a.Failed && r.Expired >= a.Expired && r.Retried >= a.Retried {
 		r.Submitted, r.Finished, r.Failed = r.Submitted-a.Submitted, r.Finished-a.Finished, r.Failed-a.Failed
 		r.Expired, r.Retried = r.Expired-a.Expired, r.Retried-a.Retried
+		r.RevivedFailed = max(r.RevivedFailed-a.RevivedFailed, 0)
+		r.RevivedExpired = max(r.RevivedExpired-a.RevivedExpired, 0)
 	}
 	r.Workers = 0
 	return r
@@ -71,6 +75,7 @@ func (r Reading) plus(o Reading) Reading {
 	return Reading{
 		Function: cmp.Or(r.Function, o.Function), Submitted: r.Submitted + o.Submitted, Finished: r.Finished + o.Finished,
 		Failed: r.Failed + o.Failed, Expired: r.Expired + o.Expired, Retried: r.Retried + o.Retried,
+		RevivedFailed: r.RevivedFailed + o.RevivedFailed, RevivedExpired: r.RevivedExpired + o.RevivedExpired,
 		Queued: max(r.Queued, o.Queued), Running: max(r.Running, o.Running), Wait: max(r.Wait, o.Wait), Run: max(r.Run, o.Run),
 	}
 }
@@ -199,7 +204,8 @@ func (h *history) points(function string, of timeRange) []point {
 	return all
 }
 
-// tally counts what went wrong with a function's tasks. It travels as JSON.
+// tally counts what went wrong with a function's tasks. It travels as JSON. A retry by hand takes a failure back,
+// perhaps that of another balancer, so Failed and Expired may be negative.
 type tally struct {
 	Failed, Expired, Retried int64 `json:",omitempty"`
 }
@@ -214,7 +220,7 @@ func (h *history) tallies() map[string]tally {
 	defer h.mu.Unlock()
 	all := map[string]tally{}
 	count := func(r *Reading) {
-		if t := (tally{r.Failed, r.Expired, r.Retried}); t != (tally{}) {
+		if t := (tally{r.Failed - r.RevivedFailed, r.Expired - r.RevivedExpired, r.Retried}); t != (tally{}) {
 			all[r.Function] = all[r.Function].plus(t)
 		}
 	}

@@ -169,6 +169,9 @@ func (lc locale) failureProblems(s *situation) (all []problem) {
 		}
 		x := problem{Kind: "FailuresKind", Key: name, Severe: true, functions: []string{name}}
 		x.Text = fmt.Sprintf(lc.T["InLastHour"], name, strings.Join(what, ", "))
+		if g := s.Failed.Recent[name]; g != nil && g.Children > 0 {
+			x.Text += " " + fmt.Sprintf(lc.T["CountedWithRuns"], lc.number(g.Children))
+		}
 		if g := cmp.Or(s.Failed.Recent[name], s.Expired.Recent[name]); g != nil {
 			x.Key, x.Path = fmt.Sprint(name, " kept ", len(g.Errors)), tasksPath(name, strings.TrimPrefix(g.Errors[0].Last.GetState().String(), "TASK_STATE_"))
 			for _, e := range g.Errors {
@@ -258,7 +261,8 @@ func (p *page) retryProblems(s *situation) (all []problem) {
 		if a := example.Attempt; a != nil && p.now().Sub(a.GetEndTime().AsTime()) < survey.Window {
 			n = max(n, 1) // the tallies are some seconds late
 		}
-		if n > 0 && f.GetScheduled() > 0 {
+		n = max(n, example.InStepBackoff)
+		if n > 0 && f.GetScheduled() > 0 && !example.Over {
 			all = append(all, problem{
 				Kind: "Retried", Key: f.GetName(), Path: tasksPath(f.GetName(), "SCHEDULED"), functions: []string{f.GetName()},
 				Text:   fmt.Sprintf(p.T["InLastHour"], f.GetName(), p.counted(n, "OneRetry", "SoManyRetries")),

@@ -62,11 +62,12 @@ func (p *page) survey() *survey.Survey {
 	return cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, cluster) })
 }
 
-// failures returns what went wrong with a function in the last hour. The store lacks submitted,
-// retried and deleted tasks, and the balancers' counters lack the time before their start, so the
+// failures returns what went wrong with a function in the last hour. The store lacks submitted
+// and deleted tasks, and the balancers' counters lack the time before their start, so the
 // higher number is the better one.
 func (s *situation) failures(function string) tally {
 	t := s.tallies[function]
+	t.Failed, t.Expired = max(t.Failed, 0), max(t.Expired, 0)
 	if g := s.Failed.Recent[function]; g != nil {
 		t.Failed = max(t.Failed, g.Tasks)
 	}
@@ -79,7 +80,7 @@ func (s *situation) failures(function string) tally {
 // failing returns the functions with failed or expired tasks in the last hour, in order.
 func (s *situation) failing() (names []string) {
 	for name, t := range s.tallies {
-		if name != "" && t.Failed+t.Expired > 0 {
+		if name != "" && max(t.Failed, t.Expired) > 0 {
 			names = append(names, name)
 		}
 	}
@@ -93,10 +94,14 @@ func (s *situation) failing() (names []string) {
 }
 
 // failedInLastHour returns the numbers of failed tasks of the functions that failing names, and of
-// those that have no history of their own.
+// those that have no history of their own. A run counts once, without the children that have made it fail.
 func (s *situation) failedInLastHour() (named, others int64) {
 	for _, name := range s.failing() {
-		named += s.failures(name).Failed
+		var stored int64
+		if g := s.Failed.Recent[name]; g != nil {
+			stored = g.Tasks - g.Children
+		}
+		named += max(s.tallies[name].Failed, stored)
 	}
 	return named, max(0, s.tallies[""].Failed-named)
 }

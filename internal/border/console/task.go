@@ -107,7 +107,7 @@ func (p *page) task() (any, error) {
 	p.Title, p.Subtitle = t.Function, t.TaskId
 	notNeeded := t.Failure.GetReason() == string(reason.ParentSucceeded)
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
-	d.RunNow, d.Signal = waitsOnlyForTime(x), p.signalForm(t)
+	d.RunNow, d.Signal = waitsOnlyForTime(x) || t.GetStepBackoff(), p.signalForm(t)
 	d.FailedSteps = p.failedSteps(t, d.offersPlainRetry())
 	d.Harmless = d.Run.Handled || notNeeded
 	if d.Run.Handled {
@@ -123,6 +123,13 @@ func (p *page) task() (any, error) {
 		if t.State == pb.TaskState_TASK_STATE_SUCCEEDED {
 			d.Contents = append(d.Contents, p.content("result", t.Result, t.ResultBlob, t))
 		}
+	}
+	if name := p.r.FormValue("step"); name != "" {
+		value, err := p.stepContent(t, name)
+		if err != nil {
+			return nil, err
+		}
+		d.Contents = slices.Insert(d.Contents, 0, value)
 	}
 	if c := t.Cause; c != nil {
 		d.Cause = &causeData{c.TaskId, short(c.Failure.GetReason(), 128), clean(c.Failure.GetMessage()), p.state(c.State)}
@@ -280,11 +287,15 @@ func (a *action) changeTask() (next string, err error) {
 	return withParameter(taskPath(id), "notice", notice), a.changeOne(id, do)
 }
 
-// download sends the payload, the result, the log or the output of a task as a file.
+// download sends the payload, the result, the log, the output or a step of a task as a file.
 func (c *Console) download(w http.ResponseWriter, r *http.Request) {
 	p, err := c.open(r)
 	if part := r.PathValue("part"); err == nil && (part == "log" || part == "output") {
 		p.downloadOutput(w, parse.FromSegment(r.PathValue("id")), part)
+		return
+	}
+	if err == nil && r.PathValue("part") == "step" {
+		p.downloadStep(w, parse.FromSegment(r.PathValue("id")), r.FormValue("name"))
 		return
 	}
 	var resp *pb.GetTaskResponse

@@ -89,6 +89,8 @@ type retryFromData struct {
 	Incomplete, Changes      bool
 	// MaybeUndone are those of Kept that follow a clean-up, and Signal names what From has taken.
 	MaybeUndone, Signal string
+	// NewKeys names the steps that get new idempotency keys, and Ancestor the first task that is retried too.
+	NewKeys, Ancestor string
 }
 
 // askRetryFrom says what a retry from a name would repeat.
@@ -107,6 +109,10 @@ func (p *page) askRetryFrom() (any, error) {
 		}
 		d.Kept, d.Repeated, d.Incomplete = p.someNames(names[:i]), p.someNames(names[i:]), run.Incomplete
 		d.MaybeUndone, d.Signal = p.someNames(run.MaybeUndone(names[:i])), takenSignal(t, d.From)
+		d.NewKeys = p.someNames(run.NewKeys(names[i:]))
+		if a := run.EndedAncestor(); a != nil {
+			d.Ancestor = a.ID
+		}
 		return nil
 	})
 }

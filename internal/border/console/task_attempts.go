@@ -8,6 +8,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/runs"
 )
 
 type attemptRow struct {
@@ -37,6 +38,8 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		switch {
 		case a.GetEndTime() == nil:
 			row.Class = "running"
+		case runs.StepBacksOff(f):
+			row.Class = "failed"
 		case f.GetReason() == string(reason.Suspended):
 			row.Reason, row.Message = "", p.T["Suspended"]
 		case f.GetReason() == string(reason.Snoozed):
@@ -54,6 +57,9 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 // causeOf formats the reason of a failure, with the type of its error and its step.
 func (lc locale) causeOf(f *pb.Failure) string {
 	text := cause(f.GetReason(), f.GetErrorType())
+	if runs.StepBacksOff(f) {
+		text = cause(lc.T["FailedTry"], f.GetErrorType())
+	}
 	if f.GetStep() != "" {
 		text += " · " + lc.T["StepRow"] + " " + short(f.GetStep(), 128)
 	}

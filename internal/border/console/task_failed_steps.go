@@ -25,7 +25,7 @@ type failedStepRow struct {
 }
 
 func (d *taskData) offersPlainRetry() bool {
-	return d.Changes && d.Retry && d.Run.Ancestor == nil && (d.Run.Again == nil || !d.Run.Again.NeedsName)
+	return d.Changes && d.Retry && d.Run.repairable() && (d.Run.Again == nil || !d.Run.Again.NeedsName)
 }
 
 // failedSteps returns nil for a task without any.

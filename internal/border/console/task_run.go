@@ -47,6 +47,9 @@ type runData struct {
 	open bool
 }
 
+// repairable reports whether a retry with options may work. That of a child also retries its failed ancestors.
+func (d *runData) repairable() bool { return d.Ancestor == nil || d.Ancestor.State.Unsuccessful() }
+
 // run describes the run of a task.
 func (p *page) run(t *pb.Task) (d *runData, err error) {
 	err = p.readRun(t, func(run *runs.Run, late bool) error {
@@ -95,10 +98,10 @@ func (p *page) runData(t *pb.Task, run *runs.Run, late bool) (*runData, error) {
 	if (late || run.Unsearched > 0) && !p.wantsWholeRun() {
 		d.Whole = taskPath(t.GetTaskId()) + "?graph=whole"
 	}
-	if focus := run.Nodes[0]; focus.State.Unsuccessful() && d.Ancestor == nil && t.GetHasSaves() {
+	d.Handled = run.Nodes[0].Handled()
+	if run.Nodes[0].State.Unsuccessful() && d.repairable() && t.GetHasSaves() {
 		d.Again = p.again(run, t)
 	}
-	d.Handled = run.Nodes[0].Handled()
 	var unanswered []string
 	for _, n := range run.Nodes {
 		if n.State == runs.Unanswered && len(unanswered) < questionsOfRun {

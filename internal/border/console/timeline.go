@@ -176,6 +176,10 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		}
 		if step, try := r.FailedTry(); step != "" {
 			row.Name, row.Sub = step, fmt.Sprintf(p.T["AfterFailedTry"], try)
+			row.Reason = short(r.Failure.GetErrorType(), 128)
+		}
+		if r.ValueBytes > 0 {
+			row.Path = stepPath(n.ID, r.Name)
 		}
 	}
 	if r.Fold != "" && r.Fold == p.r.FormValue("unfold") {

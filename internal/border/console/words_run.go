@@ -61,7 +61,17 @@ var runWords = map[string]text{
 	"BegunAgainAt": {"Last begun again", "Último nuevo comienzo"},
 	"MaybeUndone":  {"Kept, but a clean-up may have undone", "Se conserva, pero una limpieza puede haberlo deshecho"},
 	"DropSignal":   {"Delete the signal that it has taken:", "Borrar la señal que ha tomado:"},
-	"CleanUpKind":  {"Clean-up", "Limpieza"},
+	"NewKeys":      {"New idempotency keys", "Nuevas claves de idempotencia"},
+	"NewKeysMean": {
+		"Each step that runs again gets a new key. So a payment is made again, even if only its reply was lost.",
+		"Cada paso que se repite recibe una clave nueva. Así que un pago se repite, aunque solo se perdiera su respuesta.",
+	},
+	"AncestorsUpTo": {"Also retried: its ancestors, up to", "También se reintentan sus antecesoras, hasta"},
+	"CountedWithRuns": {
+		"Child tasks among them, which count with their runs: %s.",
+		"Tareas hijas entre ellas, que cuentan con sus ejecuciones: %s.",
+	},
+	"CleanUpKind": {"Clean-up", "Limpieza"},
 	"CleanUpFailed": {
 		"The clean-up %s of task %s has failed, so that task's work may not be undone.",
 		"La limpieza %s de la tarea %s ha fallado, así que su trabajo puede no haberse deshecho.",
@@ -75,6 +85,8 @@ var runWords = map[string]text{
 	// Failed steps.
 	"FailedSteps":    {"Failed steps", "Pasos fallidos"},
 	"FailedStep":     {"Step", "Paso"},
+	"FailedTry":      {"failed try", "intento fallido"},
+	"StepWithheld":   {"The value of a step needs the right payloads.", "El valor de un paso necesita el permiso payloads."},
 	"FailedAt":       {"Failed at", "Momento del fallo"},
 	"StepError":      {"Error", "Error"},
 	"Tries":          {"Tries", "Intentos"},

@@ -403,8 +403,8 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 23 {
-		t.Errorf("%d strings, want 23: look whether the new one is cut", seen)
+	if seen != 25 {
+		t.Errorf("%d strings, want 25: look whether the new one is cut", seen)
 	}
 }
 
@@ -454,8 +454,9 @@ func TestStrings_OverlongInASave_AreRefused(t *testing.T) {
 		} else {
 			save.Receive = nil
 		}
-		// A traceparent is ignored unless it is valid, and failed steps are cut.
-		if !refused(save) && f.path != "traceparent" && !strings.HasPrefix(f.path, "failed_steps.") {
+		// A traceparent is ignored unless it is valid, and the errors of steps are cut.
+		isCut := strings.HasPrefix(f.path, "failed_steps.") || strings.HasPrefix(f.path, "wait.error_")
+		if !refused(save) && f.path != "traceparent" && !isCut {
 			t.Errorf("%s was not refused in a few words", f.path)
 		}
 	}

@@ -264,6 +264,8 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err == nil {
 		s.MaybeUndone, s.Warning = resp.GetMaybeUndone(), w.Header().Get(warningHeader)
+		s.NewKeys, s.KeptChildren = resp.GetNewKeys(), resp.GetKeptChildren()
+		s.RetriedAncestors = resp.GetRetriedAncestors()
 		writeJSON(w, http.StatusOK, s)
 	}
 	return err
@@ -309,9 +311,12 @@ type taskState struct {
 	Task json.RawMessage `json:"task"`
 	// Warning repeats warningHeader.
 	Warning string `json:"warning,omitempty"`
-	// Dependents and MaybeUndone are set only by a retry.
-	Dependents  json.RawMessage `json:"dependents,omitempty"`
-	MaybeUndone []string        `json:"maybe_undone,omitempty"`
+	// The other fields are set only by a retry.
+	Dependents       json.RawMessage `json:"dependents,omitempty"`
+	MaybeUndone      []string        `json:"maybe_undone,omitempty"`
+	NewKeys          []string        `json:"new_keys,omitempty"`
+	KeptChildren     []string        `json:"kept_children,omitempty"`
+	RetriedAncestors []string        `json:"retried_ancestors,omitempty"`
 }
 
 func stateOf(t *pb.Task) (taskState, error) {

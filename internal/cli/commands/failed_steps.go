@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -56,6 +57,17 @@ func (c *caller) noteKeptFailures(id string, failed []client.FailedStep) {
 		c.notef("  and %d more, which get --wide shows", more)
 	}
 	c.notef("to call such a step again, retry with --repeat NAME or --repeat-failed")
+}
+
+// noteKeptEnding explains a task that has failed with kept failures, which names the remedies.
+func (c *caller) noteKeptEnding(ctx context.Context, t *client.TaskInfo) {
+	keeps := slices.ContainsFunc(t.FailedSteps, func(f client.FailedStep) bool { return f.Kept })
+	if t.State != client.Failed || !keeps || c.asJSON() {
+		return
+	}
+	if x, err := c.client.Explain(ctx, t.ID); err == nil {
+		c.notef("%s: %s", display.Clean(t.ID), cli.Advice(display.Clean(x.Text)))
+	}
 }
 
 var failedStepColumns = []display.Column{

@@ -90,12 +90,12 @@ func (f *runFlags) follow(ctx context.Context, p *outputPrinter, whole io.Reader
 
 // afterData ends run --follow once data was printed. Standard output then has only that data, so a
 // result that is something else goes to standard error.
-func (f *runFlags) afterData(p *outputPrinter, out client.Outcome, err error) error {
+func (f *runFlags) afterData(ctx context.Context, p *outputPrinter, out client.Outcome, err error) error {
 	whole := fmt.Sprintf("'%s wait -o FILE %s' saves it", f.program, asArguments(out.TaskID))
 	switch result := strings.TrimSuffix(string(out.Result), "\n"); {
 	case isOutcome(err):
 		f.notef("ERROR: %s", display.Clean(err.Error()))
-		f.noteFailedStep(err)
+		f.noteFailedStep(ctx, err)
 		return cli.Exit(cli.Failed, nil)
 	case hasReason(err, reason.ResultIsBlob):
 		f.notef("the result is in the blob store; %s", whole)

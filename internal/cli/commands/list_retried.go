@@ -52,11 +52,14 @@ func (r *retriedRows) fill(ctx context.Context, c *caller) {
 	readers.Wait()
 }
 
-// lastError returns the error of the last attempt that has ended, unless that has ended with a wait.
+// lastError returns the error of the last attempt that has ended, or of the step that has backed off in it.
 func lastError(attempts []client.Attempt) string {
 	for _, a := range slices.Backward(attempts) {
 		if a.Err == nil {
 			continue
+		}
+		if text := failedTry(a.Err); text != "" {
+			return text
 		}
 		if why := reason.Reason(failureOf(a.Err).Reason); why == reason.Suspended || why == reason.Snoozed {
 			break

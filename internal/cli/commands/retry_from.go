@@ -30,16 +30,32 @@ func checkFrom(cmd *cobra.Command, _ []string) error {
 	return nil
 }
 
-// noteMaybeUndone lists the steps that a retry from a name keeps after a clean-up.
-func (c *caller) noteMaybeUndone(id string, names []string) {
-	if len(names) == 0 {
-		return
+// noteRepair says what a retry has done to the steps, children and ancestors of its task.
+func (c *caller) noteRepair(t *client.TaskInfo) {
+	id := display.Clean(t.ID)
+	if len(t.RetriedAncestors) > 0 {
+		c.notef("retried with it, as its ancestors: %s", someNames(t.RetriedAncestors))
 	}
+	if len(t.NewKeys) > 0 {
+		c.notef("%s repeats these steps with new idempotency keys, so their effects happen again: %s",
+			id, someNames(t.NewKeys))
+	}
+	if names := t.MaybeUndone; len(names) > 0 {
+		c.notef("%s keeps %s that a clean-up may have undone: %s",
+			id, display.Count(len(names), "step", "steps"), someNames(names))
+	}
+	if len(t.KeptChildren) > 0 {
+		c.notef("%s keeps the failures of these children, since its handler has gone on: %s", id, someNames(t.KeptChildren))
+		c.notef("to start a kept child anew, retry with --from NAME")
+	}
+}
+
+func someNames(names []string) string {
 	list := display.Clean(strings.Join(names[:min(len(names), maxShownSteps)], ", "))
 	if more := len(names) - maxShownSteps; more > 0 {
 		list += fmt.Sprintf(" and %d more, which get --wide shows", more)
 	}
-	c.notef("%s keeps %s that a clean-up may have undone: %s", display.Clean(id), display.Count(len(names), "step", "steps"), list)
+	return list
 }
 
 // maxKeptSteps is how many steps noteKeptSteps names.
@@ -68,7 +84,8 @@ func (c *caller) noteKeptSteps(ctx context.Context, t *client.TaskInfo) {
 	}
 	last := strings.Join(kept[max(0, len(kept)-maxKeptSteps):], ", ")
 	c.notef("%s had failed in %s, and does not repeat its saved steps, which end with: %s", display.Clean(t.ID), display.Clean(failed.Step), last)
-	c.notef("if one of them has undone another, cancel the task, and retry it with --from and the undone step")
+	c.notef("if one of them has undone another, cancel the task, and retry it with --from and the undone step, " +
+		"which gives that step and later ones new idempotency keys")
 }
 
 // lastFailure returns the failure of the last attempt that has ended, or nil.

@@ -177,7 +177,7 @@ func (f *runFlags) run(ctx context.Context, whole io.Reader) error {
 		return fmt.Errorf("no outcome after %v; to go on waiting, run the same line again with --id %s", f.wait, display.Clean(id))
 	}
 	if out.TaskID = id; p.hasData {
-		return f.afterData(p, out, err)
+		return f.afterData(ctx, p, out, err)
 	}
 	if hasReason(err, reason.ResultIsBlob) && !f.asJSON() {
 		_, err := f.save(ctx, id, "-")

@@ -67,7 +67,7 @@ func TestRetry_From_RepeatsThatStep(t *testing.T) {
 	}})
 	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "--id", "o", "order", "x")
 	b.want(t, cli.Failed, `.*nothing under the name.*`, "retry", "o", "--from", "nothing")
-	b.want(t, cli.OK, `o [A-Z]+\n`, "retry", "o", "--from", "reserve")
+	b.want(t, cli.OK, `o [A-Z]+\n.*new idempotency keys.*: reserve\n`, "retry", "o", "--from", "reserve")
 	b.want(t, cli.OK, `done\n`, "wait", "o")
 }
 

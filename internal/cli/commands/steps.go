@@ -1,12 +1,15 @@
 package commands
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli/display"
 )
 
@@ -73,10 +76,21 @@ func tryText(number int, lastError string) string {
 	}
 }
 
+// failedTry formats the error of an attempt that was suspended until the next try of a step. It is empty for others.
+func failedTry(err error) string {
+	f := failureOf(err)
+	if f.Reason != string(reason.Suspended) || f.Step == "" {
+		return ""
+	}
+	return inStep(f.Step) + cmp.Or(errorText(f.ErrorType, f.Message), "a try has failed")
+}
+
 // noteFailedStep names the step of a task's failure on standard error. Programs read standard output.
-func (c *caller) noteFailedStep(err error) {
+func (c *caller) noteFailedStep(ctx context.Context, err error) {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok && failed.Step != "" {
 		c.notef("%s has failed in the step %s", display.Clean(failed.TaskID), display.Clean(failed.Step))
+		t, _ := c.client.Get(ctx, failed.TaskID, client.WithSteps()) // the failure is reported without the note
+		c.noteKeptEnding(ctx, &t)
 	}
 }
 

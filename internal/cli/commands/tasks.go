@@ -48,6 +48,7 @@ func newGet() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer c.noteKeptEnding(ctx, &t)
 		return c.show(t)
 	})
 }
@@ -70,7 +71,7 @@ func newRetry() *cobra.Command {
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
 		defer c.noteDependents(cmd.Flags(), dependents, false)
 		defer c.noteKeptFailures(id, t.FailedSteps)
-		defer c.noteMaybeUndone(id, t.MaybeUndone)
+		defer c.noteRepair(&t)
 		t.FailedSteps = nil // like the saved steps, they are only in the JSON of get
 		if err == nil && o.From == "" {
 			defer c.noteKeptSteps(ctx, &t)
@@ -80,7 +81,7 @@ func newRetry() *cobra.Command {
 	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n" +
 		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
-	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it")
+	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys")
 	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
 	withoutVariables(cmd.Flags(), "from", "drop-signal")
 	cli.OneValue(cmd.Flags(), "from")
@@ -220,7 +221,7 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 			took, ended = display.Span(a.Ended.Sub(a.Started)), "result"
 		}
 		if a.Err != nil && failureOf(a.Err).Reason == string(reason.Suspended) {
-			ended = "suspended"
+			ended = cmp.Or(c.short(failedTry(a.Err), 120), "suspended")
 		} else if a.Err != nil && failureOf(a.Err).Reason == string(reason.Snoozed) {
 			ended = strings.TrimSuffix("put off by its handler: "+c.short(failureOf(a.Err).Message, 96), ": ")
 		} else if a.Err != nil {

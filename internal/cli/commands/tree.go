@@ -145,7 +145,7 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		took = ""
 	}
 	if f := r.Failure; f != nil && (r.State != runs.Cancelled || details == "") {
-		if details = f.GetReason(); f.GetMessage() != "" {
+		if details = cmp.Or(f.GetReason(), f.GetErrorType(), "failed"); f.GetMessage() != "" {
 			details += ": " + f.GetMessage()
 		}
 		details = inStep(f.GetStep()) + details

@@ -124,7 +124,7 @@ func (c *caller) waited(ctx, waiting context.Context, out client.Outcome, err er
 		return false, err
 	}
 	if !passed && !c.asJSON() {
-		return c.outcome(id, out.Result, err)
+		return c.outcome(ctx, id, out.Result, err)
 	}
 	t, err := c.client.Get(ctx, id, client.WithPayload())
 	switch {
@@ -137,7 +137,7 @@ func (c *caller) waited(ctx, waiting context.Context, out client.Outcome, err er
 	case t.Err == nil && (t.ContentWithheld || t.ResultBlob != nil): // it has just succeeded, and t lacks the result
 		return c.waitFor(ctx, id, 0)
 	}
-	return c.outcome(id, t.Result, t.Err)
+	return c.outcome(ctx, id, t.Result, t.Err)
 }
 
 // isOutcome reports whether an error of Wait is the task's outcome.
@@ -154,13 +154,13 @@ func hasReason(err error, why reason.Reason) bool {
 }
 
 // outcome prints the result or the failure, and returns true for a result.
-func (c *caller) outcome(id string, result []byte, failure error) (bool, error) {
+func (c *caller) outcome(ctx context.Context, id string, result []byte, failure error) (bool, error) {
 	if c.withIDs {
 		c.printf("%s ", display.Clean(id))
 	}
 	if failure != nil {
 		c.printf("ERROR: %s\n", display.Clean(failure.Error()))
-		c.noteFailedStep(failure)
+		c.noteFailedStep(ctx, failure)
 		return false, nil
 	}
 	if !bytes.HasSuffix(result, []byte("\n")) {

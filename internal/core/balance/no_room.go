@@ -11,7 +11,7 @@ import (
 
 // A run can't go on while there is no room for its child, or while its child's key has an unfinished task under
 // keep-first. That is no fault of the task, so the attempt that ends with the refusal does not count as failed. The
-// task backs off, and may be cold meanwhile.
+// task backs off, and may be cold meanwhile. So does a run whose children are repaired one after the other.
 
 // The pause of such a task doubles from the first to the longest.
 const firstNoRoomPause, longestNoRoomPause = time.Second, 2 * time.Minute
@@ -38,7 +38,8 @@ func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
 }
 
 func backsOff(f *task.Failure) bool {
-	return f.Reason == string(reason.QueueFull) || f.Reason == string(reason.KeyInUse)
+	why := reason.Reason(f.Reason)
+	return why == reason.QueueFull || why == reason.KeyInUse || why == reason.CleanUpBegun
 }
 
 // noRoomPause returns how long e backs off after its last attempt has found no room. It follows from the

@@ -1,14 +1,18 @@
 package balance
 
 import (
+	"errors"
 	"time"
 
 	"reparto/internal/core/task"
 )
 
+// ErrSavesUnread means that Reschedule needs the saves of the task: call LoadSaves, and try again.
+var ErrSavesUnread = errors.New("the saves of the task are not in memory")
+
 // Reschedule changes the time of a durable task that waits only for that: for the end of a delay, a
-// debounce, a backoff or a snooze. The task then behaves as if that time had been its own. Its
-// record has the new time, so nothing else is stored. ref must be a result of Find.
+// debounce, a backoff or a snooze. The task then behaves as if that time had been its own. The
+// backoff may be that of a step. ref must be a result of Find.
 //
 // It returns a *task.NotReschedulableError for any other task, and a *task.PastDeadlineError if the
 // task would expire first. A queued task that is to run at once stays as it is, without an error.
@@ -29,9 +33,17 @@ func (s *State) Reschedule(now time.Time, ref Ref, to task.NewTime) error {
 	if latest := s.latestDeadline(now, e); to.TTL == 0 && !at.Before(latest) {
 		return &task.PastDeadlineError{Deadline: latest.Add(s.Clock.Ahead())}
 	}
+	ofStep := s.Record(ref).InStepBackoff()
+	if ofStep && e.ledger() == nil {
+		return ErrSavesUnread
+	}
 	s.setOwnTime(e, at, to)
 	if e.worthRenewing(at) {
 		s.outlastWait(now, e, at)
+	}
+	if ofStep {
+		at = now.Add(e.ledger().MoveBackoffs(s.Clock.At(now), at.Sub(now)))
+		s.waitFor(e, e.waitsFor|task.WaitSleep, at)
 	}
 	if at.After(now) {
 		e.keepsPlace = false

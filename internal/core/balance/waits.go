@@ -21,7 +21,7 @@ import (
 //	wait              begins in                          ends in
 //	delay             waitForRunAt                       Tick, Reschedule
 //	backoff           fail, putOff, putBack, loseAttempt Tick, Reschedule
-//	sleep, children   suspend                            Tick, ResolveChild
+//	sleep, children   suspend                            Tick, ResolveChild, Reschedule (the backoff of a step)
 //	signal            suspend                            Inbox.Add
 //	worker            awaitWorker, restore               resume, loseAttempt
 //	older task        mayStart                           releaseIfFree

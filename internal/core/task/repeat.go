@@ -72,7 +72,7 @@ func (r *Record) CheckRepeat(names []string, saved []Step, failed []FailedStep) 
 		switch {
 		case indexOfStep(saved, name) >= 0:
 			return StepErrorf(reason.StepNotFound, "%q is saved, so it is no failed step: to repeat it and all "+
-				`that followed, use "reparto retry %s --from %s"`, name, r.ID, name)
+				"that followed, use %s; %s", name, RetryCommand(r.ID, "--from", name), NewKeysWarning)
 		case slices.Contains(known, name) || !r.Run().ListsAllFailures():
 		case len(known) == 0:
 			return StepErrorf(reason.StepNotFound,
@@ -113,10 +113,17 @@ func (w *Rewind) AddRepeat(repeat Repeat) error {
 
 // errNotSaved refuses a retry from a failed step, which has no place among the saved names.
 func (r *Record) errNotSaved(f *FailedStep, saved []Step) error {
-	advice := ""
-	if f.Names >= 0 && f.Names < len(saved) {
-		advice = `, and add "--from ` + saved[f.Names].Name + `" to forget what the task has saved since`
+	advice := "to call it again, use " + r.RepeatCommand(f.Name, &Saves{Steps: saved})
+	if r.Run().CleanUps == 0 && f.Names >= 0 && f.Names < len(saved) {
+		advice += `, and add "--from ` + saved[f.Names].Name + `" to forget what the task has saved since; ` + NewKeysWarning
 	}
-	return StepErrorf(reason.StepNotFound, "step %q has failed, so nothing is saved under its name: "+
-		`to call it again, use "reparto retry %s --repeat %s"%s`, f.Name, r.ID, f.Name, advice)
+	return StepErrorf(reason.StepNotFound, "step %q has failed, so nothing is saved under its name: %s", f.Name, advice)
+}
+
+// RepeatCommand returns the RetryCommand that calls a failed step again, with a warning if it changes keys.
+func (r *Record) RepeatCommand(name string, saves *Saves) string {
+	if cleanUp := saves.FirstCleanUp(); cleanUp != "" {
+		return RetryCommand(r.ID, "--repeat", name, "--from", cleanUp) + "; " + NewKeysWarning
+	}
+	return RetryCommand(r.ID, "--repeat", name)
 }

@@ -50,11 +50,13 @@ func (e *PastDeadlineError) Error() string {
 // CheckReschedulable returns a *NotReschedulableError unless the task waits only for its time, as far as
 // its record shows: that lacks its place in a line.
 //
-// A sleep can't be moved, since its end is a saved step, which the handler would wait for again.
+// The backoff of a step can be moved, also beside other waits. A sleep can't: the handler relies on its length.
 func (r *Record) CheckReschedulable() error {
 	err := &NotReschedulableError{State: r.State}
 	switch {
 	case r.State != Scheduled:
+	case r.InStepBackoff():
+		return nil
 	case r.Waiting():
 		err.WaitsFor = "its dependencies"
 	case r.AwaitsAnswer():

@@ -1,7 +1,6 @@
 package task
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ func (r *Record) CheckPlainRetry() error {
 		return nil
 	}
 	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
-		`name the first step to repeat, as in "reparto retry %s --from NAME"`, r.ID, r.ID)
+		"name the first step to repeat, as in %s; %s", r.ID, RetryCommand(r.ID, "--from", "NAME"), NewKeysWarning)
 }
 
 // MaybeUndone returns the steps and children that a retry from a name keeps, although a clean-up may have undone
@@ -43,24 +42,6 @@ func (s *Saves) MaybeUndone(from string) (names []string) {
 		}
 	}
 	return names
-}
-
-// AdviseRetry is CheckPlainRetry with the names between which the operator must choose.
-func (r *Record) AdviseRetry(saves *Saves) error {
-	var choices []string
-	if f := r.Outcome.Failure; f != nil && f.Step != "" {
-		choices = append(choices,
-			fmt.Sprintf(`to go on where it has failed, use "reparto retry %s --from %s"`, r.ID, f.Step))
-	}
-	if undone := saves.MaybeUndone(""); len(undone) > 0 {
-		choices = append(choices, fmt.Sprintf(`to repeat all that followed the first clean-up, `+
-			`with its effects, use "reparto retry %s --from %s"`, r.ID, undone[0]))
-	}
-	if len(choices) == 0 {
-		return r.CheckPlainRetry()
-	}
-	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s may have undone its steps, "+
-		"so name the first one to repeat: %s", r.ID, strings.Join(choices, "; "))
 }
 
 // CleanUpIDs returns the IDs of the task's clean-ups.
@@ -155,13 +136,14 @@ func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {
 	if in, ended := saves.Outcomes[index]; ended {
 		w.Saves.Outcomes[index] = in
 	}
+	kept := len(w.Saves.Steps)
 	switch step := &w.Saves.Steps[index]; {
 	case step.Kind == CleanUp, // it has run, and the next end needs another
 		step.Kind == Sleep && forgotten.hasTimeout(step.Name):
 		step.Restart = true
 		w.Notes = append(w.Notes, step.Note(index))
-	case int(step.Seen) > len(w.Saves.Steps):
-		step.Seen = int32(len(w.Saves.Steps))
+	case int(step.Seen) >= kept && kept < len(saves.Steps): // what has followed the child's failure is forgotten
+		step.Seen, step.Handled = int32(kept), false
 		w.Notes = append(w.Notes, step.Note(index))
 	}
 }

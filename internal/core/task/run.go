@@ -37,6 +37,8 @@ type Run struct {
 	ReportsSteps bool
 	// Inbox may have signals without HasSaves too.
 	Inbox InboxSum
+	// BackoffAfter is the last attempt with Attempt.StepBacksOff, which a listing does not show.
+	BackoffAfter int32
 	// CleanUps counts the names of the kind CleanUp.
 	CleanUps int32
 	// Rewinds counts the retries from a name, and the lives. The IDs of later children and the KeySeed differ by it.

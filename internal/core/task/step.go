@@ -65,6 +65,8 @@ type Step struct {
 	// Restart hides a name from the handler, so that it makes that call again. That retries a child, makes a new
 	// clean-up, or begins a sleep anew.
 	Restart bool
+	// Handled says that the handler has begun a step after a wait had returned the failure of this child.
+	Handled bool
 	// Attempt and Number identify the request that has saved it.
 	Attempt int32
 	Number  uint32
@@ -85,6 +87,10 @@ type Step struct {
 // Bytes returns about what the step adds to an assignment, without the outcome of a child.
 func (s *Step) Bytes() int { return inputOverhead + len(s.Name) + len(s.Value) + s.Dropped }
 
+// StaysFailed reports whether a retry keeps the failure of this child, because the handler has gone on after it. names
+// is how many names the task has.
+func (s *Step) StaysFailed(names int) bool { return s.Seen > 0 && (s.Handled || int(s.Seen) < names) }
+
 // Suspend is a wait of a handler: for all or any of some children, for a time, or for a signal.
 type Suspend struct {
 	Children  []string
@@ -92,6 +98,8 @@ type Suspend struct {
 	SleepName string
 	Sleep     time.Duration
 	Signals   []string
+	// Error is that of the try before the sleep; see BackoffStep.
+	Error TryError `json:",omitzero"`
 }
 
 // StepError refuses a request of a handler, or a signal or a retry of its task. Repeating it does not help.

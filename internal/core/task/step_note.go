@@ -67,6 +67,9 @@ func OutcomeNote(index int) string { return fmt.Sprintf("c%04d", index) }
 // restartBit is Step.Restart, beside the kind.
 const restartBit = 1 << 7
 
+// handledBit is Step.Handled, beside Seen. Balancers up to 0.6.0 read only the 32 bits below it.
+const handledBit = 1 << 32
+
 // Note returns the note of the step: seven varints, the name and the value. A new format needs new kinds.
 // A child has the two halves of its Digest in place of Number and Took, where 0.4.0 keeps them.
 func (s *Step) Note(index int) Note {
@@ -78,8 +81,12 @@ func (s *Step) Note(index int) Note {
 	if s.Kind.StartsTask() {
 		number, took = int64(uint32(s.Digest)), int64(s.Digest>>32)
 	}
+	seen := int64(s.Seen)
+	if s.Handled {
+		seen |= handledBit
+	}
 	b := make([]byte, 0, 32+len(s.Name)+len(s.Value))
-	for _, n := range [...]int64{kind, int64(s.Attempt), number, int64(s.Seen), s.Ended.UnixNano(), took, int64(len(s.Name))} {
+	for _, n := range [...]int64{kind, int64(s.Attempt), number, seen, s.Ended.UnixNano(), took, int64(len(s.Name))} {
 		b = binary.AppendVarint(b, n)
 	}
 	return Note{stepNote(index), append(append(b, s.Name...), s.Value...)}
@@ -107,6 +114,7 @@ func (s *Step) decode(b []byte) bool {
 	*s = Step{
 		Name: string(b[:name]), Value: b[name:], Kind: StepKind(kind), Restart: n[0] != kind, Attempt: int32(n[1]), Number: uint32(n[2]),
 		Seen: int32(n[3]), Ended: time.Unix(0, n[4]), Took: time.Duration(n[5]) * time.Millisecond,
+		Handled: n[3]&handledBit != 0,
 	}
 	if s.Kind.StartsTask() {
 		s.Digest = uint64(n[5])<<32 | uint64(s.Number)

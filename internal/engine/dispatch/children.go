@@ -173,6 +173,7 @@ func (l *launch) store(ctx context.Context, children []*Child) {
 		}
 	}
 	l.retryFailed(ctx, children)
+	l.spareRepair(ctx, children)
 	children = slices.DeleteFunc(slices.Clone(children), func(c *Child) bool { return c.Existed || c.Task.Durable == nil })
 	batch := make([]Enqueuing, len(children))
 	for i, c := range children {

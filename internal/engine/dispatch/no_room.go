@@ -35,6 +35,9 @@ func (r *runs) answer(ses *session, saved Saved) {
 		return
 	}
 	v.NoteNoRoom()
+	if isRepairPending(refusal) {
+		return
+	}
 	if busy, is := errors.AsType[*KeyBusyError](refusal); is { // no stall: that is what the limit is for
 		v.NoteKeyHolder(busy.TaskID)
 		return
@@ -64,8 +67,9 @@ func (s *Saved) lackOfRoom() error {
 		return s.Err
 	}
 	for i := range s.Children {
-		if isFull(s.Children[i].Err) || isKeyBusy(s.Children[i].Err) {
-			return s.Children[i].Err
+		err := s.Children[i].Err
+		if isFull(err) || isKeyBusy(err) || isRepairPending(err) {
+			return err
 		}
 	}
 	return nil

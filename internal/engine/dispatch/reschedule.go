@@ -2,7 +2,9 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 )
 
@@ -29,6 +31,15 @@ func (d *Dispatcher) RescheduleTask(ctx context.Context, id string, to task.NewT
 		return nil, &StoreError{d.health.err}
 	}
 	refusal := d.state.Reschedule(d.now(), ref, to)
+	if errors.Is(refusal, balance.ErrSavesUnread) {
+		info, _ := d.state.RunInfo(ref)
+		d.settle()
+		d.mu.Unlock()
+		if err := (holder{d}).openLedger(ctx, relative(ref, &info)); err != nil {
+			return nil, err
+		}
+		return d.RescheduleTask(ctx, id, to)
+	}
 	r, err := d.storeChange(ctx, id) // a refusal names a state, which must be on disk too
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions
 	if opt.From != "" {
 		rewind, err = r.Rewind(saves, failed, opt.From)
 	} else if refusal != nil { // the saves may give a more helpful one
-		err = r.AdviseRetry(saves)
+		err = r.AdviseRetry(saves, failed)
 	}
 	if err == nil && opt.DropSignal {
 		err = rewind.DropSignal(saves, opt.From)

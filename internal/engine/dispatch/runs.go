@@ -229,6 +229,9 @@ func (r *runs) advance(h *handlerSaves) {
 		}
 		v.TakePages(h.ses.core.Pages && r.features()&feature.Signals != 0)
 		v.ContinueTrace(x.Traceparent)
+		if x.HandlesChildren {
+			v.HandleChildren()
+		}
 		change := task.JournalChange{Record: x.Record, Report: x.Report, Reporting: x.Reporting}
 		if err := v.Record(x.Number, change); err != nil {
 			h.refuse(x, err)

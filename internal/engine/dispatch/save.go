@@ -20,6 +20,8 @@ type Save struct {
 	Report *task.StepReport
 	// Reporting is as in task.JournalChange. Only another balancer sets it.
 	Reporting bool
+	// HandlesChildren asks for balance.Saver.HandleChildren.
+	HandlesChildren bool
 	// Steps have Name, Value, Took, and the Kind PlainStep or Checkpoint.
 	Steps    []task.Step
 	Children []Child
@@ -143,7 +145,8 @@ func (s *Save) memory() int {
 }
 
 func waitMemory(w *task.Suspend) int {
-	return 128 + len(w.SleepName) + namesMemory(w.Children) + namesMemory(w.Signals)
+	texts := len(w.SleepName) + len(w.Error.Type) + len(w.Error.Message)
+	return 160 + texts + namesMemory(w.Children) + namesMemory(w.Signals)
 }
 
 func namesMemory(names []string) (n int) {

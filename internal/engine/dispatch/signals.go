@@ -69,7 +69,7 @@ func (s signalSender) send(ctx context.Context) (existed bool, _ error) {
 		}
 		info, _ := d.state.RunInfo(ref)
 		d.mu.Unlock()
-		if err := s.openInbox(ctx, relative(ref, &info)); err != nil {
+		if err := (holder{d}).openLedger(ctx, relative(ref, &info)); err != nil {
 			return false, err
 		}
 	}
@@ -107,10 +107,9 @@ func (s signalSender) awaitWrite(ctx context.Context) error {
 	return nil
 }
 
-// openInbox reads the saves of a task.
-func (s signalSender) openInbox(ctx context.Context, of waits.Task) error {
-	h := holder{s.d}
-	saves, err := waits.ReadOutline(ctx, h, task.SaveNotes(s.to.TaskID), 0)
+// openLedger reads the saves of a task.
+func (h holder) openLedger(ctx context.Context, of waits.Task) error {
+	saves, err := waits.ReadOutline(ctx, h, task.SaveNotes(of.ID), 0)
 	if err == nil {
 		err = h.LoadSaves(of, saves)
 	}

@@ -29,6 +29,18 @@ func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery, valueByt
 	return saves, nil
 }
 
+// StoredValues reads the values in a few notes of one task.
+func (d *Dispatcher) StoredValues(ctx context.Context, q task.NoteQuery) (values task.Values, _ error) {
+	notes, err := holder{d}.Notes(ctx, q)
+	if err == nil {
+		err = values.Add(notes[q.TaskIDs[0]])
+	}
+	if err != nil {
+		return values, asStoreError(err)
+	}
+	return values, nil
+}
+
 func asStoreError(err error) error {
 	if _, is := errors.AsType[*StoreError](err); is {
 		return err

@@ -32,6 +32,8 @@ type request struct {
 	RepeatFailed                    bool     // likewise, with the feature failed-steps
 	RepeatSteps                     []string // likewise
 	DropSignal                      bool     // likewise, with the feature drop-signal
+
+	Delay time.Duration `json:",omitempty"` // of Retry; an older balancer queues the task at once
 }
 
 // newTask is the input of a dispatch.Enqueuing.

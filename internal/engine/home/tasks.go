@@ -10,8 +10,11 @@ import (
 
 // RetryTask is like the dispatcher's, but queues the task at the home of its function.
 func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOptions) (*task.Record, error) {
+	if opt.DryRun { // it only reads the store
+		return r.Dispatcher.RetryTask(ctx, id, opt)
+	}
 	q := request{
-		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From,
+		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From, Delay: opt.Delay,
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
 	}
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
@@ -32,7 +35,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
 	return r.Dispatcher.RetryTask(ctx, q.Retry, dispatch.RetryOptions{
-		UnlessOutdated: q.UnlessOutdated, From: q.From,
+		UnlessOutdated: q.UnlessOutdated, From: q.From, Delay: q.Delay,
 		Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps}, DropSignal: q.DropSignal,
 	})
 }

@@ -48,6 +48,7 @@ func waitsToWire(waits []task.Suspend) (list []*linkpb.Suspend) {
 			Any:       w.Any,
 			SleepName: w.SleepName,
 			SleepUs:   w.Sleep.Microseconds(),
+			ErrorType: w.Error.Type, ErrorMessage: w.Error.Message,
 		})
 	}
 	return list
@@ -61,6 +62,7 @@ func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 			SleepName: w.SleepName,
 			Sleep:     time.Duration(w.SleepUs) * time.Microsecond,
 			Signals:   task.SignalNames(w.Signal, nil),
+			Error:     task.TryError{Type: w.GetErrorType(), Message: w.GetErrorMessage()}.Clean(),
 		})
 	}
 	return waits
@@ -71,7 +73,7 @@ func waitsFromWire(list []*linkpb.Suspend) (waits []task.Suspend) {
 func waitBytes(waits []*linkpb.Suspend) (n int) {
 	const overhead = 16
 	for _, w := range waits {
-		n += overhead + len(w.SleepName) + len(w.Signal)
+		n += overhead + len(w.SleepName) + len(w.Signal) + len(w.GetErrorType()) + len(w.GetErrorMessage())
 		for _, name := range w.Children {
 			n += overhead + len(name)
 		}

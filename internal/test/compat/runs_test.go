@@ -65,7 +65,7 @@ func (f *filler) addRuns() {
 
 	w := f.register(f.add(shop, f.detailed("sleeper")).Function)
 	a := w.next()
-	w.suspend(a, 1, &pb.Suspend{SleepName: "rest", SleepMs: (60 * year).Milliseconds()})
+	w.suspend(a, 1, &pb.Suspend{SleepName: "rest~retry/1", SleepMs: (60 * year).Milliseconds(), ErrorMessage: "busy"})
 	f.await(a.TaskId, scheduled)
 	w.leave()
 

@@ -165,7 +165,11 @@ func (r mover) try(ctx context.Context, m move) error {
 	if err != nil {
 		return err
 	}
-	return worker.Sleep(ctx, m.Name+"/nap", time.Second)
+	hasTimeout := func(m move) bool { return m.Kind == receive || m.Kind == timedCall }
+	if slices.ContainsFunc(r.story.script.Moves, hasTimeout) { // its end may wake the task before a new time
+		return worker.Sleep(ctx, m.Name+"/nap", time.Second)
+	}
+	return worker.Sleep(ctx, m.Name+"~retry/1", time.Second) // a step's backoff, which the operator may move
 }
 
 // stepBody returns a value that no other attempt would, which is also its output.

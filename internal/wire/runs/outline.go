@@ -58,6 +58,8 @@ type Row struct {
 	Failure *pb.Failure
 	// Value is that of a step of the focus, if Read got it.
 	Value []byte
+	// ValueBytes is the size of that value, also if it is left out.
+	ValueBytes int64
 	// Signals are the names of those that a ReceiveRow or a CloseInboxRow has taken.
 	Signals []string
 	// Try is set for a StepRow that is Running.
@@ -237,6 +239,7 @@ func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
 	for i, s := range steps {
 		row := stepRow(n, s, o.run.now)
 		waits.complete(row)
+		row.Failure = waits.failedTry(row, s.GetAttempt())
 		switch {
 		case i >= len(steps)-shown:
 			rows = append(rows, row)
@@ -255,6 +258,7 @@ func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
 func stepRow(n *Node, s *pb.TaskStep, now time.Time) *Row {
 	row := &Row{Kind: cmp.Or(stepKinds[s.GetKind()], StepRow), Node: n, Name: s.GetName(), State: Succeeded, Value: s.GetValue()}
 	row.Period = Period{timeOf(cmp.Or(s.GetStartTime(), s.GetEndTime())), timeOf(s.GetEndTime())}
+	row.ValueBytes = s.GetValueBytes()
 	phase := Worked
 	if row.Kind == SleepRow {
 		switch phase, row.Value = Slept, nil; {

@@ -95,12 +95,21 @@ func (r *Run) EndedAncestor() *Node {
 }
 
 // lastSave returns the time before which a task has handled the failures of its children, because it went
-// on to save something. It is an estimate: only the balancer knows which of them the handler has seen.
+// on to something else. It is an estimate: only the balancer knows which of them the handler has seen.
 func lastSave(n *Node, t *pb.Task) (last time.Time) {
 	for _, s := range t.GetSteps() {
 		if s.GetKind() != pb.StepKind_STEP_KIND_CHECKPOINT {
 			last = latest(last, timeOf(s.GetStartTime()))
 		}
+	}
+	for _, f := range t.GetFailedSteps() {
+		last = latest(last, timeOf(f.GetFailTime()))
+	}
+	failedIn := n.Failure.GetStep()
+	ofChild := n.Failure.GetReason() == string(reason.DependencyFailed) ||
+		slices.ContainsFunc(n.Children, func(c *Node) bool { return c.Name == failedIn })
+	if failedIn != "" && !ofChild {
+		last = latest(last, n.Started)
 	}
 	var lastChild time.Time
 	for _, c := range n.Children {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -11,10 +12,16 @@ import (
 type waits struct {
 	taken map[string][]*pb.TaskSignal
 	ended map[string]time.Time // of receives and children; zero for a child that has no outcome
+	// attempts has the failure of each, by its number.
+	attempts map[int32]*pb.Failure
 }
 
 func waitsOf(n *Node, t *pb.Task) waits {
 	w := waits{taken: map[string][]*pb.TaskSignal{}, ended: map[string]time.Time{}}
+	w.attempts = map[int32]*pb.Failure{}
+	for _, a := range t.GetAttempts() {
+		w.attempts[a.GetAttempt()] = a.GetFailure()
+	}
 	for _, s := range t.GetSignals() {
 		w.taken[s.GetTakenBy()] = append(w.taken[s.GetTakenBy()], s)
 	}
@@ -37,6 +44,7 @@ func (w waits) complete(row *Row) {
 	}
 	if row.Kind == ReceiveRow && len(taken) == 1 {
 		row.Value = taken[0].GetValue()
+		row.ValueBytes = taken[0].GetValueBytes()
 	}
 	i := strings.LastIndex(row.Name, "~timeout")
 	if row.Kind != SleepRow || i < 0 {
@@ -46,6 +54,22 @@ func (w waits) complete(row *Row) {
 		row.State, row.End = Succeeded, latest(row.Start, end)
 		row.Spans = []Span{{Slept, row.Period}}
 	}
+}
+
+// failedTry returns the error after which a step has begun the backoff of a row, in this attempt. It returns nil for
+// any other row, and if the error is not known.
+func (w waits) failedTry(row *Row, attempt int32) *pb.Failure {
+	step, _ := row.FailedTry()
+	f := w.attempts[attempt]
+	if !StepBacksOff(f) || f.GetStep() != step || f.GetErrorType()+f.GetMessage() == "" {
+		return nil
+	}
+	return &pb.Failure{ErrorType: f.GetErrorType(), Message: f.GetMessage()}
+}
+
+// StepBacksOff reports whether an attempt with this failure was suspended until the next try of a step.
+func StepBacksOff(f *pb.Failure) bool {
+	return f.GetReason() == string(reason.Suspended) && f.GetStep() != ""
 }
 
 // unreadSignals returns the rows of the signals that a task's handler has not taken.

@@ -7,38 +7,57 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/runs"
 )
 
 // Listings have no attempts, so each example costs calls.
 const (
 	maxRetriedFunctions = 16
 	maxCandidates       = 3
+	// firstBackoffPage is how many tasks are listed of a function that has had no retry yet. Most are only delayed.
+	firstBackoffPage = 200
 )
 
-// Retry is a task that waits after a failed attempt.
+// Retry is a task that waits after a failed attempt, or after a failed try of a step.
 type Retry struct {
 	TaskID  string
 	Attempt *pb.Attempt
+	// InStepBackoff counts the tasks of the second kind that were found.
+	InStepBackoff int64
+	// Over means that the function's scheduled tasks are runs that wait for other things.
+	Over bool
 }
 
 // retried returns examples by function. A call that fails leaves one out; the problem is shown without it.
 func retried(ctx context.Context, c Clients, cluster bool) map[string]Retry {
 	resp, _ := c.Admin.ListFunctions(ctx, &pb.ListFunctionsRequest{PageSize: pageSize, Cluster: cluster})
+	functions := slices.DeleteFunc(resp.GetFunctions(), func(f *pb.Function) bool { return f.GetScheduled() == 0 })
+	slices.SortStableFunc(functions, func(a, b *pb.Function) int { return cmp.Compare(b.GetRetried(), a.GetRetried()) })
 	all := map[string]Retry{}
-	for _, f := range resp.GetFunctions() {
-		if f.GetRetried() > 0 && f.GetScheduled() > 0 && len(all) < maxRetriedFunctions {
-			all[f.GetName()] = latestRetry(ctx, c.Tasks, f.GetName())
-		}
+	for _, f := range functions[:min(len(functions), maxRetriedFunctions)] {
+		all[f.GetName()] = latestRetry(ctx, c.Tasks, f)
 	}
 	return all
 }
 
-func latestRetry(ctx context.Context, c pb.TaskServiceClient, function string) Retry {
-	filter := &pb.TaskFilter{State: pb.TaskState_TASK_STATE_SCHEDULED, Function: function}
-	page, _ := c.ListTasks(ctx, &pb.ListTasksRequest{Filter: filter, PageSize: pageSize})
+func latestRetry(ctx context.Context, c pb.TaskServiceClient, f *pb.Function) (found Retry) {
+	filter := &pb.TaskFilter{State: pb.TaskState_TASK_STATE_SCHEDULED, Function: f.GetName()}
+	req := &pb.ListTasksRequest{Filter: filter, PageSize: pageSize}
+	if f.GetRetried() == 0 {
+		req.PageSize = firstBackoffPage
+	}
+	page, _ := c.ListTasks(ctx, req)
 	tasks := page.GetTasks()
+	found.Over = len(tasks) > 0 && page.GetNextPageToken() == ""
+	for _, t := range tasks {
+		if t.GetStepBackoff() {
+			found.InStepBackoff++
+		}
+		found.Over = found.Over && t.GetHasSaves() && failures(t) == 0
+	}
+	tasks = slices.DeleteFunc(tasks, func(t *pb.Task) bool { return f.GetRetried() == 0 && failures(t) == 0 })
 	slices.SortFunc(tasks, func(a, b *pb.Task) int {
-		failedFirst := cmp.Compare(min(b.GetFailedAttempts(), 1), min(a.GetFailedAttempts(), 1))
+		failedFirst := cmp.Compare(min(failures(b), 1), min(failures(a), 1))
 		return cmp.Or(failedFirst, b.GetStartTime().AsTime().Compare(a.GetStartTime().AsTime()))
 	})
 	for _, t := range tasks[:min(len(tasks), maxCandidates)] {
@@ -49,9 +68,18 @@ func latestRetry(ctx context.Context, c pb.TaskServiceClient, function string) R
 		}
 		last := attempts[len(attempts)-1]
 		why := reason.Reason(last.GetFailure().GetReason())
-		if why != "" && why != reason.Suspended && why != reason.Snoozed {
-			return Retry{TaskID: t.GetTaskId(), Attempt: last}
+		failed := why != "" && why != reason.Suspended && why != reason.Snoozed
+		if failed || runs.StepBacksOff(last.GetFailure()) {
+			return Retry{TaskID: t.GetTaskId(), Attempt: last, InStepBackoff: found.InStepBackoff}
 		}
 	}
-	return Retry{}
+	return found
+}
+
+// failures returns how many attempts of a listed task have failed, where the backoff of a step counts as one.
+func failures(t *pb.Task) int32 {
+	if t.GetStepBackoff() {
+		return t.GetFailedAttempts() + 1
+	}
+	return t.GetFailedAttempts()
 }

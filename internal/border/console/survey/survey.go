@@ -53,7 +53,7 @@ type Outcomes struct {
 	// Recent has those that ended within Window, by function. Err is set if some may be missing.
 	Recent map[string]*Group
 	Err    error
-	// Kept counts all that were read; KeptAll means that there are no others.
+	// Kept counts all that were read, and each run once; KeptAll means that there are no others.
 	Kept    int64
 	KeptAll bool
 }
@@ -61,6 +61,8 @@ type Outcomes struct {
 // Group is some tasks of one function.
 type Group struct {
 	Tasks int64
+	// Children counts those of them that have made their parents fail.
+	Children int64
 	// Errors has up to maxErrors kinds of their failures, the one that occurred last first.
 	Errors []Error
 	// CleanUps are those of the tasks that are clean-ups, the newest first.
@@ -76,6 +78,9 @@ type Error struct {
 // add counts a task that ended before all others of the group.
 func (g *Group) add(t *pb.Task) {
 	g.Tasks++
+	if AnsweredFor(t) {
+		g.Children++
+	}
 	if t.GetCleanUp() {
 		g.CleanUps = append(g.CleanUps, t)
 	}
@@ -157,7 +162,10 @@ func (e ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes 
 		if e.handled(t) {
 			continue
 		}
-		if o.Kept++; old {
+		if !AnsweredFor(t) {
+			o.Kept++
+		}
+		if old {
 			continue
 		}
 		if o.Recent[t.GetFunction()] == nil {

@@ -49,12 +49,12 @@ func (l *Ledger) RestartChild(index int) (waitIsOver bool) {
 }
 
 // RestartChildren is for a task that was retried by hand. Its handler starts all children again that may not
-// have succeeded, except those after whose failure it went on to save something. It returns the indices of the
+// have succeeded, except those after whose failure it went on to something else. It returns the indices of the
 // children whose outcomes it has deleted.
 func (l *Ledger) RestartChildren() (forgotten []int) {
 	for i := range l.names {
 		n := &l.names[i]
-		if n.failed() && (n.Seen == 0 || int(n.Seen) == len(l.names)) {
+		if n.failed() && !n.StaysFailed(len(l.names)) {
 			n.State, n.Seen, n.outcomeBytes = task.None, 0, 0
 			l.notes.Add(task.Note{Name: task.OutcomeNote(i)})
 			forgotten = append(forgotten, i)
@@ -74,8 +74,22 @@ func (l *Ledger) MarkSeen(index int) (changed bool) {
 		return false
 	}
 	n.Seen = int32(len(l.names))
+	l.seen = append(l.seen, int32(index))
 	l.rewriteChild(index)
 	return true
+}
+
+// MarkHandled saves that the handler begins a step after the failures that it has seen. It reports whether that is new.
+func (l *Ledger) MarkHandled() (changed bool) {
+	for _, index := range l.seen {
+		n := &l.names[index]
+		if n.Seen > 0 && !n.StaysFailed(len(l.names)) {
+			n.Handled, changed = true, true
+			l.rewriteChild(int(index))
+		}
+	}
+	l.seen = nil
+	return changed
 }
 
 // rewriteChild writes the note of a child again.

@@ -43,3 +43,22 @@ func (l *Ledger) SleepEnd(name string, wall time.Time) time.Time {
 	}
 	return time.Time{}
 }
+
+// MoveBackoffs lets the backoffs of steps that are not over at the time wall end after a delay. It returns after how
+// long the task must continue, which is sooner if another sleep ends first.
+func (l *Ledger) MoveBackoffs(wall time.Time, delay time.Duration) (continues time.Duration) {
+	end, continues := wall.Add(delay), delay
+	for i := range l.names {
+		n := &l.names[i]
+		switch {
+		case n.Kind != task.Sleep || !n.Ended.After(wall):
+		case task.BackoffStep(n.Name) == "":
+			continues = min(continues, n.Ended.Sub(wall))
+		default:
+			n.Took = max(n.Took+end.Sub(n.Ended), 0)
+			n.Ended = end
+			l.notes.Add(n.Note(i))
+		}
+	}
+	return continues
+}

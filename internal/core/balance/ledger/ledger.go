@@ -31,6 +31,8 @@ type Ledger struct {
 	awaited map[int][]*int
 	inbox   inbox
 	notes   *Notes
+	// seen has the indices of the children with Step.Seen that MarkHandled has yet to look at.
+	seen []int32
 }
 
 // Name is a step, a sleep or a child, without its Value.
@@ -56,6 +58,9 @@ func New(notes *Notes, saves *task.Saves) *Ledger {
 	if saves != nil {
 		for i := range saves.Steps {
 			l.set(saves.Steps[i])
+			if saves.Steps[i].Seen > 0 {
+				l.seen = append(l.seen, int32(i))
+			}
 			if in, ended := saves.Outcomes[i]; ended {
 				l.names[i].State, l.names[i].outcomeBytes = in.State, int32(in.Bytes())
 			}

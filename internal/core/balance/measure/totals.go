@@ -1,6 +1,10 @@
 package measure
 
-import "reparto/internal/core/task"
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
 
 // Totals count what has happened to one function's tasks.
 type Totals struct {
@@ -19,6 +23,20 @@ type Totals struct {
 	// FailedChildren and ExpiredChildren are those of Failed and Expired for which a parent answers: it handles
 	// their outcome, or fails itself. These are all children that are not detached.
 	FailedChildren, ExpiredChildren int64
+	// RevivedFailed and RevivedExpired count the tasks of Unhandled that were retried by hand within RecentFailure.
+	RevivedFailed, RevivedExpired int64
+}
+
+// RecentFailure is for how long the console lists a failure as a problem.
+const RecentFailure = time.Hour
+
+// CountRevival counts the retry of a task that had this outcome. parent is as for CountOutcome.
+func (t *Totals) CountRevival(was task.State, parent *task.Parent) {
+	var outcome Totals
+	outcome.CountOutcome(was, parent)
+	failed, expired := outcome.Unhandled()
+	t.RevivedFailed += failed
+	t.RevivedExpired += expired
 }
 
 // CountOutcome counts the outcome of a task whose parent is given, or nil.
@@ -68,5 +86,7 @@ func (t Totals) Plus(o Totals, times int64) Totals {
 	t.Superseded += times * o.Superseded
 	t.FailedChildren += times * o.FailedChildren
 	t.ExpiredChildren += times * o.ExpiredChildren
+	t.RevivedFailed += times * o.RevivedFailed
+	t.RevivedExpired += times * o.RevivedExpired
 	return t
 }

@@ -1,0 +1,125 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// ancestorDelay is how long retried ancestors wait for the retry of their child. They continue sooner once that is done.
+const ancestorDelay = 15 * time.Second
+
+// childRepair retries a child with options, although its parent has ended. A child runs only below unfinished
+// ancestors, so these are retried first. They wait meanwhile, or their handlers would retry the child without the
+// options. If the balancer dies in between, the run has had a plain retry.
+type childRepair struct {
+	graph *retrier
+	child *task.Record
+	// ancestors are those that have ended, the parent first.
+	ancestors []*task.Record
+}
+
+// planRepair returns nil unless a retry must include the ancestors of its task. It changes nothing.
+func (r *retrier) planRepair(ctx context.Context, t *task.Record, opt dispatch.RetryOptions) (*childRepair, error) {
+	parentCanRetry := opt.From == "" && opt.Repeat.IsZero() && t.CheckPlainRetry() == nil
+	if parentCanRetry || !task.RetryableStates.Has(t.State) {
+		return nil, nil
+	}
+	c := &childRepair{graph: r, child: t}
+	for below := t; below.EndsWithParent() && below.State.Terminal(); {
+		parent, err := r.backend.Task(ctx, below.ParentID())
+		if errors.Is(err, dispatch.ErrTaskNotFound) {
+			return nil, c.refuse("its ancestor %s was deleted: enqueue a new task", below.ParentID())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if below == t && !parent.State.Terminal() {
+			break
+		}
+		if err := c.add(ctx, parent, below.ID); err != nil {
+			return nil, err
+		}
+		below = parent
+	}
+	if len(c.ancestors) == 0 {
+		return nil, nil
+	}
+	opt.DryRun = true
+	_, err := r.backend.RetryTask(ctx, t.ID, opt)
+	return c, err
+}
+
+// add checks that an ancestor still needs its child with this ID. If the ancestor has ended, the caller must be able
+// to retry it by itself.
+func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) error {
+	backend := c.graph.backend
+	saves, err := backend.StoredSaves(ctx, task.StepNotes(a.ID, 0, task.MaxSteps-1), 0)
+	switch {
+	case err != nil:
+		return err
+	case a.State == task.Succeeded || !saves.NeedsChild(childID):
+		return c.refuse("its ancestor %s has gone on without it, and may have done its work in another way", a.ID)
+	case !a.State.Terminal():
+		return nil
+	case a.Reason() == task.ReasonTaskCancelled:
+		return c.refuse("its ancestor %s was cancelled by hand: first use %s", a.ID, task.RetryCommand(a.ID))
+	}
+	if who := admission.From(ctx); who.MayChange("") != nil {
+		if err := cmp.Or(who.MayChange(a.Owner), mayCause(who, &a.Task)); err != nil {
+			return err
+		}
+	}
+	_, err = backend.RetryTask(ctx, a.ID, dispatch.RetryOptions{DryRun: true, UnlessOutdated: true})
+	c.ancestors = append(c.ancestors, a)
+	return c.ancestorError(a.ID, err)
+}
+
+// ancestorError converts the error of an ancestor's retry, which may be nil.
+func (c *childRepair) ancestorError(id string, err error) error {
+	switch {
+	case errors.Is(err, dispatch.ErrNotFinished): // the repair of a sibling has retried it
+		return nil
+	case errors.Is(err, dispatch.ErrOutdated):
+		return c.refuse("its ancestor %s would run after newer tasks of its key: if it should, first use %s",
+			id, task.RetryCommand(id))
+	}
+	return err
+}
+
+func (c *childRepair) refuse(format string, args ...any) error {
+	message := "task " + c.child.ID + " can't run again, since " + fmt.Sprintf(format, args...)
+	return NewRefusal(codes.FailedPrecondition, reason.ParentFinished, message)
+}
+
+// run retries the ancestors and the child, and returns the child.
+func (c *childRepair) run(ctx context.Context, opt dispatch.RetryOptions) (*task.Record, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ancestorDelay) // a caller may leave halfway
+	defer cancel()
+	backend := c.graph.backend
+	for _, a := range slices.Backward(c.ancestors) {
+		_, err := backend.RetryTask(ctx, a.ID, dispatch.RetryOptions{UnlessOutdated: true, Delay: ancestorDelay})
+		if refusal := c.ancestorError(a.ID, err); refusal != nil {
+			return nil, refusal
+		}
+		if err == nil {
+			c.graph.note(a)
+			c.graph.ancestors = slices.Insert(c.graph.ancestors, 0, a.ID)
+		}
+	}
+	child, err := backend.RetryTask(ctx, c.child.ID, opt)
+	for _, id := range c.graph.ancestors {
+		_, _ = backend.RescheduleTask(ctx, id, task.NewTime{}) // otherwise it continues after its delay
+	}
+	return child, err
+}

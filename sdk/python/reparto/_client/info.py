@@ -206,6 +206,11 @@ class TaskInfo:
             last did. `payload`, `steps` and `signals` are those since then.
         maybe_undone: The steps and children that still count as done, although a clean-up may
             have undone them. Only from `Client.retry`.
+        new_keys: The steps and children that have run, and that `from_name` repeats with new
+            idempotency keys. Only from `Client.retry`, like the next two.
+        kept_children: The names of those that stay failed, since the handler has gone on.
+        retried_ancestors: The IDs of the tasks that were retried with a child, its parent first.
+        step_backoff: A step waits for its next try. The last of `attempts` has the step's error.
     """
 
     id: str
@@ -255,6 +260,10 @@ class TaskInfo:
     maybe_undone: tuple[str, ...] = ()
     unique: str = ""
     unique_until_start: bool = False
+    new_keys: tuple[str, ...] = ()
+    kept_children: tuple[str, ...] = ()
+    retried_ancestors: tuple[str, ...] = ()
+    step_backoff: bool = False
 
     @property
     def done(self) -> bool:
@@ -264,7 +273,13 @@ class TaskInfo:
 
 def retried_info_of(response: pb.RetryTaskResponse) -> TaskInfo:
     info, counts = info_of(response.task), response.dependents
-    info = replace(info, maybe_undone=tuple(response.maybe_undone))
+    info = replace(
+        info,
+        maybe_undone=tuple(response.maybe_undone),
+        new_keys=tuple(response.new_keys),
+        kept_children=tuple(response.kept_children),
+        retried_ancestors=tuple(response.retried_ancestors),
+    )
     if not response.HasField("dependents"):
         return info
     ids = tuple(counts.continue_task_ids)
@@ -315,6 +330,7 @@ def info_of(task: pb.Task) -> TaskInfo:
         awaited_signals=tuple(task.awaited_signals),
         clean_up=task.clean_up,
         running_step=running_step_of(task.running_step),
+        step_backoff=task.step_backoff,
         failed_step=task.failure.step,
         failed_steps=tuple(map(_failed_step, task.failed_steps)),
         begun_again=task.begun_again,

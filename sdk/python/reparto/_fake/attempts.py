@@ -29,7 +29,7 @@ from ..v1 import worker_pb2
 from . import saves
 from .limits import backoff, default_limit, has_own_limit, moved_time_to_live
 from .replay import ReplayCheck
-from .tasks import Record, Tasks, wake
+from .tasks import Record, Tasks, backoffs, wake
 
 WORKER_ID = "fake"
 
@@ -195,6 +195,10 @@ class Attempt:
             tasks.finish(record, pb.TASK_STATE_SUCCEEDED)
         elif waits := self._ctx._suspension():
             self._entry.failure.reason = "SUSPENDED"
+            for step, wait in list(backoffs(waits).items())[:1]:
+                failure = self._entry.failure
+                failure.step, failure.error_type = step, wait.error_type
+                failure.message = wait.error_message
             tasks.suspend(record, waits)
         elif self._ctx._will_resume():  # it has begun again
             self._entry.failure.reason = "SUSPENDED"

@@ -10,7 +10,7 @@ from .._errors import NoVerdict
 from ..v1 import task_pb2 as pb
 from . import signals
 from .new_time import NewTime
-from .rewind import check_repeat, repeat, rewind
+from .rewind import check_repeat, ended_ancestors, new_keys, repeat, rewind
 from .tasks import RETRYABLE, Record, Tasks, invalid, refusal
 
 
@@ -63,12 +63,17 @@ class TaskService:
         record = self._tasks.find(request.task_id)
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
-        maybe_undone = []
+        maybe_undone, renewed, ancestors = [], [], []
         if _is_retryable(record):
+            if request.from_name or request.repeat_failed or request.repeat_steps:
+                ancestors = ended_ancestors(record)
+            renewed = new_keys(record, request.from_name)
             check_repeat(record, request.repeat_steps, request.from_name)
             maybe_undone = rewind(record, request.from_name, drop_signal=request.drop_signal)
             repeat(record, request.repeat_failed, request.repeat_steps)
-        retried = self._tasks.retry(record) if _is_retryable(record) else [record]
+        kept = [name for name, child in record.children.items() if child.stays_failed]
+        top = ancestors[-1] if ancestors else record
+        retried = self._tasks.retry(top) if _is_retryable(top) else [top]
         cancelled = self._tasks.cancelled_by(retried)
         if request.include_dependents:
             self._retry_each(self._included(retried))
@@ -81,6 +86,9 @@ class TaskService:
         )
         response = pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
         response.maybe_undone.extend(maybe_undone)
+        response.new_keys.extend(renewed)
+        response.kept_children.extend(kept)
+        response.retried_ancestors.extend(each.task.task_id for each in ancestors)
         response.task.failed_steps.extend(record.failed_steps.values())
         return response
 
@@ -139,7 +147,8 @@ class TaskService:
 
     def RescheduleTasks(self, request: pb.RescheduleTasksRequest) -> pb.RescheduleTasksResponse:
         def selects(record: Record) -> bool:
-            wanted = record.task.failed_attempts > 0 or not request.retries_only
+            is_retry = record.task.failed_attempts > 0 or record.task.step_backoff
+            wanted = is_retry or not request.retries_only
             return wanted and record.task.state == pb.TASK_STATE_SCHEDULED
 
         to = NewTime(self._tasks, request)

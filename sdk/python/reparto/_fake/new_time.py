@@ -5,7 +5,7 @@ import time
 from .._client.info import State
 from ..v1 import task_pb2 as pb
 from . import limits
-from .tasks import Record, Tasks
+from .tasks import Record, Tasks, backoffs
 
 _SECOND = 10**9  # nanoseconds
 
@@ -19,6 +19,7 @@ class NewTime:
         now = time.time_ns()
         self._tasks = tasks
         self._at = max(now + request.delay.ToNanoseconds(), request.run_at.ToNanoseconds())
+        self._delay_ms = (self._at - now) // 10**6
         self._later = self._at > now
         self._time_to_live = request.time_to_live.ToNanoseconds() / _SECOND
 
@@ -29,6 +30,8 @@ class NewTime:
             return None
         if state != pb.TASK_STATE_SCHEDULED:
             return "TASK_NOT_SCHEDULED", f"is {State(state).name}"
+        if record.task.step_backoff:
+            return None
         if record.open or record.waits or not record.delayed:
             return "TASK_WAITING", "waits for more than its time"
         if self._left(record) <= 0:
@@ -37,7 +40,13 @@ class NewTime:
 
     def give(self, record: Record) -> None:
         """Move a task that has no obstacle."""
-        if record.delayed:
+        if record.task.step_backoff:
+            for wait in backoffs(record.waits).values():
+                record.sleeps[wait.sleep_name] = self._tasks.clock + self._delay_ms
+                record.ends[wait.sleep_name] = self._tasks.moment(self._delay_ms)
+                record.steps[wait.sleep_name].end_time.FromNanoseconds(self._at)
+            self._tasks.suspend(record, record.waits)
+        elif record.delayed:
             record.time_to_live = self._left(record)
             record.task.run_at.FromNanoseconds(self._at)
             record.delayed = self._later

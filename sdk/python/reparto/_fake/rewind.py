@@ -22,7 +22,7 @@ def rewind(record: Record, from_name: str, *, drop_signal: bool) -> list[str]:
     """
     clean_ups = record.clean_ups
     if clean_ups and not (from_name and all(each.done for each in clean_ups)):
-        advice = "once they have ended, retry it with from_name"
+        advice = "once they have ended, retry it with from_name, which gives its steps new keys"
         raise refusal(record, "CLEAN_UP_BEGUN", f"has clean-ups: {advice}")
     if not from_name:
         return []
@@ -47,6 +47,35 @@ def rewind(record: Record, from_name: str, *, drop_signal: bool) -> list[str]:
     record.begun = []
     steps = {name for name, step in record.steps.items() if step.kind == pb.STEP_KIND_STEP}
     return [name for name in names[first:] if name in steps or name in record.children]
+
+
+def new_keys(record: Record, from_name: str) -> list[str]:
+    """Return the steps and children that have run, and that `rewind` gives other keys."""
+    if not from_name:
+        return []
+    acting = {name for name, step in record.steps.items() if step.kind == pb.STEP_KIND_STEP}
+    acting.update(name for name, child in record.children.items() if not child.task.clean_up)
+    later = itertools.dropwhile(lambda name: name != from_name, record.sizes)
+    names = [name for name in later if name in acting]
+    failed = record.task.failure.step
+    return [*names, failed] if failed and failed not in record.sizes else names
+
+
+def ended_ancestors(record: Record) -> list[Record]:
+    """Return the tasks that must be retried with a child, its parent first; or raise why not."""
+    ancestors = []
+    child = record
+    while child.parent and child.parent.done and not child.task.detached:
+        parent = child.parent
+        if child.stays_failed or parent.task.state == pb.TASK_STATE_SUCCEEDED:
+            raise refusal(parent, "PARENT_FINISHED", "has gone on without its child")
+        if parent.task.failure.reason == "TASK_CANCELLED":
+            raise refusal(parent, "PARENT_FINISHED", "was cancelled: retry it first")
+        if parent.clean_ups:
+            raise refusal(parent, "CLEAN_UP_BEGUN", "has clean-ups: retry it with from_name")
+        ancestors.append(parent)
+        child = parent
+    return ancestors
 
 
 def _drop_signal(record: Record, name: str) -> None:

@@ -25,6 +25,8 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
         message = f"the task's journal would exceed its {records.MAX_BYTES} bytes"
         return worker_pb2.Saved(error=pb.Error(reason="JOURNAL_FULL", message=message))
     _note_failures(record, save.failed_steps)
+    if save.handles_children:
+        record.saved_seq = len(tasks.changes) + 1
     names = len(record.sizes)
     for step in save.steps:
         if (old := record.steps.get(step.name)) and not step.replace:

@@ -100,6 +100,12 @@ class Record:
         """Whether it has not succeeded, and a retry needs no name."""
         return self.task.state in RETRYABLE and not self.clean_ups
 
+    @property
+    def stays_failed(self) -> bool:
+        """Whether it is a child after whose failure its parent has gone on."""
+        went_on = self.parent is not None and self.seq <= self.parent.saved_seq
+        return went_on and self.task.state in RETRYABLE
+
     def needs(self) -> Iterator["Record"]:
         """Yield the tasks that run before this one, for as long as it waits."""
         yield from (each for each in self.dependencies if each in self.open)
@@ -117,6 +123,12 @@ class Record:
             ctx._cancel(reason)
             if ctx._task:
                 post(ctx._task.get_loop(), ctx._interrupt)
+
+
+def backoffs(waits: list[Suspend]) -> dict[str, Suspend]:
+    """Return the waits for the next tries of steps, by the names of these steps."""
+    matches = ((re.fullmatch(r"(.+)~retry/[0-9]+", wait.sleep_name), wait) for wait in waits)
+    return {match[1]: wait for match, wait in matches if match}
 
 
 def invalid(reason: str, message: str) -> NoVerdict:
@@ -234,6 +246,7 @@ class Tasks:
 
     def suspend(self, record: Record, waits: list[Suspend]) -> None:
         record.waits = waits
+        record.task.step_backoff = bool(backoffs(waits))
         record.awaited = {n for w in waits for n in w.children if not record.children[n].done}
         if record.wakes_at:
             self.sleepers[record] = None
@@ -370,6 +383,7 @@ class Tasks:
 
     def _end_waits(self, record: Record) -> None:
         record.waits, record.awaited = [], set()
+        record.task.step_backoff = False
         self.sleepers.pop(record, None)
         self.listeners.pop(record, None)
 

@@ -21,6 +21,10 @@ log = logging.getLogger("reparto")
 
 _AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
 _MOST_NAMES = 20  # in a warning
+_QUOTED = (
+    "a retry of %s runs the failed step %s again, although it has handled the error, since its own "
+    "error quotes that one: if a fallback has done the step's work, use Worker(keep_failures=True)"
+)
 
 
 class Ending:
@@ -171,6 +175,7 @@ class Ending:
             return
         if any(call.entry and call.entry.old for call in scope.failures.all):
             if (ruling := self._judge(scope, error, step)).is_stale:
+                self._warn(ruling.quoted, _QUOTED)
                 self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
                 self._run_again()
 
@@ -189,8 +194,17 @@ class Ending:
         self._warn(
             ruling.unnamed,
             "%s will run the failed step %s again, although it has handled the error, since "
-            "its own error names none: give a step decision=True to keep its failure",
+            "its own error names none: give a step decision=True to keep its failure, or use "
+            "Worker(keep_failures=True)",
         )
+        self._warn(ruling.quoted, _QUOTED)
+        if ruling.kept and not step and self._host.policy.keeps_failures:
+            self._host.warn(
+                "kept",
+                f"the handler has ended with the kept failure of {quote(ruling.kept[0].name)}, "
+                "which each retry gets again: give the step more attempts, or use "
+                '"reparto retry ID --repeat NAME"',
+            )
         self._warn(
             [call for call in ruling.unclear if not call.decision],
             "%s does not repeat its failed step %s, since its own error does not single that out: "

@@ -28,12 +28,18 @@ class Ruling:
     ) -> None:
         self._failures = failures
         leaves = [each for each in leaves_of(error) if not is_a(each, Suspended)]
-        mentions = list(failures.wrapped_by(error)) or list(_quoted(failures.all, leaves))
+        wrapped = list(failures.wrapped_by(error))
+        mentions = wrapped or list(_quoted(failures.all, leaves))
         named, unclear = _sort_out(mentions)
         asks_for_retry = all(any(p.retries(each) for p in policies) for each in leaves)
 
         #: The keys of the calls that the next pass makes anew.
         self.repeated = {call.key for call in named if self._may_repeat(call)}
+        handled = [call for call in named if _is_handled(call)]
+        #: Handled failures that are repeated only because the error has their text.
+        self.quoted = [] if wrapped else [call for call in handled if call.key in self.repeated]
+        #: Handled failures that stay, although the error names them.
+        self.kept = [call for call in handled if call.decision]
         #: Only failures from before the last retry have escaped, so the attempt does not count.
         self.is_stale = bool(self.repeated) and all(
             call.entry and call.entry.old and (asks_for_retry or call.entry.behind)

@@ -9,7 +9,7 @@ from typing import TypedDict
 from .. import _keywords
 from .._backoff import Backoff
 from .._errors import Fail, Retry, Snooze, StepTimeout
-from .._raised import attribute, is_a, text_of
+from .._raised import attribute, is_a, text_of, type_of
 from .._switches import is_on
 from .._text import clip, quote
 from .._time import Duration, seconds
@@ -40,7 +40,10 @@ class StepOptions(TypedDict, total=False):
     Default: all. `Fail`, `Snooze` and `ChildFailed` always end the step.
     """
     decision: bool | None
-    """Once the handler has gone on after the step's failure, only an operator repeats the step."""
+    """Once the handler has gone on after the step's failure, only an operator repeats the step.
+
+    `Worker(keep_failures=True)` sets it for all steps.
+    """
 
 
 class Retries:
@@ -84,6 +87,8 @@ class Retries:
         following.sleep = _sleep_name(name, sleep) if sleep else ""
         text = f"{type(error).__name__}: {text_of(error)}".removesuffix(": ")
         following.last_error = clip(text, _ERROR_BYTES)
+        following.error_type = clip(type_of(error), 128)
+        following.error_message = clip(text_of(error), 256)
         return following
 
     def _is_transient(self, error: Exception) -> bool:

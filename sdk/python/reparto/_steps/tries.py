@@ -32,6 +32,9 @@ class Try:
     sleep: str = ""
     #: Describes the error of the try before.
     last_error: str = ""
+    #: The same error, as in `Suspend`.
+    error_type: str = ""
+    error_message: str = ""
     #: The function has emitted data.
     has_output: bool = False
     #: Its time is up, and the handler has gone on without the threads that may still work for it.

@@ -22,6 +22,9 @@ RetryOn = Union[type[BaseException], Iterable[type[BaseException]], Callable[[An
 class RetryPolicy:
     """Raises TypeError or ValueError for invalid arguments."""
 
+    #: Every step is a decision. The worker sets it for each of its handlers.
+    keeps_failures = False
+
     def __init__(self, retry_on: RetryOn | None = None, backoff: Backoff | None = None) -> None:
         self._matches = _matcher(retry_on)
         self._backoff = None if backoff is None else _checked(backoff)

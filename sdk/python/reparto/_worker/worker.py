@@ -91,6 +91,9 @@ class Worker:
         capture_logs: Also add to a task's log what its handler logs with `logging`. If the program
             has not configured `logging`, the worker calls `basicConfig` with the level INFO.
             A thread of your own needs `contextvars.copy_context()`, as in `asyncio.to_thread`.
+        keep_failures: Make every step a decision: once the handler has begun something after a
+            step's failure, only an operator repeats that step. Set it, and give your steps
+            `attempts`. Without it, a `Retry` or a `Snooze` may repeat a step beside its fallback.
         client_middleware: The `middleware` of `Context.client`, `sync_client` and children.
         tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
 
@@ -119,6 +122,7 @@ class Worker:
         labels: Mapping[str, str] | None = None,
         build: str = "",
         capture_logs: bool = False,
+        keep_failures: bool = False,
         tls: TLS | bool = False,
         token: str | Callable[[], str] | None = None,
         token_file: str | os.PathLike[str] | None = None,
@@ -155,6 +159,7 @@ class Worker:
             start_timeout=seconds("start_timeout", start_timeout or 0),
         )
         self._handlers: dict[str, Handler] = {}
+        self._keep_failures = is_on("keep_failures", keep_failures)
         self._all_addresses = is_on("all_addresses", all_addresses)
         if self._all_addresses:
             _lookup.split(self._settings.endpoint.address)
@@ -450,6 +455,7 @@ class Worker:
         self._refuse_running()
         if function in self._handlers:
             raise ValueError(f"the function {function!r} has a handler already")
+        handler.policy.keeps_failures = self._keep_failures
         self._handlers[function] = handler
 
     def _functions(self) -> list[object]:

@@ -87,7 +87,9 @@ class Backend(_backend.Backend):
         return call, step
 
     def _new_client(self) -> FakeSyncClient:
-        worker, catalog = Worker("localhost:9090"), _functions.discover(self.config)
+        keep_failures = self.config.worker.get("keep_failures", False)
+        worker = Worker("localhost:9090", keep_failures=keep_failures)
+        catalog = _functions.discover(self.config)
         attempts = Attempts(self, catalog, WORKER_ID, in_threads=False)
 
         async def run(ctx: Context, payload: bytes) -> bytes:

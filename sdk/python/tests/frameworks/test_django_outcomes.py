@@ -140,6 +140,16 @@ def test_outage_of_the_database_repeats_no_handled_step(shop, sync, enqueue):
     assert sync.wait_many(ids) == [b'"released"', b'"charged"']
 
 
+def test_keep_failures_holds_in_the_worker_and_in_the_test_backend(shop, sync, enqueue):
+    options = "TASKS['default'].setdefault('OPTIONS', {})"
+    shop.append("settings.py", f"{options}['worker'] = {{'keep_failures': True}}")
+    shop.start(*WORKER)
+    assert sync.wait_many(enqueue("saga.enqueue(True)")) == [b'"released"']
+    shop.append("settings.py", "TASKS['default']['BACKEND'] = 'reparto.django.testing.Backend'")
+    run = "r = saga.enqueue(True); saga.get_backend().drain(); r.refresh(); print(r.return_value)"
+    assert shop.shell(f"from shop.tasks.jobs import saga; {run}").split() == ["released"]
+
+
 def test_large_result_is_uploaded_once(shop, enqueue, tmp_path):
     with_blobs = testing.balancer(f"--blobs=file:{tmp_path}/blobs", "--http=127.0.0.1:0")
     with with_blobs as own, Client.sync(own.address) as sync:

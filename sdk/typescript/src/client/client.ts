@@ -526,7 +526,7 @@ export class Client {
       repeatSteps,
       dropSignal,
     };
-    const { task, dependents, maybeUndone } = await this.#caller.call<Changed>(
+    const { task, dependents, ...lists } = await this.#caller.call<Changed>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
@@ -537,7 +537,8 @@ export class Client {
         return this.#caller.tasks[method](request, call);
       },
     );
-    const info = { ...infoOf(task!), ...(maybeUndone?.length && { maybeUndone }) };
+    const info = infoOf(task!);
+    for (const name of RETRY_LISTS) if (lists[name]?.length) info[name] = lists[name];
     if (!dependents) return info;
     const { retried, left, incomplete, continueTaskIds: continueIds } = dependents;
     return {
@@ -547,11 +548,12 @@ export class Client {
   }
 }
 
+const RETRY_LISTS = ["maybeUndone", "newKeys", "keptChildren", "retriedAncestors"] as const;
+
 /** The answer to a cancellation or a retry. */
-interface Changed {
+interface Changed extends Pick<TaskInfo, (typeof RETRY_LISTS)[number]> {
   task?: Task;
   dependents?: RetriedDependents;
-  maybeUndone?: string[];
 }
 
 function idsOf(ids: readonly string[]): string[] {

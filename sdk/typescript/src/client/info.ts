@@ -104,6 +104,14 @@ export interface TaskInfo {
   begunAgainAt?: Date;
   /** The steps and children that still count as done, although a clean-up may have undone them. Only from `retry`. */
   maybeUndone?: string[];
+  /** The steps and children that have run, and that `fromName` repeats with new idempotency keys. Only from `retry`. */
+  newKeys?: string[];
+  /** The names of the children that stay failed, since the handler has gone on. Only from `retry`. */
+  keptChildren?: string[];
+  /** The IDs of the tasks that were retried with this child, its parent first. Only from `retry`. */
+  retriedAncestors?: string[];
+  /** A step waits for its next try. The last of `attempts` has that step and its error. */
+  stepBackoff?: boolean;
   /** Its handler has saved a step, slept or started a child. */
   hasSaves?: boolean;
   /** Oldest first, if it has any. Only from `retry`, and from `get` with the option `steps`. */
@@ -272,6 +280,7 @@ export function detailsOf(task: Task): TaskDetails {
     lostAttempts,
     awaitedSignals: task.awaitedSignals.length > 0 ? task.awaitedSignals : undefined,
     runningStep: runningStepOf(task.runningStep),
+    ...(task.stepBackoff && { stepBackoff: true }),
     children:
       children.length > 0
         ? Object.fromEntries(children.map(({ state, tasks }) => [nameOfState(state), tasks]))

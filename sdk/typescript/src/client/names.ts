@@ -42,6 +42,7 @@ export const WORKER_ONLY = {
   stallTimeout: true,
   catchRejections: true,
   captureConsole: true,
+  keepFailures: true,
   onError: true,
   errors: true,
 } as const;

@@ -122,6 +122,11 @@ export class Entry {
     return [...this.open, ...new Set(children.filter(({ finished }) => !finished))];
   }
 
+  /** It is a child after whose failure its parent has gone on. */
+  get staysFailed(): boolean {
+    return this.retryable && this.seq <= (this.parent?.savedAt ?? 0n);
+  }
+
   get cleanUps(): Entry[] {
     return [...this.children.values()].filter(({ task }) => task.cleanUp);
   }
@@ -170,6 +175,11 @@ export class Entry {
       ...{ key, priority, retention: this.spec.retention, failedRetention: this.spec.failedRetention },
     });
   }
+}
+
+/** Returns the step whose next try follows a wait, if that is a backoff. */
+export function backoffStep({ sleepName }: Suspend): string | undefined {
+  return /^(.+)~retry\/\d+$/s.exec(sleepName)?.[1];
 }
 
 export function msOf(duration: Duration | undefined): number {

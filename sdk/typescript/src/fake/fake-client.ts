@@ -45,6 +45,8 @@ export interface FakeClientOptions {
   beforeSend?: CommonClientOptions["beforeSend"];
   /** As for a `Worker`, for the handlers that were added with `task`. */
   errors?: WorkerOptions["errors"];
+  /** As for a `Worker`, for the handlers that were added with `task`. */
+  keepFailures?: boolean;
   /**
    * After each attempt, replay its handler from each point at which it has saved something, as after a crash there.
    * Beyond 200 saves, only some points are tried. These replays run the code outside of steps, but no step's function.
@@ -61,6 +63,7 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
   logger: true,
   beforeSend: true,
   errors: true,
+  keepFailures: true,
   checkReplay: true,
 });
 
@@ -122,7 +125,12 @@ export class FakeClient extends Client {
     this.#handlers = handlers;
     this.#relay = new Enqueuer(caller, new Contents(caller, blobs));
     // It never runs. With an address, it reads no variables.
-    this.#worker = new Worker({ balancer: "localhost:9090", logger, errors: options.errors });
+    this.#worker = new Worker({
+      balancer: "localhost:9090",
+      logger,
+      errors: options.errors,
+      keepFailures: options.keepFailures,
+    });
     onAbort(caller.closed, () => {
       handlers.close();
       for (const entry of ledger.entries.values()) entry.interrupt("");

@@ -17,7 +17,7 @@ import {
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
-import { DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
+import { backoffStep, DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
 import { invalid, refusal } from "./refusals.js";
 import { extendLife } from "./time-to-live.js";
 
@@ -148,6 +148,11 @@ export class Ledger {
   /** Ends an attempt whose handler waits. The task continues at `resume`, or at the time `until`. */
   suspend(entry: Entry, waits: Suspend[], until: number): void {
     const failure = failureOf("SUSPENDED", "the handler waits");
+    const backoff = waits.find(backoffStep);
+    if (backoff) {
+      const { errorType, errorMessage: message } = backoff;
+      Object.assign(failure, { step: backoffStep(backoff), errorType, message });
+    }
     Object.assign(entry.task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
     entry.task.runAt = until < Infinity ? timestampFromMs(until) : undefined;
     entry.waits = waits;
@@ -193,7 +198,10 @@ export class Ledger {
     const again = new Set([entry]);
     for (const { task, dependencies, children, savedAt } of again) {
       if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
-      for (const child of children.values()) if (child.retryable && child.seq > savedAt) again.add(child);
+      for (const child of children.values()) {
+        const mayContinue = child.retryable && child.cleanUps.length === 0;
+        if (mayContinue && child.seq > savedAt) again.add(child);
+      }
     }
     for (const { task, spec } of again) {
       const expireTime = timestampFromMs(this.now + (msOf(spec.timeToLive) || DEFAULT_LIFE_MS));
@@ -214,7 +222,13 @@ export class Ledger {
 
   /** Gives another time to a task that waits only for that. */
   reschedule(entry: Entry, runAt: number, timeToLive: number): void {
-    entry.task.runAt = timestampFromMs(runAt);
+    for (const { sleepName } of entry.waits.filter(backoffStep)) {
+      const sleep = entry.steps.get(sleepName)!;
+      sleep.endTime = timestampFromMs(runAt);
+      entry.moments.set(sleep, this.moment(runAt));
+    }
+    const ends = entry.waits.flatMap(({ sleepName }) => entry.steps.get(sleepName)?.endTime ?? []);
+    entry.task.runAt = timestampFromMs(Math.min(runAt, ...ends.map(timestampMs)));
     if (timeToLive) entry.task.expireTime = timestampFromMs(runAt + timeToLive);
     else extendLife(entry, runAt);
     this.#place(entry);
@@ -306,6 +320,7 @@ export class Ledger {
   #set(entry: Entry, state: TaskState): void {
     entry.task.state = state;
     if (state !== TaskState.SCHEDULED) entry.waits = [];
+    entry.task.stepBackoff = entry.waits.some(backoffStep);
     entry.task.runningStep = undefined;
     entry.seq = ++this.seq;
     this.#arm(entry);

@@ -105,7 +105,7 @@ export function forgetFrom(entry: Entry, { fromName, repeatSteps, dropSignal }: 
   if (cleanUps.length > 0 && (!fromName || cleanUps.some(({ finished }) => !finished)))
     throw refuse(
       "CLEAN_UP_BEGUN",
-      "its clean-ups undo its steps: once they have ended, retry it with fromName",
+      "its clean-ups undo its steps: once they have ended, retry it with fromName, which gives them new keys",
     );
   const all = [...names.keys()];
   const later = names.has(fromName) ? all.slice(all.indexOf(fromName)) : [];
@@ -129,6 +129,32 @@ export function forgetFrom(entry: Entry, { fromName, repeatSteps, dropSignal }: 
   entry.journalOutdated = entry.journal.length > 0;
   const covered = undoing[0] ? all.slice(all.indexOf(undoing[0])) : [];
   return covered.filter((name) => entry.children.has(name) || entry.steps.get(name)?.kind === StepKind.STEP);
+}
+
+/** Returns the steps and children that have run, and that `forgetFrom` gives other keys. */
+export function newKeysOf({ task, names, steps, children }: Entry, fromName: string): string[] {
+  if (!fromName) return [];
+  const all = [...names.keys()];
+  const acts = (name: string) =>
+    steps.get(name)?.kind === StepKind.STEP || children.get(name)?.task.cleanUp === false;
+  const later = names.has(fromName) ? all.slice(all.indexOf(fromName)).filter(acts) : [];
+  const failed = task.failure?.step;
+  return failed && !names.has(failed) ? [...later, failed] : later;
+}
+
+/** Returns the tasks that must be retried with a child, its parent first. Throws if one may not be. */
+export function endedAncestors(child: Entry): Entry[] {
+  const { parent } = child;
+  if (!parent?.finished || child.task.detached) return [];
+  const refuse = (reason: string, why: string) =>
+    refusal(Code.FailedPrecondition, reason, `the task ${quote(parent.task.taskId)} ${why}`);
+  const isReplaced = parent.children.get(child.task.childName) !== child;
+  if (child.staysFailed || isReplaced || !parent.retryable)
+    throw refuse("PARENT_FINISHED", "has gone on without its child");
+  if (parent.task.failure?.reason === "TASK_CANCELLED")
+    throw refuse("PARENT_FINISHED", "was cancelled: retry it first");
+  if (parent.cleanUps.length > 0) throw refuse("CLEAN_UP_BEGUN", "has clean-ups: retry it with fromName");
+  return [parent, ...endedAncestors(parent)];
 }
 
 /** Makes the next attempt call these failed steps again. */

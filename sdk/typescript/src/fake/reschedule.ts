@@ -46,8 +46,9 @@ export function rescheduleTasks(
   const to = newTimeOf(request, ledger.now);
   if (!filter || toBinary(TaskFilterSchema, filter).length === 0)
     throw invalid("FILTER", "the filter is empty: pass at least one condition");
+  const isRetry = ({ task }: Entry) => task.failedAttempts > 0 || task.stepBackoff;
   const selected = select(ledger, filter).filter(
-    ({ task }) => task.state === TaskState.SCHEDULED && (!retriesOnly || task.failedAttempts > 0),
+    (entry) => entry.task.state === TaskState.SCHEDULED && (!retriesOnly || isRetry(entry)),
   );
   const matched = selected.filter((entry) => !obstacleOf(entry, to));
   const changed = dryRun ? [] : matched;
@@ -71,7 +72,8 @@ function obstacleOf({ task, open, waits, hasDefaultLife }: Entry, to: NewTime): 
   if (task.state !== TaskState.SCHEDULED)
     return refuse("TASK_NOT_SCHEDULED", `it is ${nameOfState(task.state)}`);
   const awaitsAnswer = task.manual && (!task.runAt || timestampMs(task.runAt) <= to.now);
-  if (open.size > 0 || waits.length > 0 || awaitsAnswer)
+  const isSuspended = waits.length > 0 && !task.stepBackoff;
+  if (open.size > 0 || isSuspended || awaitsAnswer)
     return refuse("TASK_WAITING", "it waits for more than its time");
   if (!to.timeToLive && !hasDefaultLife && to.at >= timestampMs(task.expireTime!))
     return refuse("TASK_EXPIRES_FIRST", "it would expire first: pass a new timeToLive too");

@@ -78,6 +78,7 @@ export class Runs {
       failedSteps,
       poll,
       beginAgain,
+      handlesChildren,
     }: SaveRequest,
   ): Saved {
     const { now } = this.ledger;
@@ -91,6 +92,7 @@ export class Runs {
           `a journal has at most ${JOURNAL_BYTES} bytes`,
         );
       this.report(entry, { failedSteps });
+      if (handlesChildren) entry.savedAt = this.ledger.seq;
       if (traceparent && !entry.task.metadata.traceparent)
         entry.task.metadata = { ...entry.task.metadata, traceparent };
       if (receive && this.#inboxes.take(entry, receive, this.#sleptAt(entry, receive.timeout)))

@@ -19,7 +19,7 @@ import type { Logger } from "../log.js";
 import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
-import { forgetFrom, repeat } from "./notes.js";
+import { endedAncestors, forgetFrom, newKeysOf, repeat } from "./notes.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
@@ -176,11 +176,18 @@ export class TaskCalls {
 
   #retry(request: RetryTaskRequest) {
     const entry = this.ledger.get(request.taskId);
+    const repairs = request.fromName || request.repeatFailed || request.repeatSteps.length > 0;
+    const ancestors = repairs && entry.retryable ? endedAncestors(entry) : [];
+    const newKeys = newKeysOf(entry, request.fromName);
     const maybeUndone = entry.retryable ? forgetFrom(entry, request) : [];
     if (entry.retryable) repeat(entry, request);
-    const dependents = dependentsLeft(withDependencies([entry]));
-    const { task } = this.#change(request.taskId, "retry", ({ retryable }) => retryable);
-    return { task: { ...task, failedSteps: [...entry.failedSteps.values()] }, dependents, maybeUndone };
+    const keptChildren = [...entry.children].filter(([, child]) => child.staysFailed).map(([name]) => name);
+    const top = ancestors.at(-1) ?? entry;
+    const dependents = dependentsLeft(withDependencies([top]));
+    this.#change(top.task.taskId, "retry", ({ retryable }) => retryable);
+    const task = { ...detailed(entry), failedSteps: [...entry.failedSteps.values()] };
+    const retriedAncestors = ancestors.map((each) => each.task.taskId);
+    return { task, dependents, maybeUndone, newKeys, keptChildren, retriedAncestors };
   }
 
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {

@@ -95,6 +95,12 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * The classes of JavaScript, of the SDK and in `retryOn` are known anyway. Default: none.
    */
   errors?: readonly ErrorClass[];
+  /**
+   * Makes every step a decision: once the handler has begun something after a step's failure, only an operator repeats
+   * that step. Set it, and give your steps `attempts`. Default: false, so a `Retry` or a `Snooze` may repeat a step
+   * beside its fallback.
+   */
+  keepFailures?: boolean;
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
   /** Middleware for the tasks that handlers send with their `client`, and for their children. */
@@ -151,6 +157,7 @@ export function settingsOf(options: WorkerOptions) {
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
     errors: new ErrorClasses(options.errors),
+    keepFailures: flag("keepFailures", options.keepFailures),
     beforeSend: beforeSendOf(options.beforeSend),
     tracing: tracingOf(options.tracing),
   };

@@ -31,7 +31,8 @@ export function callsOf(run: Run): Calls {
       if (hasOptions) call.policy = Policy.of(name, extra);
       return values.step(call, () => tries.perform(call, action), hasOptions ? extra.schema : extra);
     };
-    return run.enter("step", name, perform, { decision: hasOptions && !!extra.decision });
+    const decision = run.host.keepFailures || (hasOptions && !!extra.decision);
+    return run.enter("step", name, perform, { decision });
   }
 
   function waitAny(call: Call, among: readonly Child[], options?: TimeoutOptions): Promise<Child> {

@@ -194,7 +194,10 @@ export class Children {
 
   async #resultOf<Out>(name: string, fn: Fn<Out>): Promise<Content<Out>> {
     const outcome = this.#outcomes.get(name)!;
-    if (outcome.state !== TaskState.SUCCEEDED) throw new ChildFailed(outcome);
+    if (outcome.state !== TaskState.SUCCEEDED) {
+      this.run.failedChildren++;
+      throw new ChildFailed(outcome);
+    }
     const source = outcome.resultDownload
       ? await this.run.host.download!(outcome.resultDownload)
       : outcome.result;

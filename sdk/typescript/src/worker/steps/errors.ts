@@ -54,11 +54,12 @@ export class StepTimeout extends Error {
 export class TryFailed extends Error {
   override name = "TryFailed";
 
-  /** `sleep` is the name of the pause, if that is durable. */
+  /** `sleep` is the name of the pause, if that is durable. The journals of 0.6.0 have no `errorType`. */
   constructor(
     message: string,
     readonly pauseMs: number,
     readonly sleep: string,
+    readonly errorType?: string,
   ) {
     super(message);
   }

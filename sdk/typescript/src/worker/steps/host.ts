@@ -23,6 +23,7 @@ export type SaveRequest = Partial<
     | "failedSteps"
     | "poll"
     | "beginAgain"
+    | "handlesChildren"
   >
 >;
 
@@ -43,6 +44,8 @@ export interface RunHost {
   signal: AbortSignal;
   logger: Logger;
   errors: ErrorClasses;
+  /** Every step is a decision. */
+  keepFailures?: boolean;
   /** Why the task can't save anything. */
   unable?: Error;
   /** The balancer stores a journal. */

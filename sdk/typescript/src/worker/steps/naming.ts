@@ -8,6 +8,8 @@ export interface Naming {
   named: Series[];
   /** The error means only some of these, which are alike. */
   unclear: Series[];
+  /** The error only quotes them, which may be by accident. */
+  byText: boolean;
 }
 
 /** Failures that are alike, and how often an error has them. */
@@ -15,8 +17,8 @@ type Mention = [alike: Set<Series>, count: number];
 
 /** Returns the failures that an error is, wraps or groups, or else those that it quotes in full. It never throws. */
 export function namedBy(thrown: unknown, trail: Trail): Naming {
-  const naming: Naming = { named: [], unclear: [] };
   const inside = wrapped(thrown, trail);
+  const naming: Naming = { named: [], unclear: [], byText: inside.length === 0 };
   for (const [alike, count] of inside.length > 0 ? inside : quoted(thrown, trail)) {
     const unsaved = [...alike].filter((series) => !trail.saved.has(series));
     naming[count >= unsaved.length ? "named" : "unclear"].push(...(unsaved.length > 0 ? unsaved : alike));

@@ -1,4 +1,4 @@
-// What a retry repeats. docs/guides/replay.md has these rules, which all SDKs share.
+// What a retry repeats. docs/reference/replay.md has these rules, which all SDKs share.
 
 import { isInstance } from "../../causes.js";
 import { quote } from "../../check.js";
@@ -21,11 +21,13 @@ export interface Repeats {
   /** As `FailureNote.behind`. */
   behind: Received[];
   warning?: string;
+  /** A handled decision that stays, although the error names it. */
+  kept?: Received;
 }
 
 /** Judges the failures of a handler, or of the function of a step, that has ended with an error. */
 export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolicy[]): Repeats {
-  const { named, unclear } = namedBy(thrown, trail);
+  const { named, unclear, byText } = namedBy(thrown, trail);
   const { retry, reason } = failureOf(thrown);
   const asksForRetry = retry || (isUnexpected(thrown) && policies.some((policy) => policy.retries(thrown)));
   const repeatable = (among: Series[]) =>
@@ -33,7 +35,9 @@ export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolic
 
   const isStale = (series: Series) => series.at(-1)!.failure?.[asksForRetry ? "old" : "behind"];
   const chosen = repeatable(named);
-  if (chosen.length > 0 && named.every(isStale)) return { repeated: chosen, stale: true, behind: [] };
+  const ofQuotes = byText ? warningOfQuotes(repeatable(named.filter(isHandled))) : undefined;
+  if (chosen.length > 0 && named.every(isStale))
+    return { repeated: chosen, stale: true, behind: [], warning: ofQuotes };
 
   const all = [...trail.series.values()];
   const handled = repeatable(all.filter(isHandled));
@@ -42,9 +46,11 @@ export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolic
   const repeats: Repeats = {
     repeated: [...unhandled, ...chosen],
     behind: all.flat().filter(({ at }) => at > firstCall),
+    warning: ofQuotes,
+    kept: named.find(isKept)?.at(-1),
   };
   if (unclear.every(isHandled) && repeatable(unclear).length > 0)
-    repeats.warning =
+    repeats.warning ??=
       `a retry calls none of ${listed(unclear.flat())} again, because their errors are alike, and the handler's ` +
       "error means only some: give each step an error of its own, and pass that on as the cause";
   if (named.length + unclear.length > 0 || handled.length === 0) return repeats;
@@ -55,8 +61,20 @@ export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolic
   if (!isOwn) return repeats;
   const warning =
     `the next attempt calls ${listed(handled)} again, although the handler had gone on after the failure: ` +
-    "to keep a failure, give its step the option decision";
+    "to keep a failure, give its step the option decision, or use new Worker({ keepFailures: true })";
   return { repeated: [...unhandled, ...handled], behind: [], warning };
+}
+
+function warningOfQuotes(repeated: Received[]): string | undefined {
+  if (repeated.length === 0) return undefined;
+  return (
+    `a retry calls ${listed(repeated)} again, although the handler had gone on after the failure, because its own ` +
+    "error quotes that one: if a fallback has done the step's work, use new Worker({ keepFailures: true })"
+  );
+}
+
+function isKept(series: Series): boolean {
+  return series.at(-1)!.call.decision && isHandled(series);
 }
 
 function isHandled(series: Series): boolean {
@@ -65,7 +83,7 @@ function isHandled(series: Series): boolean {
 }
 
 function withoutDecisions(series: Series): Received[] {
-  if (series.at(-1)!.call.decision && isHandled(series)) return [];
+  if (isKept(series)) return [];
   return series.filter(
     (each) => each.failure && !(isInstance(each.thrown, WaitTimeout) && isHandled([each])),
   );

@@ -185,10 +185,16 @@ export class Replay {
     const policies = [this.run.host.policy, scope?.isTry ? scope.outer!.policy?.retryOn : undefined].filter(
       (p) => !!p,
     );
-    const { repeated, stale, behind, warning } = repeatsAfter(thrown, trail, policies);
+    const { repeated, stale, behind, warning, kept } = repeatsAfter(thrown, trail, policies);
     this.failures.forgetAll(repeated.map(({ call }) => call));
     for (const { call } of behind) this.failures.note(call, { behind: true });
     if (warning) this.run.host.logger.warn(`${this.run.host.assigned.function}: ${warning}`);
+    if (kept && !scope && this.run.host.keepFailures)
+      this.run.warn(
+        "kept",
+        `a handler has ended with the kept failure of ${quote(kept.call.name)}, which each retry gets again: ` +
+          'give the step more attempts, or use "reparto retry ID --repeat NAME"',
+      );
     if (!stale || !this.run.keepsJournal) return true;
     this.#runAgain(repeated[0]!.call);
     return false;

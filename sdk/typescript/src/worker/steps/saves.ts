@@ -54,6 +54,7 @@ export class Saves {
       failedSteps = [],
       poll = [],
       beginAgain,
+      handlesChildren = false,
     } = request;
     const { token } = job.assigned;
     const own = this.#jobs.get(token) ?? { last: 0, open: new Map<number, Open>() };
@@ -73,6 +74,7 @@ export class Saves {
         failedSteps,
         poll,
         beginAgain,
+        handlesChildren,
       };
       const open = { job, save, resolve };
       own.open.set(save.number, open);
@@ -137,8 +139,18 @@ export function hasContent({ taskResults, output, progress, saves, runningSteps 
 }
 
 /** Returns an upper bound of a wait's bytes in a frame. */
-export function sizeOfWait({ children, sleepName, signal, signals }: Suspend): number {
-  return OVERHEAD + 3 * (sleepName.length + signal.length) + sizeOfNames(children) + sizeOfNames(signals);
+export function sizeOfWait({
+  children,
+  sleepName,
+  signal,
+  signals,
+  errorType,
+  errorMessage,
+}: Suspend): number {
+  const error = errorType || errorMessage ? sizeOfNames([errorType, errorMessage]) : 0;
+  return (
+    OVERHEAD + error + 3 * (sleepName.length + signal.length) + sizeOfNames(children) + sizeOfNames(signals)
+  );
 }
 
 function sizeOfNames(names: readonly string[]): number {

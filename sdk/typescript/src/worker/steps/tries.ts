@@ -1,6 +1,7 @@
 import { abortable, pause, Scope } from "../../abort.js";
 import { isInstance, messageOf } from "../../causes.js";
 import { cut } from "../cut.js";
+import { errorTypeOf } from "../error-type.js";
 import { failureOf } from "../failure.js";
 import type { StepKeys, Try } from "./api.js";
 import type { Call } from "./call.js";
@@ -64,8 +65,7 @@ export class Tries {
       } catch (error) {
         if (!isInstance(error, TryFailed)) throw error;
         lastError = error.message;
-        if (error.sleep)
-          await this.run.enter("sleep", error.sleep, (call) => this.#sleep(call, error.pauseMs));
+        if (error.sleep) await this.run.enter("sleep", error.sleep, (call) => this.#sleep(call, error));
         else if (!isReplayed) await this.#pause(step, error.pauseMs);
       }
     }
@@ -81,7 +81,7 @@ export class Tries {
       const ms = run.closed.aborted || call.expired ? undefined : policy.pauseAfter(attempt, error);
       if (ms === undefined) throw error;
       const sleep = ms > LONGEST_PAUSE_MS ? this.#unusedSleep(call.name, attempt) : "";
-      throw new TryFailed(cut(messageOf(error), ERROR_BYTES), ms, sleep);
+      throw new TryFailed(cut(messageOf(error), ERROR_BYTES), ms, sleep, errorTypeOf(error));
     }
   }
 
@@ -93,13 +93,14 @@ export class Tries {
     }
   }
 
-  #sleep(call: Call, ms: number): Promise<void> {
+  #sleep(call: Call, { pauseMs: ms, message, errorType = "" }: TryFailed): Promise<void> {
     const { run } = this;
     return run.names.use(call, "sleep", [call.name], async () => {
       if (run.names.stored.has(call.name)) return;
       await run.prepare(call);
+      const backoff = { ...sleepOf(call.name, "backoff", ms), errorType, errorMessage: cut(message, 256) };
       // Without a journal, the next pass would begin with the first try again.
-      if (run.keepsJournal) await run.waits.wait(call, sleepOf(call.name, "backoff", ms));
+      if (run.keepsJournal) await run.waits.wait(call, backoff);
       else await this.#pause(call, ms);
     });
   }

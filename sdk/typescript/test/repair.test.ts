@@ -1,0 +1,101 @@
+// Kept failures, the repair of children, and the backoffs of steps.
+
+import { ChildFailed, Retry, Snooze, Worker, type RunHandler } from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { all, balancer, client, logger } from "./setup.js";
+
+/** Each call fails until they are mended. */
+class Banks {
+  readonly calls: string[] = [];
+  mended = false;
+
+  call(name: string): void {
+    this.calls.push(name);
+    if (!this.mended) throw new RangeError(`${name} is down`);
+  }
+}
+
+describe.each([true, false])("with keepFailures: %s", (keepFailures) => {
+  test.each([new Snooze(1), new Retry("later"), new Retry("as first is down")])(
+    "a fallback ends with %s",
+    async (ending) => {
+      const banks = new Banks();
+      const warnings: string[] = [];
+      const c = new FakeClient({ keepFailures, logger: { info() {}, warn: (text) => warnings.push(text) } });
+      c.task("main", async (task, { step }) => {
+        await step("first", () => banks.call("first")).catch(() => {});
+        await step("second", () => banks.calls.push("second"));
+        if (task.attempt === 1) throw ending;
+      });
+      await c.run("main", "");
+      expect(banks.calls).toEqual(keepFailures ? ["first", "second"] : ["first", "second", "first"]);
+      expect(warnings.join().includes("keepFailures: true")).toBe(!keepFailures);
+      expect(warnings.join().includes("--repeat")).toBe(keepFailures && ending.message.includes("first"));
+    },
+  );
+});
+
+describe.each(["balancer", "fake"])("with the %s", (kind) => {
+  async function start(main: RunHandler, child: RunHandler = () => {}) {
+    const b = kind === "balancer" ? await balancer() : undefined;
+    const w = new Worker({ balancer: b?.grpc ?? "127.0.0.1:2", logger, drainTimeout: 1, keepFailures: true });
+    w.task("main", main)
+      .task("child", child)
+      .task("undo", () => {});
+    if (b) w.run().catch(() => {});
+    onTestFinished(() => w.stop());
+    const c = b ? client(b.http, "http") : new FakeClient({ checkReplay: true }).serve(w);
+    await c.enqueue("main", "", { id: "main" });
+    return c;
+  }
+
+  test("a failed fallback keeps the failure of a child", async () => {
+    const banks = new Banks();
+    const main: RunHandler = async (_, { call, step }) => {
+      try {
+        await call("first", "child", "");
+      } catch (error) {
+        if (!(error instanceof ChildFailed)) throw error;
+        await step("second", () => banks.call("second"));
+      }
+    };
+    const c = await start(main, () => banks.call("first"));
+    await expect(c.wait("main")).rejects.toThrow("second is down");
+    banks.mended = true;
+    expect((await c.retry("main")).keptChildren).toEqual(["first"]);
+    await c.wait("main");
+    expect(banks.calls).toEqual(["first", "second", "second"]);
+  });
+
+  test("the retry of a child from a name retries its parent", async () => {
+    const banks = new Banks();
+    const order: RunHandler = async (_, { onAbort, step }) => {
+      await step("charge", () => banks.calls.push("charge"));
+      await onAbort("undo", "undo", "");
+      await step("reserve", () => banks.call("reserve"));
+    };
+    const c = await start(async (_, { call }) => void (await call("item", "child", "")), order);
+    await expect(c.wait("main")).rejects.toThrow("reserve is down");
+    const [child] = await all(c.list({ parentId: "main" }));
+    for await (const cleanUp of c.list({ parentId: child!.id })) await c.wait(cleanUp.id);
+    banks.mended = true;
+    const info = await c.retry(child!.id, { fromName: "reserve" });
+    expect(info).toMatchObject({ newKeys: ["reserve"], retriedAncestors: ["main"] });
+    await c.wait("main");
+    expect(banks.calls).toEqual(["charge", "reserve", "reserve"]);
+  });
+
+  test("the backoff of a step shows its error, and can be ended", async () => {
+    const banks = new Banks();
+    const c = await start((_, { step }) =>
+      step("charge", () => banks.call("bank"), { attempts: 2, backoff: "1h" }),
+    );
+    const failure = { step: "charge", message: "bank is down", errorType: "RangeError" };
+    await expect.poll(() => c.get("main")).toMatchObject({ stepBackoff: true, attempts: [{ failure }] });
+    banks.mended = true;
+    await c.runNow("main");
+    await c.wait("main");
+    expect(banks.calls).toEqual(["bank", "bank"]);
+  });
+});

@@ -36,7 +36,8 @@ func sendMail(ctx context.Context, t worker.Task, m Mail) error {
 var Onboard = typed.DefineJob[string]("onboard")
 
 func onboard(ctx context.Context, t worker.Task, address string) error {
-	err := worker.Do(ctx, "account", func(ctx context.Context) error { return createAccount(ctx, address) })
+	tries := worker.StepOptions{Attempts: 3}
+	err := worker.DoWith(ctx, "account", tries, func(ctx context.Context) error { return createAccount(ctx, address) })
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func TestSendMail(t *testing.T) {
 }
 
 func TestOnboard(t *testing.T) {
-	run := workertest.Run{Children: SendMail.Handlers(sendMail), CheckReplay: t}
+	run := workertest.Run{Children: SendMail.Handlers(sendMail), KeepFailures: true, CheckReplay: t}
 	handler := Onboard.Handlers(onboard)[Onboard.Name()]
 	if _, err := run.Call(t.Context(), handler, worker.Task{Payload: []byte(`"ada@example.com"`)}); err != nil {
 		t.Error(err)
@@ -70,7 +71,8 @@ var Approve = typed.Define[int, typed.None]("approve")
 var Pay = typed.Define[int, string]("pay")
 
 func place(ctx context.Context, t worker.Task, item string) (string, error) {
-	amount, err := worker.Step(ctx, "price", func(ctx context.Context) (int, error) { return price(ctx, item) })
+	tries := worker.StepOptions{Attempts: 3}
+	amount, err := worker.StepWith(ctx, "price", tries, func(ctx context.Context) (int, error) { return price(ctx, item) })
 	if err != nil {
 		return "", err
 	}
@@ -78,7 +80,7 @@ func place(ctx context.Context, t worker.Task, item string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := worker.Do(ctx, "mail", func(ctx context.Context) error { return mail(ctx, ask.ID) }); err != nil {
+	if err := worker.DoWith(ctx, "mail", tries, func(ctx context.Context) error { return mail(ctx, ask.ID) }); err != nil {
 		return "", err
 	}
 	_, err = ask.Result(ctx) // occupies no slot
@@ -116,7 +118,7 @@ func TestGuide_Order_PaysOnlyIfApproved(t *testing.T) {
 	for want, answer := range map[string]error{`"paid"`: nil, `"not ordered: NO"`: worker.Fail("NO", errFull)} {
 		children := Pay.Handlers(func(context.Context, worker.Task, int) (string, error) { return "paid", nil })
 		children["approve"] = func(context.Context, worker.Task) ([]byte, error) { return []byte("yes"), answer }
-		run := workertest.Run{Children: children, CheckReplay: t}
+		run := workertest.Run{Children: children, KeepFailures: true, CheckReplay: t}
 		got, err := run.Call(t.Context(), worker.JSON(place), worker.Task{Payload: []byte(`"lamp"`)})
 		if string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)

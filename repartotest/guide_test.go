@@ -202,7 +202,7 @@ func TestGuide_StepsAndChildren(t *testing.T) {
 	b := repartotest.Start(t)
 	b.Work(count.Handlers(func(_ context.Context, _ worker.Task, page string) (int, error) { return len(page), nil }), worker.Options{})
 	b.Work(worker.Handlers{"book": worker.JSON(func(ctx context.Context, _ worker.Task, _ any) ([]int, error) {
-		pages, err := worker.Step(ctx, "fetch", fetch) // saved as JSON
+		pages, err := worker.StepWith(ctx, "fetch", worker.StepOptions{Attempts: 3}, fetch) // saved as JSON
 		if err != nil {
 			return nil, err
 		}
@@ -225,7 +225,8 @@ func TestGuide_CaughtErrorOfAStep_PassesCheckReplay(t *testing.T) {
 	apology, p := worker.ChildTask{Function: "apologize"}, []byte("order")
 	fakes := worker.Handlers{"apologize": func(context.Context, worker.Task) ([]byte, error) { return []byte("sorry"), nil }}
 	order := func(ctx context.Context, _ worker.Task) ([]byte, error) {
-		_, err := worker.StepWith(ctx, "charge", worker.StepOptions{Decision: true}, func(ctx context.Context) (string, error) {
+		tries := worker.StepOptions{Attempts: 5, RetryOn: []error{os.ErrDeadlineExceeded}}
+		_, err := worker.StepWith(ctx, "charge", tries, func(ctx context.Context) (string, error) {
 			key, err := worker.StepKey(ctx) // so that the bank charges once, also after a crash
 			if err != nil {
 				return "", err
@@ -233,14 +234,14 @@ func TestGuide_CaughtErrorOfAStep_PassesCheckReplay(t *testing.T) {
 			return charge(ctx, key)
 		})
 		if errors.Is(err, ErrDeclined) { // also after the wait below
-			if _, err := worker.Step(ctx, "release", release); err != nil {
+			if _, err := worker.StepWith(ctx, "release", tries, release); err != nil {
 				return nil, err
 			}
 			return worker.Call(ctx, "sorry", apology)
 		}
 		return nil, err
 	}
-	run := workertest.Run{Children: fakes, CheckReplay: t}
+	run := workertest.Run{Children: fakes, KeepFailures: true, CheckReplay: t}
 	result, err := run.Call(t.Context(), order, worker.Task{Payload: p})
 	if err != nil || string(result) != "sorry" {
 		t.Errorf("got %q, %v", result, err)

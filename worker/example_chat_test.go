@@ -7,17 +7,11 @@ import (
 	"time"
 
 	"reparto/worker"
-	"reparto/worker/typed"
 	"reparto/worker/workertest"
 )
 
-var closeTicket = typed.Define[string, struct{}]("tickets.close")
-
-// chat answers messages until none comes for an hour. If it fails or is cancelled, its ticket is closed.
+// chat answers messages until none comes for an hour.
 func chat(ctx context.Context, _ worker.Task, user string) (string, error) {
-	if err := closeTicket.OnAbort(ctx, "close", user, worker.ChildTask{}); err != nil {
-		return "", err
-	}
 	for turn := range 100 {
 		patient := worker.WithWaitTimeout(ctx, time.Hour)
 		text, err := worker.ReceiveJSON[string](patient, fmt.Sprint("message/", turn), "message")
@@ -41,7 +35,7 @@ func chat(ctx context.Context, _ worker.Task, user string) (string, error) {
 func ExampleReceiveJSON() {
 	ctx, out := workertest.Context(context.Background())
 	task := worker.Task{ID: "chat-7", Payload: []byte(`"ada"`)}
-	var run workertest.Run
+	run := workertest.Run{KeepFailures: true}
 
 	fmt.Println(run.Send(worker.Signal{Name: "message", Value: []byte(`"Where is my parcel?"`)}))
 	_, err := run.Call(ctx, worker.JSON(chat), task)

@@ -108,7 +108,8 @@ func ExampleDo() {
 		}
 		return nil, worker.Sleep(ctx, "delivery", 72*time.Hour)
 	}
-	_, err := new(workertest.Run).Call(context.Background(), handler, worker.Task{})
+	run := workertest.Run{KeepFailures: true}
+	_, err := run.Call(context.Background(), handler, worker.Task{})
 	fmt.Println(err)
 	// Output:
 	// pass 1
@@ -124,7 +125,8 @@ func ExampleDoWith() {
 			return io.EOF
 		})
 	}
-	_, err := new(workertest.Run).Call(context.Background(), handler, worker.Task{})
+	run := workertest.Run{KeepFailures: true}
+	_, err := run.Call(context.Background(), handler, worker.Task{})
 	fmt.Println(err)
 	// Output:
 	// try

@@ -13,7 +13,8 @@ import (
 func ExampleStep() {
 	count := typed.Define[string, int]("count")
 	book := worker.JSON(func(ctx context.Context, _ worker.Task, title string) ([]int, error) {
-		pages, err := worker.Step(ctx, "fetch", func(context.Context) ([]string, error) {
+		tries := worker.StepOptions{Attempts: 3}
+		pages, err := worker.StepWith(ctx, "fetch", tries, func(context.Context) ([]string, error) {
 			fmt.Println("fetching", title)
 			return []string{"one", "three"}, nil
 		})
@@ -30,6 +31,7 @@ func ExampleStep() {
 	run := workertest.Run{Children: count.Handlers(func(_ context.Context, _ worker.Task, page string) (int, error) {
 		return len(page), nil
 	})}
+	run.KeepFailures = true
 	result, err := run.Call(context.Background(), book, worker.Task{Payload: []byte(`"Odes"`)})
 	fmt.Println(string(result), err)
 	// Output:

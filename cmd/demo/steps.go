@@ -21,7 +21,7 @@ func order(workerID string) worker.Handler {
 	return func(ctx context.Context, t worker.Task) ([]byte, error) {
 		var done []string
 		for _, name := range []string{"reserve", "charge", "ship"} {
-			by, err := worker.Step(ctx, name, func(ctx context.Context) (string, error) {
+			by, err := worker.StepWith(ctx, name, worker.StepOptions{Attempts: 3}, func(ctx context.Context) (string, error) {
 				worker.Log(ctx, workerID+" begins the step "+name)
 				if name == "ship" && t.Attempt == 1 {
 					<-ctx.Done() // so that the kill comes in the middle of this step
@@ -92,7 +92,8 @@ func newOrderWorker() *cobra.Command {
 			return err
 		}
 		ctx := beginNode(cmd, args[1])
-		err = worker.Run(ctx, conn, worker.Handlers{"order": order(args[0])}, worker.Options{ID: args[0], DrainTimeout: time.Second})
+		options := worker.Options{ID: args[0], KeepFailures: true, DrainTimeout: time.Second}
+		err = worker.Run(ctx, conn, worker.Handlers{"order": order(args[0])}, options)
 		return errors.Join(err, conn.Close())
 	}
 	return cmd

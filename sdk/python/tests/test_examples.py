@@ -1,3 +1,4 @@
+import asyncio
 import re
 import runpy
 import shutil
@@ -103,6 +104,34 @@ def test_examples_of_signals_time_out_in_the_fake(capsys):
         assert fake.run("chat", "ada") == b""
         assert fake.run("trial", "ada") == b"the trial of ada has ended"
     assert capsys.readouterr().out == "to ada: your trial has begun\nto ada: three days are left\n"
+
+
+def test_payment_is_charged_once_across_a_retry_from_a_name(balancer, python, monkeypatch):
+    monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
+    verbs = [line.split()[0] for line in output(python("examples/steps/payment.py")).splitlines()]
+    assert verbs == ["reserved", "charged", "released", "reserved", "sold"]
+
+
+async def test_chat_cancelled_between_two_rounds_closes_its_ticket(balancer, monkeypatch):
+    monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
+    example, between = runpy.run_path(SDK / "examples/steps/chat.py"), asyncio.Event()
+
+    @example["worker"].middleware
+    async def hold_second_round(ctx, payload, call_next):
+        if (await ctx.client.get(ctx.task_id)).begun_again:
+            between.set()
+            await asyncio.Event().wait()
+        return await call_next(ctx, payload)
+
+    async with Client() as client:
+        await example["open_chat"](client, "chat", "ada")
+        for number in range(100):
+            await client.send("chat", "message", str(number))
+        async with example["worker"]:
+            await between.wait()
+            assert (await client.get("chat-close")).attempt == 0
+            await client.cancel("chat")
+            assert await client.wait("chat-close") == b"closed the ticket of ada"
 
 
 def test_chat_answers_each_message_across_its_lives():

@@ -3,10 +3,9 @@
 import { createClient, WaitTimeout, Worker } from "@reparto/sdk/node";
 
 const balancer = process.argv[2] ?? "http://localhost:9090";
-const worker = new Worker({ balancer });
+const worker = new Worker({ balancer, keepFailures: true });
 
-worker.task("chat", async (task, { onAbort, receive, step, emit, beginAgain }) => {
-  await onAbort("close", "tickets.close", task.text());
+worker.task("chat", async (task, { receive, step, emit, beginAgain }) => {
   for (let turn = 0; turn < 100; turn++) {
     let text;
     try {
@@ -19,15 +18,21 @@ worker.task("chat", async (task, { onAbort, receive, step, emit, beginAgain }) =
   }
   return beginAgain(task.text());
 });
-worker.task("tickets.close", (task) => console.log(`closing the ticket of ${task.text()}`));
+worker.task("tickets.close", (task) => `closed the ticket of ${task.text()}`);
 
 const client = createClient({ balancer });
 const id = await client.enqueue("chat", "ada");
+// Unlike a clean-up, a dependent also covers the moment at which the chat begins again.
+const closing = await client.enqueue("tickets.close", "ada", {
+  after: { ids: [id], always: true },
+  timeToLive: "365d",
+});
 await client.send(id, "message", "Where is my parcel?"); // the run need not wait for it yet
 await client.send(id, "message", "Can I change the address?");
 
 const running = worker.run();
 for await (const item of client.output(id, { kinds: ["data"] })) console.log(`${item.step}: ${item.text()}`);
 console.log((await client.wait(id)).text());
+console.log((await client.wait(closing)).text());
 await worker.stop();
 await running;

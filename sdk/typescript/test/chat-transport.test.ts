@@ -137,7 +137,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   test("the support chat remembers a refund, after a failed reply and after it has begun again", async () => {
     const contents = `import { FakeClient } from "@reparto/sdk/testing";
       import { chat } from "./examples/support/chat.mjs";
-      const c = new FakeClient().task("chat", chat);
+      const c = new FakeClient({ keepFailures: true }).task("chat", chat);
       const id = await c.enqueue("chat", "");
       for (const text of ["refund 40", "error", "status"]) await c.send(id, "message", text);
       await c.idle();

@@ -18,7 +18,7 @@ test("the chat answers each message, and ends after its timeout", async () => {
   const chat = node("examples/chat.mjs", (await balancer()).grpc);
   expect(await chat.ended).toBe(0);
   expect(chat.output()).toBe(
-    "reply/0: You have asked: Where is my parcel?\nreply/1: You have asked: Can I change the address?\nthe chat has ended\n",
+    "reply/0: You have asked: Where is my parcel?\nreply/1: You have asked: Can I change the address?\nthe chat has ended\nclosed the ticket of ada\n",
   );
 });
 

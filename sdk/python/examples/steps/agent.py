@@ -6,7 +6,7 @@ from functools import partial
 
 from reparto import Client, Context, Fail, Worker
 
-worker = Worker()
+worker = Worker(keep_failures=True)
 
 
 @dataclass
@@ -32,7 +32,7 @@ async def agent(ctx: Context, question: str) -> str:
     messages = [question]
     for turn in range(20):
         # think calls ctx.emit. A saved turn is neither paid for nor streamed again.
-        reply = await ctx.step(f"think/{turn}", partial(think, ctx, messages))
+        reply = await ctx.step(f"think/{turn}", partial(think, ctx, messages), attempts=3)
         if not reply.tool:
             return reply.text
         found = await ctx.call(f"tool/{turn}", f"tool.{reply.tool}", reply.argument, returns=str)

@@ -1,15 +1,16 @@
 """A support chat that ends after an hour of silence.
 
 It needs a balancer: $REPARTO_BALANCER or localhost. It sends two messages, prints the replies, and
-then cancels the chat, which runs its clean-up.
+then cancels the chat, which closes its ticket.
 """
 
 import asyncio
+import uuid
 from functools import partial
 
-from reparto import Client, Context, WaitTimeout, Worker
+from reparto import After, Client, Context, WaitTimeout, Worker
 
-worker = Worker()
+worker = Worker(keep_failures=True)
 
 
 async def reply(ctx: Context, text: str) -> None:
@@ -18,7 +19,6 @@ async def reply(ctx: Context, text: str) -> None:
 
 @worker.task("chat")
 async def chat(ctx: Context, user: str) -> None:
-    await ctx.on_abort("close", "tickets.close", user)
     for turn in range(100):
         try:
             text = await ctx.receive(f"message/{turn}", "message", timeout="1h", returns=str)
@@ -33,9 +33,16 @@ async def close_ticket(user: str) -> str:
     return f"closed the ticket of {user}"
 
 
+async def open_chat(client: Client, id: str, user: str) -> None:
+    await client.enqueue(chat, user, id=id)
+    its_end = After(id, always=True)
+    await client.enqueue(close_ticket, user, id=f"{id}-close", after=its_end, time_to_live="365d")
+
+
 async def main() -> None:
     async with worker, Client() as client:
-        id = await client.enqueue(chat, "ada")
+        id = f"chat-{uuid.uuid4()}"
+        await open_chat(client, id, "ada")
         replies = client.output(id, kinds="data")
         for text in "Where is my parcel?", "Can I change the address?":
             await client.send(id, "message", text)  # also before the run waits
@@ -43,8 +50,7 @@ async def main() -> None:
         await replies.aclose()
 
         await client.cancel(id)
-        async for clean_up in client.list(parent_id=id):
-            print(await client.wait(clean_up.id, returns=str))
+        print(await client.wait(f"{id}-close", returns=str))
 
 
 if __name__ == "__main__":

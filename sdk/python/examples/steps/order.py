@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from reparto import ChildFailed, Client, Context, Worker
 
-worker = Worker()
+worker = Worker(keep_failures=True)
 
 
 @dataclass
@@ -28,9 +28,9 @@ def mail(question: str, id: str) -> None:
 
 @worker.task("order")
 async def place(ctx: Context, order: Order) -> str:
-    amount = await ctx.step("price", lambda: price(order))
+    amount = await ctx.step("price", lambda: price(order), attempts=3)
     ask = await ctx.start("ask", "approve", amount, manual=True, time_to_live="72h")
-    await ctx.step("mail", lambda: mail(f"Pay {amount} EUR?", ask.id))
+    await ctx.step("mail", lambda: mail(f"Pay {amount} EUR?", ask.id), attempts=3)
     try:
         await ask.result()  # occupies no slot
     except ChildFailed as error:  # rejected or expired

@@ -8,7 +8,7 @@ import asyncio
 
 from reparto import Client, Context, Worker
 
-worker = Worker()
+worker = Worker(keep_failures=True)
 answers = iter(["declined", "accepted"])
 
 
@@ -35,11 +35,11 @@ def ship() -> None:
 @worker.task("checkout")
 async def checkout(ctx: Context, order: str) -> str:
     try:
-        await ctx.step("charge", lambda: charge(ctx.step_key()), decision=True)
+        await ctx.step("charge", lambda: charge(ctx.step_key()), attempts=5, retry_on=OSError)
     except CardDeclined:
-        await ctx.step("release", release)
+        await ctx.step("release", release, attempts=5)
         return await ctx.call("sorry", "apologize", order, returns=str)
-    await ctx.step("ship", ship)
+    await ctx.step("ship", ship, attempts=5)
     return "on its way"
 
 

@@ -22,7 +22,11 @@ const refund = tool({
 });
 
 export async function chat(task, context) {
-  await context.onAbort("close", "tickets.close", task.id);
+  if (!task.text()) {
+    // In the first round only. Unlike a clean-up, this dependent outlasts `beginAgain`.
+    const afterChat = { detach: true, after: { ids: [task.id], always: true }, timeToLive: "365d" };
+    await context.start("close", "tickets.close", task.id, afterChat);
+  }
   // The visitor enqueues the task, so a real application must not let them choose this payload.
   const earlier = task.text() ? task.json() : [];
   let messages = earlier;
@@ -32,7 +36,6 @@ export async function chat(task, context) {
       message = await context.receive(`message/${turn}`, "message", { timeout: "1h" });
     } catch (error) {
       if (!(error instanceof WaitTimeout)) throw error;
-      await context.call("done", "tickets.close", task.id);
       return;
     }
     messages = await answer(context, `agent/${turn}`, messages, message);
@@ -53,7 +56,7 @@ async function answer(context, name, history, replyTo) {
     },
   });
   try {
-    const options = { replyTo, approvalTimeout, modelStep: { decision: true } };
+    const options = { replyTo, approvalTimeout };
     const result = await runAgent(context, name, agent, { messages }, options);
     // In version 7, `response` has only the last turn.
     return [...messages, ...(result.responseMessages ?? result.response.messages)];

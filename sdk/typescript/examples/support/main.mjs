@@ -20,7 +20,9 @@ const { port } = await bundler.serve({ host: "127.0.0.1", port: Number(process.a
 const origin = `http://127.0.0.1:${port}`;
 const balancer = await startBalancer({ args: [`--http-origin=${origin}`] });
 
-const worker = new Worker({ balancer: balancer.grpc }).task("chat", chat).task("tickets.close", closeTicket);
+const worker = new Worker({ balancer: balancer.grpc, keepFailures: true })
+  .task("chat", chat)
+  .task("tickets.close", closeTicket);
 console.log(`open ${origin}/?port=${new URL(balancer.http).port}`);
 await worker.run({ signals: true });
 await Promise.all([balancer.stop(), bundler.dispose()]);

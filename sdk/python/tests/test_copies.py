@@ -127,8 +127,8 @@ def test_secrets_are_not_stored(holder):
 )
 def test_field_that_only_resembles_a_secret_is_kept(name):
     error = Refused({name: "in a dict"})
-    setattr(error, name, "own")
-    error.requester = SimpleNamespace(**{name: "in a part"})
+    vars(error)[name] = "own"
+    vars(error)["requester"] = SimpleNamespace(**{name: "in a part"})
     copied = copy_of(error)
     assert getattr(copied, name) == "own"
     assert copied.response == {name: "in a dict"}

@@ -140,19 +140,23 @@ build_balancer() {
 }
 
 releases=$(sed 's/#.*//' .ci/releases)
+last_release=$(xargs -n 1 <<<"$releases" | tail -n 1)
 released=$(realpath -m "${REPARTO_TEST_RELEASES:-$cache/releases}")
 
-# build_releases builds the programs of the releases for internal/test/compat. It fails if a
-# fixture or a migration step of a release has changed.
+# build_releases COMMIT... builds the programs of these releases for internal/test/compat. It fails if a
+# fixture or a migration step of any release has changed.
 build_releases() {
   local release
   for release in $releases; do
     git diff --exit-code --stat --no-renames --diff-filter=a "$release" -- internal/store/postgres/schema internal/border/outbox/schema internal/test/compat/testdata ||
       die "these migration steps or fixtures have changed since the release $release: restore them, and add new ones"
+  done
+  for release; do
     [ -x "$released/$release/worker" ] || .ci/programs "$release" "$released/$release"
     [ -x "$released/$release/outbox" ] || [ -z "$(git ls-tree "$release" cmd/outbox)" ] || .ci/programs "$release" "$released/$release" outbox
   done
   export REPARTO_TEST_RELEASES=$released
+  need releases
 }
 
 # need NAME... makes the tests fail, and not skip, if they can't use one of these.
@@ -191,11 +195,9 @@ install_peers() {
   fi
 }
 
-# install_all also installs the releases, Traefik, oauth2-proxy and the OpenAI Agents SDK.
+# install_all also installs Traefik, oauth2-proxy and the OpenAI Agents SDK.
 install_all() {
   install_peers
-  build_releases
-  need releases
   if have micromamba; then # Debian has none of them
     conda_program traefik
     conda_program oauth2-proxy
@@ -204,4 +206,11 @@ install_all() {
   else
     echo 'SKIPPED: tests with openai-agents, and with Traefik and oauth2-proxy unless on the PATH: micromamba would install them'
   fi
+}
+
+# install_grpc_go puts grpc-go's examples on the PATH, built as workers of today's SDK.
+install_grpc_go() {
+  .ci/grpc-go "$tmp"
+  PATH=$tmp:$PATH
+  need grpc-go
 }

@@ -252,6 +252,7 @@ func TestDocumentation_Examples_AreTrue(t *testing.T) {
 }
 
 func TestHelp_InstalledName_LeavesURLsAlone(t *testing.T) {
+	testkit.Long(t)
 	installed := filepath.Join(t.TempDir(), "reparto-amqp")
 	if err := os.Symlink(binaries.Path(t, "amqp"), installed); err != nil {
 		t.Fatal(err)

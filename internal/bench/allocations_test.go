@@ -9,6 +9,8 @@ import (
 	"math"
 	"os"
 	"testing"
+
+	"reparto/internal/test/testkit"
 )
 
 var rewrite = flag.Bool("rewrite", false, "record what tasks allocate now in "+allocationsFile)
@@ -24,6 +26,7 @@ const (
 // TestAllocations_PlainTask_DoNotRise keeps new features from taxing the tasks that don't use them.
 // Tasks go one at a time, since the load of the machine would decide how many share a frame.
 func TestAllocations_PlainTask_DoNotRise(t *testing.T) {
+	testkit.Long(t)
 	var recorded map[string]map[string]allocated
 	text, err := os.ReadFile(allocationsFile)
 	if err != nil {

@@ -103,6 +103,7 @@ func TestBeginAgain_PayloadTooLarge_LosesNothing(t *testing.T) {
 }
 
 func TestBeginAgain_MoreSignalsThanAnInboxHolds_StayInOrderAndBounded(t *testing.T) {
+	testkit.Long(t)
 	simulate(t, func(t *testing.T, at *site) {
 		s := &outputScene{T: t}
 		s.holder, s.door, s.at = alone(at.balancer("a", Options{}))

@@ -237,6 +237,7 @@ func TestBlobs_ObjectDeletedUnderTheTask_FailsAfterItsAttempts(t *testing.T) {
 // Programs that know no uploads and downloads get payloads and results as bytes, up to the
 // limit. A larger payload waits for a worker that can download it, and explain says so.
 func TestBlobs_OlderPrograms_GetBytesUpToTheLimit(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBlobs(t, Options{})
 	old, _ := testkit.Register(t.Context(), t, b.conn, &pb.Register{WorkerId: "old", Functions: []string{"upper"}, Slots: 2})

@@ -110,6 +110,7 @@ func (s *damageSite) wantDamaged(id string) {
 func echoes(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }
 
 func TestDamage_RecordsOfWarmAndColdTasks_FailAlone(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const tasks = 40
 	s := newDamageSite(t, 16)
@@ -147,6 +148,7 @@ func TestDamage_RecordsOfWarmAndColdTasks_FailAlone(t *testing.T) {
 }
 
 func TestDamage_TaskOfAStoppedBalancer_IsAdoptedWithTheOthers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newDamageSite(t, 0)
 	s.add(client.DurableTask{ID: "bad", Function: "f"})
@@ -164,6 +166,7 @@ func TestDamage_TaskOfAStoppedBalancer_IsAdoptedWithTheOthers(t *testing.T) {
 }
 
 func TestDamage_RecordOfAFinishedTask_CanBeDeleted(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newDamageSite(t, 0)
 	s.work(worker.Handlers{"f": echoes}, 1)
@@ -175,6 +178,7 @@ func TestDamage_RecordOfAFinishedTask_CanBeDeleted(t *testing.T) {
 
 // Release 0.4.0 left a task so after a failover that had lost an attempt.
 func TestDamage_MessageOfAnAttemptIsMissing_TaskGoesOn(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newDamageSite(t, 0)
 	leave := s.work(worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) {
@@ -196,6 +200,7 @@ func TestDamage_MessageOfAnAttemptIsMissing_TaskGoesOn(t *testing.T) {
 
 // The same for a failover that had lost a step, a child or a dependency.
 func TestDamage_NotesAreMissing_TasksFailAlone(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newDamageSite(t, 0)
 	handlers := worker.Handlers{"f": echoes, "run": func(ctx context.Context, t worker.Task) ([]byte, error) {
@@ -240,6 +245,7 @@ func TestDamage_NotesAreMissing_TasksFailAlone(t *testing.T) {
 }
 
 func TestDamage_OutcomeOfAChildIsMissing_IsCopiedAgain(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := newDamageSite(t, 0)
 	var damaged atomic.Bool

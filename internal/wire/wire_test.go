@@ -217,6 +217,7 @@ func TestUnmarshal_SplitPayload_IsCopiedOnce(t *testing.T) {
 // With Share, payloads of 8 KiB and more are not copied, wherever they are in the message
 // and however many bytes the lengths before them take.
 func TestMarshal_Share_DoesNotCopyPayloads(t *testing.T) {
+	testkit.Long(t)
 	sizes := []int{minShared - 1, minShared, 1<<21 - 50, 1<<21 - 20, 1 << 21}
 	for n := 1<<14 - 100; n <= 1<<14; n++ {
 		sizes = append(sizes, n)

@@ -207,6 +207,7 @@ func TestRead_ObjectOrConnectionDamaged_IsAnError(t *testing.T) {
 }
 
 func TestRead_LargeObject_NeedsLittleMemory(t *testing.T) {
+	testkit.Long(t)
 	const size = 100 << 20
 	s := fake(t, time.Minute, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		_, _ = io.Copy(w, blobtest.Zeros(size))

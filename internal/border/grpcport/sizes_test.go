@@ -263,7 +263,7 @@ func (*fleet) Functions(after string, limit int) (infos []dispatch.FunctionInfo)
 }
 
 func TestPages_LargestEntries_FitAStockLibrary(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	h := serveInside(t, dispatch.Options{}, api.Options{}, newFleet)
 	ctx := t.Context() // it takes long under load
 	pages, n := pagesOf(t, func(token string, stock grpc.CallOption) (proto.Message, int, string, error) {

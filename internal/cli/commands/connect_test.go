@@ -16,6 +16,7 @@ import (
 )
 
 func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", testkit.FreePort(t))
 	if err != nil {

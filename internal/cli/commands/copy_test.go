@@ -14,6 +14,7 @@ import (
 )
 
 func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	first, second := filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")

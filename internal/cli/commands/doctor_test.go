@@ -20,7 +20,7 @@ import (
 )
 
 func TestDoctor_HealthyBalancer_ReportsNoFault(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, nil)
 	b.want(t, 0, `3\n`, "submit", "sum", "1,2") // the worker is connected

@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 )
 
 func TestHealth_EachState_HasItsExitCode(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, nil)
 	ask := func(args ...string) (int, string) {

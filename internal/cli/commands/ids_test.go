@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 )
 
 func TestTaskCommands_IDsFromStandardInput_AreTakenInOrder(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, nil)
 	var numbers, want strings.Builder

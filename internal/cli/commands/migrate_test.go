@@ -11,6 +11,7 @@ import (
 )
 
 func TestStoreMigrate_EmptyDatabase_CreatesTheTablesOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	for _, c := range []struct {

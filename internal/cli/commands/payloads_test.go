@@ -42,7 +42,7 @@ func TestPayloads_StandardInput_AreLines(t *testing.T) {
 }
 
 func TestPayloads_LineOverLimit_IsSkipped(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for size, ok := range map[int]bool{maxLine - 1: true, maxLine: true, maxLine + 1: false, maxLine + 2: false, 3 * maxLine: false} {
 		for _, end := range []string{"", "\n", "\r\n"} {

@@ -17,6 +17,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -125,6 +126,7 @@ func every(c *cobra.Command, do func(*cobra.Command)) {
 // A program that was installed as reparto names itself so, wherever it shows a command
 // line.
 func TestInstalledProgram_HelpAndMessages_HaveItsName(t *testing.T) {
+	testkit.Long(t)
 	defer func(name string) { os.Args[0] = name }(os.Args[0])
 	os.Args[0] = "/usr/local/bin/reparto"
 	b := startBalancer(t, nil)

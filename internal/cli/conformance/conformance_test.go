@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 func printing(lines ...string) []string { return append([]string{os.Args[0], "print"}, lines...) }
 
 func TestExam_GoSDK_PassesEveryRowButOne(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	exam, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
 	if err != nil || exam.Count(Passed) != len(allRows)-1 || exam.Count(Skipped) != 1 {
 		t.Fatalf("%v\n%s", err, exam.Text())

@@ -185,6 +185,7 @@ func TestHAProxy_CutsIdleStreams_AdvisesTimeouts(t *testing.T) {
 }
 
 func TestHAProxy_TCPMode_AdvisesTimeouts(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := freshBalancer(t)
 	config := strings.ReplaceAll(strings.ReplaceAll(configOfHAProxy, "mode http", "mode tcp"), " proto h2", "")
@@ -207,6 +208,7 @@ func TestHAProxy_HTTP1ToBalancer_AdvisesProto(t *testing.T) {
 }
 
 func TestHAProxy_ScattersCalls_IsReported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	one, other := freshBalancer(t), freshBalancer(t)
 	config := strings.ReplaceAll(configOfHAProxy, "  1s\n", "  1m\n") + "    server balancer2 " + other.address + " proto h2\n"
@@ -252,6 +254,7 @@ func TestNginx_EitherTimeout_IsReported(t *testing.T) {
 }
 
 func TestNginx_BodyLimitPerStream_IsReported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := freshBalancer(t).behind(t, "nginx", with(configOfNginx, "client_max_body_size 20m;"))
 	r := b.examine(t, Options{})
@@ -274,6 +277,7 @@ func TestNginx_HTTP1_IsReported(t *testing.T) {
 }
 
 func TestNginx_ScattersCalls_IsReported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	one, other := freshBalancer(t), freshBalancer(t)
 	config := strings.Replace(configOfNginx, "    server {", "    upstream balancers { LINES server BALANCER; server "+other.address+"; }\n    server {", 1)
@@ -289,6 +293,7 @@ func TestNginx_ScattersCalls_IsReported(t *testing.T) {
 }
 
 func TestNginx_EndsTLS_ReportsItsCertificate(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	ca, dir := securetest.NewCA("CA"), t.TempDir()
 	cert, key := ca.Issue(securetest.Leaf{Name: "proxy"}).Write(dir, "proxy")

@@ -11,6 +11,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -59,6 +60,7 @@ func TestExamineDatabase_EachFault_IsReportedWithARemedy(t *testing.T) {
 // TestExamineDatabase_RealServer_FindsItsState: the test's server has fsync off, a balancer
 // is connected, and a forgotten transaction is open.
 func TestExamineDatabase_RealServer_FindsItsState(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	statuses := func(url string) (*Report, map[string]Finding) {

@@ -205,6 +205,7 @@ func TestCold_OverlappingAndFailingCalls_EachTaskEndsOnce(t *testing.T) {
 }
 
 func TestCold_DueTasksOverfillTheMemory_EachTaskEndsOnce(t *testing.T) {
+	testkit.Long(t)
 	for seed := range testkit.Scale[uint64](10, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 16}), rng: rand.New(rand.NewPCG(seed, 1)), acknowledged: map[string]bool{}}

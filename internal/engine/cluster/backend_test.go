@@ -74,7 +74,7 @@ func TestWaitTask_NoReport_ReturnsTheOutcomeSoon(t *testing.T) {
 
 // Many waits share one query at a time.
 func TestWaitTask_ManyTasks_ShareQueries(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	pair(t, func(t *testing.T, a, b *balancer) {
 		const tasks = 10_000
 		batch := make([]dispatch.Enqueuing, tasks)

@@ -10,6 +10,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 const smallWarm, manyOwners = 160, smallWarm/4 - 1
@@ -103,6 +104,7 @@ func TestCold_DueBacklogIsCold_TasksExpireInTime(t *testing.T) {
 }
 
 func TestCold_DueBacklogGetsAWorker_RunsInOrderWithFewReads(t *testing.T) {
+	testkit.Long(t)
 	for _, tasks := range []int{2 * smallWarm, 20 * smallWarm} {
 		synctest.Test(t, func(t *testing.T) {
 			d, s := openWithDueBacklog(t, tasks, task.FunctionLimits{}, func(_ int, tk *task.Task) { tk.Key, tk.Priority = "", task.DefaultPriority })

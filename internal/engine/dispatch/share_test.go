@@ -14,7 +14,7 @@ import (
 // Clients that submit one task at a time keep their share of the slots beside a backlog
 // of durable tasks.
 func TestSubmitShare_BesideABacklog_KeepsItsRate(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	const slots = 16
 	span := testkit.Scale(5*time.Second, 20*time.Second)
 	rate := func(clients, backlog, share int) float64 {

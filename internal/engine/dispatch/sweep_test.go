@@ -40,7 +40,7 @@ func (s *lapsing) Write(_ context.Context, changes []task.Change) ([]task.Verdic
 }
 
 func TestRetention_FiftyThousandOutcomesASecond_KeepsUp(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &lapsing{Store: memory.New(), began: time.Now(), every: time.Second / 50_000}
 		d := open(t, Options{Store: s})

@@ -15,6 +15,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // filled returns the file system of a balancer that was killed. Its tables have the
@@ -110,6 +111,7 @@ func flip(b []byte, at int) []byte {
 // TestOpen_DamagedFile_RefusedOrReported: this is what docs/reference/stores.md promises for
 // each kind of file. If Open refuses the directory, it deletes nothing.
 func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const refused, reported, mended = "refused", "reported", "mended"
 	for _, c := range []struct {

@@ -16,6 +16,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // unchecked returns a store as 0.4.0 leaves it, whose notes take the indexer three steps. With lost, the
@@ -41,6 +42,7 @@ func unchecked(t *testing.T, lost bool) *vfs.MemFS {
 }
 
 func TestOpen_LostEdges_AreAddedOnceDespiteCrashes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	disk := unchecked(t, true)
 	var mu sync.Mutex

@@ -11,6 +11,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // formatOne returns the content of testdata/format-1. A balancer of format 1 wrote it,
@@ -106,6 +107,7 @@ func TestOpen_LogCutAfterAnUpgrade_IsReported(t *testing.T) {
 
 // testdata/format-4 is of a balancer that was killed. One of its writes is only in Pebble's log.
 func TestOpen_FormatFour_ReplaysPebblesLogOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(dir, os.DirFS("testdata/format-4")); err != nil {

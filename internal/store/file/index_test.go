@@ -42,6 +42,7 @@ func openIn(t testing.TB, o Options) *Store {
 }
 
 func TestOpen_Format5_IsIndexedBesideWritesAndAcrossRestarts(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	all := storetest.Mixed(3*indexStep + 10)
 	fs := withoutIndexes(t, all)

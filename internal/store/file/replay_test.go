@@ -33,6 +33,7 @@ func crash(mem *vfs.MemFS, percent int, seed uint64) *vfs.MemFS {
 // TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot runs a store on the disk that the last
 // power failure has left. The power fails at a random operation, also while the store is opened.
 func TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	chance := rand.New(rand.NewPCG(testkit.Scale[uint64](1, 2), 1))
 	mem, stored := vfs.NewCrashableMem(), map[string]*task.Record{}

@@ -255,6 +255,7 @@ func TestOpen_PowerLostAfterCollection_KeepsMovedTasks(t *testing.T) {
 // TestSegments_PowerLostAtAnySync_LosesNothing cuts the power during writes and collection,
 // with none or a part of the unsynced data on disk. Each Write is stored whole or not at all.
 func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	type crash struct {
 		fs           *vfs.MemFS
@@ -303,6 +304,7 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 
 // TestCollector_AnyOperationFails_LosesNothing fails each operation on segments in turn.
 func TestCollector_AnyOperationFails_LosesNothing(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for n := int64(1); ; n++ {
 		var count atomic.Int64

@@ -117,6 +117,7 @@ func fillsAt(mem *vfs.MemFS, n int64) (fs vfs.FS, left *atomic.Int64) {
 
 // The disk fills at each step of the start in turn, and once more while the store recovers.
 func TestOpen_AwaitRoom_ServesReadsAndRecovers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, stored := range [][]string{nil, {"one", "two"}} {
 		for n, interim := int64(0), true; interim; n += testkit.Scale[int64](3, 1) {

@@ -8,9 +8,11 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestWrite_LargeText_IsCompressedIfTheServerHasTheMethod(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	upgraded := func(method string) string {
 		url, old := ofVersion(t, 7)

@@ -27,6 +27,7 @@ func wantOlder(t *testing.T, url string, want int) {
 }
 
 func TestMigrate_IndexesForOlderBalancers_ChangeOnlyOnRequest(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	for _, drop := range []bool{false, true, true, false} {
@@ -40,6 +41,7 @@ func TestMigrate_IndexesForOlderBalancers_ChangeOnlyOnRequest(t *testing.T) {
 
 // The old store has the statements of 0.4.0.
 func TestOpen_TasksOfVersionSix_AreListedByKeyAndAsManual(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, n := range map[string]int{"few": 10, "many": testkit.Scale(1500, 3*rangeRows)} {
 		t.Run(name, func(t *testing.T) {

@@ -195,6 +195,7 @@ func TestWrite_AnswerIsLost_IsNotRepeated(t *testing.T) {
 }
 
 func TestLanes_FewConnectionsAreFree_TakeNone(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := servers.NewPostgres(t)
 	url := server.URL("postgres")

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -68,6 +69,7 @@ func (m *team) wantUsable() {
 const appOwnsDatabase = "ALTER DATABASE DB OWNER TO app_DB"
 
 func TestMigrate_ByAnAdministrator_TablesBelongToTheBalancers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, prepare := range map[string]func(*team){
 		"no tables":    func(*team) {},
@@ -91,6 +93,7 @@ func TestMigrate_ByAnAdministrator_TablesBelongToTheBalancers(t *testing.T) {
 }
 
 func TestMigrate_OwnerIsNamed_GetsTheTables(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	m := newTeam(t)
 	for _, owner := range []string{m.user("guest"), m.user("app")} {
@@ -112,6 +115,7 @@ func TestMigrate_UserCannotActAsTheOwner_IsRefused(t *testing.T) {
 }
 
 func TestCreate_ByAnAdministrator_TablesBelongToTheBalancers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	m := newTeam(t, appOwnsDatabase)
 	f, err := Create(t.Context(), m.as("admin"), Options{})

@@ -7,6 +7,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestWrite_AssignmentsOfWarmTasks_AddNoIndexEntry(t *testing.T) {
@@ -23,6 +24,7 @@ func TestWrite_AssignmentsOfWarmTasks_AddNoIndexEntry(t *testing.T) {
 
 // The old store has the statements of 0.5.0, since it does not look at the tables again.
 func TestMigrate_ToPhasesBesideAnOlderBalancer_ListsEachState(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url, old := ofVersion(t, 7)
 	execute(t, url, "TRUNCATE reparto.outcome")

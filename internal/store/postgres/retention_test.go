@@ -6,6 +6,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // partitions returns the number of partitions with a day.
@@ -18,6 +19,7 @@ func partitions(t testing.TB, s *Store) (n int) {
 }
 
 func TestPartition_DaysPass_DropsTheirOutcomes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	s := open(t, database(t), "a")
 	kept := map[string]time.Duration{"today": 0, "tomorrow": 24 * time.Hour, "in 6 days": 6 * 24 * time.Hour, "in a year": 365 * 24 * time.Hour, "since a year": -365 * 24 * time.Hour}

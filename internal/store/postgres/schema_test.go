@@ -70,6 +70,7 @@ func TestOpen_URLWithoutHost_UsesTheVariablesOfPsql(t *testing.T) {
 // TestMigrate_OlderTables_KeepTheirTasks: a later version adds a step. Balancers of this
 // version can use its tables while readsFrom allows it.
 func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	done, err := Migrate(t.Context(), url, MigrateOptions{})

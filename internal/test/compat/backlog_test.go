@@ -12,7 +12,7 @@ import (
 // TestBacklog_JournalPassesThroughTheSecondRelease_NoColdTaskIsOverlooked: that release knows no cold
 // tasks. It must load them all, and today's balancer must count them again afterwards.
 func TestBacklog_JournalPassesThroughTheSecondRelease_NoColdTaskIsOverlooked(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	const tasks, group = 500, 100
 	old, next := released(t, "2fe0fd13"), today(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
 )
 
 // dependents returns the IDs of the tasks that name a dependency.
@@ -33,6 +34,7 @@ func (b *balancer) wantDependents(tasks []*pb.EnqueueTask) {
 }
 
 func TestUpgrade_GraphOfTheThirdRelease_KeepsItsDependents(t *testing.T) {
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	// A balancer that starts moves the log into the tables.
 	for name, restartBy := range map[string]string{

@@ -104,7 +104,7 @@ func writeDormant(t *testing.T, by programs) {
 }
 
 func TestRollback_DormantRuns_KeepTheLastReleaseWithoutMarksFromStarting(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	for _, name := range []string{"file", "postgres"} {
 		dir := t.TempDir()

@@ -66,7 +66,7 @@ func (b *balancer) wantStepsToBeRepeated(tasks []*pb.Task) {
 }
 
 func TestFailedSteps_TaskPassesThroughTheLastReleaseWithout_Stay(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
 	old := released(t, "c1290973").open(t, url, dir, "--node", "old")

@@ -29,14 +29,12 @@ func fixtures(t *testing.T, pattern string) []string {
 }
 
 func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
-	all := releases(t)
 	for _, path := range fixtures(t, "*") {
 		name := strings.TrimSuffix(filepath.Base(path), ".zip")
 		parts := strings.Split(name, "-")
-		// The usual form has the file store of the last release, and the long form all others.
-		if _, isStore := kinds[parts[0]]; !isStore || (parts[0] == "file" && parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
+		if _, isStore := kinds[parts[0]]; !isStore {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +131,7 @@ func TestFixtures_EachRelease_HasItsOwn(t *testing.T) {
 func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	for _, commit := range releases(t) {
+	for _, commit := range testkit.Scale(lastOf(releases(t)), releases(t)) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

@@ -217,11 +217,11 @@ func writeRuns(t *testing.T, by programs, source string) {
 }
 
 func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, path := range fixtures(t, "runs-*") {
 		commit := strings.TrimSuffix(path[strings.LastIndex(path, "-")+1:], ".zip")
-		for _, name := range testkit.Scale([]string{"file"}, []string{"postgres", "archive"}) {
+		for name := range kinds {
 			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				dir := filepath.Join(unpack(t, path), name)
@@ -240,9 +240,9 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 // Balancers are upgraded before workers, so older workers continue runs on today's. Python stands for all
 // SDKs here, because its source needs no build.
 func TestRuns_OlderWorkerWithTodaysBalancer_FinishWithoutRepeats(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
-	for _, commit := range releasesWithSteps(t) {
+	for _, commit := range testkit.Scale(lastOf(releases(t)), releasesWithSteps(t)) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			released(t, commit) // a clone that has built the releases has their history

@@ -14,7 +14,7 @@ import (
 
 // 0.2.0 knows neither the columns nor the indexes of listings, before or after they are added.
 func TestList_TasksOfTheSecondReleaseOnTheSameDatabase_AreListedByTimeAndKey(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	flags := []string{"--store", servers.SharedPostgres(t).Database(t)}
 	old := startNode(t, released(t, "2fe0fd13"), "old", flags)

@@ -19,7 +19,7 @@ import (
 // TestSharedStore_BalancerWithoutKeyOrder_KeepsItAndExchangesMail starts 0.2.0, which has no
 // key orders, on a database that has one.
 func TestSharedStore_BalancerWithoutKeyOrder_KeepsItAndExchangesMail(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	release, url := released(t, "2fe0fd13"), servers.SharedPostgres(t).Database(t)
 	// With this lease, mail that does not wake its receiver waits for longer than a call does.

@@ -60,7 +60,7 @@ func (b *balancer) wantLaterLives(tasks []*pb.Task) {
 }
 
 func TestLives_BesideTheLastReleaseWithout_AreRefusedByName(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
 	released(t, "c1290973").open(t, url, dir, "--node", "old")

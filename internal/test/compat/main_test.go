@@ -41,6 +41,9 @@ func releases(t *testing.T) (commits []string) {
 	return commits
 }
 
+// lastOf returns the last release. A landing has the programs of only that one.
+func lastOf(commits []string) []string { return commits[len(commits)-1:] }
+
 // programs is a directory with the programs of one version.
 type programs string
 

@@ -20,9 +20,10 @@ import (
 // TestMixed_ProgramsAndBalancerOfDifferentVersions_Work runs the client, the worker and the
 // adapter of each release with today's balancer, and the reverse.
 func TestMixed_ProgramsAndBalancerOfDifferentVersions_Work(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	all := releases(t)
-	for _, commit := range testkit.Scale(all[len(all)-1:], all[:len(all)-1]) {
+	for _, commit := range testkit.Scale(lastOf(all), all) {
 		for name, use := range map[string]func(*pairing){
 			"client": (*pairing).useClient, "worker": (*pairing).useWorker, "adapter": (*pairing).useAdapter,
 		} {

@@ -97,7 +97,7 @@ func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
 }
 
 func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	first, url := released(t, "598de77a"), servers.SharedPostgres(t).Database(t)
 	installOutbox(t, today(t), url)
@@ -109,7 +109,7 @@ func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
 }
 
 func TestOutbox_SignalsBesideAnEarlierRelay_StayUntouched(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	earlier, url := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t)
 	conn := installOutbox(t, today(t), url)

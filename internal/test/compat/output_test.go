@@ -17,7 +17,7 @@ import (
 // TestOutput_OlderBalancerJoins_ReadsTheTasksAndTurnsOutputOff: the older one may adopt any task, and
 // would acknowledge no item.
 func TestOutput_OlderBalancerJoins_ReadsTheTasksAndTurnsOutputOff(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	old, url := released(t, "2fe0fd13"), servers.SharedPostgres(t).Database(t)
 	a := today(t).startBalancer(t, anyPort, "--store", url, "--node", "a")

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRollback_TaskThatAReleaseCannotRead_KeepsItFromStartingUntilDeleted(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	flags := []string{"--http", "", "--store", url, "--node", "a"}

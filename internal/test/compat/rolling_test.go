@@ -31,7 +31,7 @@ func TestRollingUpgrade_FromRelease_NoClientNotices(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	all := releases(t)
-	for _, commit := range testkit.Scale(all[len(all)-1:], all[1:]) { // the first release has no shared store
+	for _, commit := range testkit.Scale(lastOf(all), all[1:]) { // the first release has no shared store
 		t.Run(commit, func(t *testing.T) { upgradeUnderLoad(t, released(t, commit)) })
 	}
 }

@@ -126,7 +126,7 @@ func (b *balancer) wantManualTasksToTakeAnswers(tasks []*pb.EnqueueTask) {
 }
 
 func TestRollback_DatabaseWithRuns_IsContinuedByTheFirstReleaseWithThem(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	old, url, dir := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t), t.TempDir()
 	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
@@ -137,7 +137,7 @@ func TestRollback_DatabaseWithRuns_IsContinuedByTheFirstReleaseWithThem(t *testi
 }
 
 func TestRollback_ReleaseWithoutJournalsChangesARun_JournalAndDigestsStay(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
 	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
@@ -159,7 +159,7 @@ func TestRollback_ReleaseWithoutJournalsChangesARun_JournalAndDigestsStay(t *tes
 }
 
 func TestRollback_StoreWithRuns_IsRefusedByTheLastReleaseWithout(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	old, dir := released(t, "598de77a"), t.TempDir()
 	for _, location := range []string{fileIn(t, dir), servers.SharedPostgres(t).Database(t)} {

@@ -59,7 +59,7 @@ func (b *balancer) wantSignalsToWake(tasks []*pb.Task) {
 }
 
 func TestSignals_BesideTheLastReleaseWithout_AreRefusedByName(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
 	old := released(t, "57b4b32f").open(t, url, dir, "--node", "old")

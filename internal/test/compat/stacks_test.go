@@ -14,7 +14,7 @@ import (
 // TestSharedStore_BalancerWithoutStacks_ReadsAndRetriesTheTask: that balancer drops the stacks when
 // it writes the task, and must leave the messages.
 func TestSharedStore_BalancerWithoutStacks_ReadsAndRetriesTheTask(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	release, url := released(t, "2fe0fd13"), servers.SharedPostgres(t).Database(t)
 	flags := []string{"--http", "", "--store", url, "--lease", "30s", "--node"}

@@ -16,14 +16,14 @@ import (
 // TestTables_SharedWithTheFourthRelease_BothFindAllTasks: that release keeps neither the columns key and manual
 // nor the unsettled counts of cold tasks, and has statements for indexes that today's balancer does not need.
 func TestTables_SharedWithTheFourthRelease_BothFindAllTasks(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	shareTables(t, "57b4b32f")
 }
 
 // TestTables_SharedWithTheFifthRelease_BothFindAllTasks: that release does not keep the column phase, and has
 // statements for the indexes by state.
 func TestTables_SharedWithTheFifthRelease_BothFindAllTasks(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	shareTables(t, "c1290973")
 }
 

@@ -48,7 +48,7 @@ func (f *failsOnce) Write(ctx context.Context, changes []task.Change) ([]task.Ve
 }
 
 func TestCallback_FaultOrCrashAtEachWrite_EachOutcomeHasOne(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for name, open := range map[string]func(*testing.T) dispatch.Store{
 		"memory": func(*testing.T) dispatch.Store { return memory.New() },

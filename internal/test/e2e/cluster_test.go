@@ -91,7 +91,7 @@ func TestCluster_CallsAtTheOtherBalancer_Work(t *testing.T) {
 }
 
 func TestCluster_BalancerIsKilled_TheOtherFinishesItsTasks(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	a, b := pair(t)
 	ids := a.enqueue("sum", 100)

@@ -38,6 +38,7 @@ func TestDemo_Once_RunsSampleTasks(t *testing.T) {
 }
 
 func TestDemo_RunsUntilInterrupted(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	p := start(t, "demo")
 	p.WaitLine(`Ctrl-C`)
@@ -81,6 +82,7 @@ func TestClientSubmit_PrintsResults(t *testing.T) {
 }
 
 func TestClientSubmit_ManyLines_KeepsOrder(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	for i := range 3 {
@@ -102,6 +104,7 @@ func TestClientSubmit_ManyLines_KeepsOrder(t *testing.T) {
 }
 
 func TestCommands_Errors_HaveExitCodes(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	startWorker(t, b, "w")
@@ -134,6 +137,7 @@ func TestCommands_Errors_HaveExitCodes(t *testing.T) {
 }
 
 func TestGRPCurl_Reflection_MakesCalls(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	grpcurl := testkit.Program(t, "grpcurl")
 	b := startBalancer(t)

@@ -17,6 +17,7 @@ import (
 // TestBalancer_SIGHUP_AppliesLimits: SIGHUP applies a changed file. An invalid file changes
 // nothing, and the balancer continues.
 func TestBalancer_SIGHUP_AppliesLimits(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "balancer.yaml")
 	write := func(limit string) {
@@ -79,6 +80,7 @@ func TestBalancer_SIGHUP_AppliesLimits(t *testing.T) {
 
 // TestWorker_SIGHUP_StaysConnected: the worker reloads its file without disconnecting.
 func TestWorker_SIGHUP_StaysConnected(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "worker.yaml")
 	if err := os.WriteFile(path, []byte("slots: 2\nlog-level: info\n"), 0o600); err != nil {

@@ -79,6 +79,7 @@ func TestConsole_TroubleAtOneBalancer_IsShownAtTheOther(t *testing.T) {
 }
 
 func TestConsole_OutputAndStacks_NeedTheRightToPayloads(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	ops, opsHash := auth.NewToken()
 	watcher, watcherHash := auth.NewToken()

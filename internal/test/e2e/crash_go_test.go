@@ -15,6 +15,7 @@ import (
 // TestGoSDK_BalancerKilledInMidTask_StoredTaskRunsOnce does with a real process what the
 // exam for SDKs imitates. The other SDKs have the same test in their own directories.
 func TestGoSDK_BalancerKilledInMidTask_StoredTaskRunsOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	flags := []string{"--store", "file:" + t.TempDir(), "--claim-window", "2m"}
 	b := startBalancerAt(t, testkit.FreePort(t), flags...)

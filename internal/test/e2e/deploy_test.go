@@ -15,6 +15,7 @@ import (
 
 // The drain timeout and the wait for workers are so long that the test can't pass by their ends.
 func TestBalancer_RestartBesideALongDurableTask_ChargesNoTask(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	flags := []string{"--store", "file:" + dir + "/data", "--drain-timeout", "1h", "--send-limit", "1h", "--worker-wait", "1h"}

@@ -120,6 +120,7 @@ func nearlyFull(t *testing.T, size int) {
 // TestFullDisk_DurableTasksStop: below the lower threshold, durable tasks stop while
 // submitted ones continue. When there is space again, the balancer recovers by itself.
 func TestFullDisk_DurableTasksStop(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	disk := smallDisk(t)
 	b := startBalancer(t, "--store", "file:"+filepath.Join(disk, "data"), "--store-min-free", "67108864", "--store-stop-free", "67108864", "--store-check", "100ms")
@@ -158,6 +159,7 @@ func TestFullDisk_DurableTasksStop(t *testing.T) {
 // TestDataDirectory_Vanishes_IsSeen: the balancer notices it within seconds, even
 // without tasks. It continues when the directory is back.
 func TestDataDirectory_Vanishes_IsSeen(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	b := startBalancer(t, "--store", "file:"+dir)
@@ -201,6 +203,7 @@ func fill(t *testing.T, disk string) (makeRoom func()) {
 
 // A second balancer refuses to use the first one's directory and reports the reason.
 func TestStart_DirectoryInUse_EndsWithReason(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := "file:" + t.TempDir()
 	startBalancer(t, "--store", dir)

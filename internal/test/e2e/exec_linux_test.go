@@ -15,6 +15,7 @@ import (
 // TestWorker_Killed_LeavesNoProcesses: the command, all its descendants in any
 // session, and its supervisor end. The task runs again on another worker.
 func TestWorker_Killed_LeavesNoProcesses(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "setsid")
 	dir := t.TempDir()

@@ -15,6 +15,7 @@ import (
 // TestCommands_EndlessFile_IsRefused: for each flag that names a file, the program ends with an
 // error and uses little memory.
 func TestCommands_EndlessFile_IsRefused(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const zero = "/dev/zero"
 	for _, args := range [][]string{
@@ -46,6 +47,7 @@ func maxRSS(p *testkit.Process) int64 { return p.Cmd.ProcessState.SysUsage().(*s
 
 // TestCommands_SIGTERMDuringStart_EndsThem: the program waits for a pipe without a writer.
 func TestCommands_SIGTERMDuringStart_EndsThem(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {

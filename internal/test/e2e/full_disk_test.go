@@ -25,6 +25,7 @@ func wantSuccess(t *testing.T, b *balancer, id string) {
 }
 
 func TestStart_NoByteFree_ServesAndRecovers(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	disk := smallDisk(t)
 	startOn := func(dir string) *balancer {

@@ -178,6 +178,7 @@ func everyCall(t *testing.T, b *balancer, log *slog.Logger, function string) {
 
 // TestLogs_BadToken_HoldNoToken sends invalid tokens over gRPC and HTTP.
 func TestLogs_BadToken_HoldNoToken(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "auth.yaml")
 	if err := os.WriteFile(file, []byte("principals:\n  - {name: shop, submit: [sum]}\n"), 0o600); err != nil {

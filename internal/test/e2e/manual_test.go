@@ -19,6 +19,7 @@ import (
 // Each line of a block of "sh" is a command that must succeed. In a block of "console", a
 // command begins with "$ " and is followed by its output, in which … stands for any text.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md", "docs/guides/limits.md"}
 	for _, page := range testkit.Scale(pages[:1], pages[1:]) {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -16,7 +17,7 @@ import (
 
 var (
 	matrixSeed   = flag.Uint64("matrix.seed", 1, "the seed of the kill matrix; 0 takes a random one")
-	matrixRounds = flag.Int("matrix.rounds", 36, "how many cells of the kill matrix are tested")
+	matrixRounds = flag.Int("matrix.rounds", 0, "how many random cells are tested (default: each kind of fault once)")
 	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds. The second and fourth use RabbitMQ, the third and fourth S3")
 	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
 )
@@ -97,6 +98,29 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 	return drawn
 }
 
+func isLinked(group int) bool { return group%2 == 1 }
+
+// dealKinds gives each fault of each target, at a random moment, to one of the groups.
+func dealKinds(seed uint64, groups int) [][]cell {
+	rounds, dealt := make([][]cell, groups), map[cell]bool{}
+	for _, c := range drawCells(rand.New(rand.NewPCG(seed, 0)), groups > 1, len(allCells(true))) {
+		kind := cell{how: c.how, whom: c.whom}
+		if dealt[kind] {
+			continue
+		}
+		dealt[kind] = true
+		idlest := -1
+		for g := range groups {
+			fits := c.whom != broker || isLinked(g)
+			if fits && (idlest < 0 || len(rounds[g]) < len(rounds[idlest])) {
+				idlest = g
+			}
+		}
+		rounds[idlest] = append(rounds[idlest], c)
+	}
+	return rounds
+}
+
 // TestKillMatrix_SeveralBalancers_KeepTheirPromises disturbs three balancers, their
 // workers, PostgreSQL and RabbitMQ at chosen moments, while clients use all balancers. In
 // each round, some tasks are in the state that the cell names. They must have their result
@@ -111,14 +135,14 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	cells, groups := *matrixRounds, *matrixGroups
+	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(0, 36)), *matrixGroups
 	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)
 	// Most of the time of a round is waiting, so several groups share the machine.
 	var running sync.WaitGroup
 	var measured availability
 	all := 0
 	for g := range groups {
-		linked, name := g%2 == 1, fmt.Sprint("group ", g)
+		linked, name := isLinked(g), fmt.Sprint("group ", g)
 		if linked {
 			name += " with RabbitMQ"
 		}
@@ -128,6 +152,9 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		}
 		rng := rand.New(rand.NewPCG(seed, uint64(g)))
 		rounds := drawCells(rng, linked, (cells+g)/groups)
+		if cells == 0 {
+			rounds = dealKinds(seed, groups)[g]
+		}
 		if all += len(rounds); len(rounds) == 0 {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 // TestOutput_BalancerIsKilled_NothingIsLostOrRepeated: the worker claims its task after a restart, or
 // at the adopter, and sends again what was not acknowledged. A reader has had some of that.
 func TestOutput_BalancerIsKilled_NothingIsLostOrRepeated(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) (first *balancer, next func() *balancer){
 		"restart": func(t *testing.T) (*balancer, func() *balancer) {

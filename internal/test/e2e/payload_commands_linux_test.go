@@ -7,9 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"reparto/internal/test/testkit"
 )
 
 func TestPayload_EachCommand_TakesLargeData(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const size = 5 << 20
 	in := largeFile(t, size>>20)

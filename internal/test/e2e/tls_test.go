@@ -97,6 +97,7 @@ func join(lists ...[]string) (all []string) {
 }
 
 func TestTLS_AllPrograms_Connect(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--tls-client-ca", k.file("ca.pem"))
@@ -132,6 +133,7 @@ func (k *pki) ask(address string) {
 }
 
 func TestTLS_TextPorts_WorkBehindTunnel(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls")
@@ -151,6 +153,7 @@ func TestTLS_TextPorts_WorkBehindTunnel(t *testing.T) {
 }
 
 func TestTLS_CertificatesReplacedUnderLoad_NoErrors(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls")
@@ -194,6 +197,7 @@ func TestTLS_CertificatesReplacedUnderLoad_NoErrors(t *testing.T) {
 }
 
 func TestTLS_ClientCAReplaced_OldCertificatesFail(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	securetest.Write(k.dir, "client-ca.pem", k.ca.PEM)
@@ -251,6 +255,7 @@ func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
 }
 
 func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	off := []string{"--legacy-clients", "", "--legacy-workers", ""}
@@ -293,6 +298,7 @@ func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
 }
 
 func TestStart_PortRefused_CreatesNoFiles(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	if _, code := run(t, "balancer", "--grpc", ":0", "--legacy-clients", "", "--legacy-workers", "", "--store", "file:"+dir); code != 2 {
@@ -304,6 +310,7 @@ func TestStart_PortRefused_CreatesNoFiles(t *testing.T) {
 }
 
 func TestTLS_NoHandshake_IsDisconnected(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls", "--tls-handshake-timeout", "3s")
@@ -329,6 +336,7 @@ func TestTLS_NoHandshake_IsDisconnected(t *testing.T) {
 }
 
 func TestTLS_GRPCurl_MakesCalls(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	grpcurl := testkit.Program(t, "grpcurl")
 	k := newPKI(t)

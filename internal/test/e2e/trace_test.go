@@ -149,6 +149,7 @@ func TestTraces_Collector_GetsOneTrace(t *testing.T) {
 
 // If the collector can't be reached, one line is logged and tasks are not affected.
 func TestTraces_NoCollector_TasksAreNotAffected(t *testing.T) {
+	testkit.Long(t)
 	nobody := testkit.FreePort(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+nobody)
 	b := startBalancer(t)
@@ -174,6 +175,7 @@ func TestTraces_NoCollector_TasksAreNotAffected(t *testing.T) {
 }
 
 func TestTraces_InvalidVariable_IsAUsageError(t *testing.T) {
+	testkit.Long(t)
 	t.Setenv("OTEL_TRACES_EXPORTER", "otlp")
 	t.Setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", os.DevNull)
 	for _, args := range [][]string{

@@ -79,6 +79,7 @@ func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
 }
 
 func TestClient_Disconnects_CancelsItsTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
@@ -109,6 +110,7 @@ func exists(dir, name string) bool {
 }
 
 func TestWorker_NeverReads_AffectsOnlyItself(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--send-limit", "1s")
 	stream, err := pb.NewWorkerServiceClient(dial(t, b.grpc)).Work(t.Context())
@@ -140,6 +142,7 @@ func TestWorker_NeverReads_AffectsOnlyItself(t *testing.T) {
 }
 
 func TestWorker_SIGTERM_FinishesItsTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
@@ -179,6 +182,7 @@ func TestWorker_SIGTERM_FinishesItsTasks(t *testing.T) {
 }
 
 func TestBalancer_SIGTERM_FinishesRunningTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
@@ -209,6 +213,7 @@ func TestBalancer_SIGTERM_FinishesRunningTasks(t *testing.T) {
 }
 
 func TestBalancer_DrainTimeout_EndsRunningTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--drain-timeout", "300ms")
 	startWorker(t, b, "w")
@@ -224,6 +229,7 @@ func TestBalancer_DrainTimeout_EndsRunningTasks(t *testing.T) {
 }
 
 func TestBalancer_Restart_PeersReconnect(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, how := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(how.String(), func(t *testing.T) {
@@ -258,6 +264,7 @@ func TestBalancer_Restart_PeersReconnect(t *testing.T) {
 }
 
 func TestErrors_Refusals_HaveReasons(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--max-function-queued-tasks", "2", "--max-payload", "1024")
 	ctx, cancel := context.WithCancel(t.Context())

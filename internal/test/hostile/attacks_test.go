@@ -88,6 +88,7 @@ func TestBalancer_EndlessLine_IsDisconnected(t *testing.T) {
 
 // TestBalancer_RapidReset_StillServes opens and resets many streams (CVE-2023-44487).
 func TestBalancer_RapidReset_StillServes(t *testing.T) {
+	testkit.Long(t)
 	streams := testkit.Scale[uint32](5_000, 50_000)
 	attack(t, func(w *town) {
 		p := w.peer()
@@ -103,6 +104,7 @@ func TestBalancer_RapidReset_StillServes(t *testing.T) {
 
 // TestBalancer_StreamsLeftOpen_StillServes opens more streams than the limit allows.
 func TestBalancer_StreamsLeftOpen_StillServes(t *testing.T) {
+	testkit.Long(t)
 	streams := testkit.Scale[uint32](2_000, 10_000)
 	attack(t, func(w *town) {
 		p := w.peer()

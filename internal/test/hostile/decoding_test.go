@@ -185,7 +185,7 @@ func zipped(message []byte) []byte {
 }
 
 func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	g, tried := newGuarded(t), 0
 	for _, m := range methods() {
 		for some := range slices.Chunk(places(m.Input(), repeated), testkit.Scale(8, 1)) {
@@ -224,7 +224,7 @@ func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
 }
 
 func TestDecoding_WorstMessagesOfTheLink_TakeLittleMemory(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	for some := range slices.Chunk(places(new(linkpb.Message).ProtoReflect().Descriptor(), repeated), testkit.Scale(8, 1)) {
 		p := some[0]
 		message := p.worst()
@@ -307,7 +307,7 @@ func TestDecoding_ResultWithHugeMetadata_CountsAsTooLarge(t *testing.T) {
 }
 
 func TestErrors_LongTextInEachField_StayShort(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	g, long := newGuarded(t), strings.Repeat("x", 50_000)
 	for _, m := range methods() {
 		for _, p := range places(m.Input(), func(f protoreflect.FieldDescriptor) bool { return f.Kind() == protoreflect.StringKind }) {

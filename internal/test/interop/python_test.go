@@ -155,6 +155,7 @@ func TestPython_ResultsAndErrors(t *testing.T) {
 // TestPythonClient_Killed_TaskIsCancelled: the worker is notified that the client has
 // gone.
 func TestPythonClient_Killed_TaskIsCancelled(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	w, _ := startPythonWorker(t, b)

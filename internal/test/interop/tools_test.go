@@ -85,6 +85,7 @@ func TestGhz_EachSourceOfTheAPI_AllCallsSucceed(t *testing.T) {
 // support proto3 `optional`, and protoc refuses to run them on a file that uses it. The
 // parser in Debian's python3-grpc-tools even rejects such a file.
 func TestProtoc_PluginWithoutOptional_TakesTheContract(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	protoc := testkit.Program(t, "protoc")
 	protos, err := filepath.Glob("../../../proto/reparto/v1/*.proto")
@@ -121,6 +122,7 @@ func bufCurl(buf string, b *balancer, method string, args ...string) *exec.Cmd {
 
 // TestBufCurl_EachSourceOfTheAPI_MakesCalls: buf curl gets the API by reflection or from the proto files.
 func TestBufCurl_EachSourceOfTheAPI_MakesCalls(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	buf := testkit.Program(t, "buf")
 	b := startBalancer(t)

@@ -17,11 +17,15 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// With cgo, the store takes its tables and its cache from the C library, which Go's collector does not limit.
-func TestBalancer_BuiltWithOrWithoutCgo_StaysWithinItsMemory(t *testing.T) {
+func TestBalancer_BuiltWithoutCgo_StaysWithinItsMemory(t *testing.T) {
 	testkit.Long(t)
-	t.Run("without", func(t *testing.T) { checkPeak(t, binaries.Path(t, "balancer")) })
-	t.Run("with", func(t *testing.T) { checkPeak(t, buildWithCgo(t)) })
+	checkPeak(t, binaries.Path(t, "balancer"))
+}
+
+// With cgo, the store takes its tables and its cache from the C library, which Go's collector does not limit.
+func TestBalancer_BuiltWithCgo_StaysWithinItsMemory(t *testing.T) {
+	testkit.BeforeRelease(t)
+	checkPeak(t, buildWithCgo(t))
 }
 
 func buildWithCgo(t *testing.T) (path string) {

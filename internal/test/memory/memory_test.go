@@ -62,8 +62,8 @@ var things = []thing{
 }
 
 func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
-	testkit.Slow(t)
-	for _, thing := range testkit.Scale(things[:1], things[1:]) {
+	testkit.Long(t)
+	for _, thing := range things {
 		t.Run(thing.name, func(t *testing.T) {
 			b := start(t)
 			idle := b.live()

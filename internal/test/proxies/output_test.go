@@ -22,6 +22,7 @@ var outputFor = flag.Duration("output-for", time.Second, "stream output through 
 // TestProxy_Output_IsNotBufferedAndSurvivesACut: the worker sends an item only once both readers have
 // had the one before, so a proxy that holds any back stops the test. At the end the proxy is killed.
 func TestProxy_Output_IsNotBufferedAndSurvivesACut(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, program := range []string{"haproxy", "nginx", "caddy"} {
 		t.Run(program, func(t *testing.T) {

@@ -64,6 +64,7 @@ func allKindsOfCallsPass(t *testing.T, clients, workers string) {
 
 // TestProxy_ManyUnaryCalls_RunAtOnce: each call stays open while its task runs.
 func TestProxy_ManyUnaryCalls_RunAtOnce(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{})
 		p := startProxy(t, program, b, b)
@@ -157,6 +158,7 @@ func TestProxy_LongTask_IsKeptByHeartbeats(t *testing.T) {
 }
 
 func TestProxy_CutsIdleWorker_WorkerReconnects(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{Heartbeat: time.Hour})
 		p := startProxy(t, program, b, b, short[program]...)

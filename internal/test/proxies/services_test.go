@@ -50,6 +50,7 @@ func wantRun(t *testing.T, code int, pattern, program string, args ...string) {
 
 // TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients: both sides connect through the proxy.
 func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		interop := grpcGo(t, "interop-client")
 		b := startBalancer(t, dispatch.Options{})
@@ -82,6 +83,7 @@ func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
 }
 
 func TestProxy_ServicerOfGrpcioAsWorker_AnswersItsClient(t *testing.T) {
+	testkit.Long(t)
 	const python, sdk, example = "/usr/bin/python3", "../../../sdk/python", "../../../sdk/python/examples/services/"
 	plugin, err := exec.LookPath("grpc_python_plugin")
 	if err = errors.Join(err, exec.Command(python, "-c", "import grpc, google.protobuf").Run()); err != nil {
@@ -125,6 +127,7 @@ func (mirror) EmptyCall(ctx context.Context, in *testpb.Empty) (*testpb.Empty, e
 }
 
 func TestProxy_MetadataOfAService_PassesUpToItsLimit(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancerWith(t, server.Options{HTTP: server.HTTP{Address: "127.0.0.1:0"}})
 		p := startProxy(t, program, b, b)

@@ -200,6 +200,7 @@ http { access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_
 }
 
 func TestSingleSignOn_ShippedRecipe_GivesRightsByGroup(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	groups := map[string][]string{"ada": {"finance"}, "otto": {"ops"}, "eve": {"staff"}}
 	for range 199 {

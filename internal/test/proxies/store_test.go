@@ -164,6 +164,7 @@ func postDurable(t *testing.T, web string) (code int) {
 
 // With a store for each balancer, only that balancer knows a client's tasks.
 func TestHAProxy_OwnStoreFails_ClientStaysWithItsBalancer(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "haproxy")
 	failing := startBalancer(t, dispatch.Options{Store: failingStore{memory.New()}})

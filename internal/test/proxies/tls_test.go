@@ -20,6 +20,7 @@ import (
 // TestProxy_TLSOnBothSides_Connects: with the lines for TLS, the proxy sends its own certificate and
 // verifies the balancer's.
 func TestProxy_TLSOnBothSides_Connects(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		dir, ca := t.TempDir(), securetest.NewCA("ours")
 		front, inside := ca.Issue(securetest.Leaf{Name: "proxy", DNS: []string{"localhost"}}), ca.Issue(securetest.Leaf{Name: "balancer", DNS: []string{"balancer.example"}})

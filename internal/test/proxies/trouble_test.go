@@ -17,6 +17,7 @@ import (
 // TestProxy_ReloadDuringTask_TaskFinishes: a running task continues, runs only once, and its result
 // arrives.
 func TestProxy_ReloadDuringTask_TaskFinishes(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{})
 		p := startProxy(t, program, b, b)
@@ -39,6 +40,7 @@ func TestProxy_ReloadDuringTask_TaskFinishes(t *testing.T) {
 // TestProxy_ReloadUnderLoad_NoErrors: the old process ends a second after the reload. Clients of the
 // SDK see no errors, although their tasks may not run twice.
 func TestProxy_ReloadUnderLoad_NoErrors(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{})
 		p := startProxy(t, program, b, b, hurried("1s")[program]...)
@@ -105,6 +107,7 @@ func (l *load) end() {
 
 // TestProxy_KilledDuringTask_OutcomeArrives: the outcome arrives after the proxy has restarted.
 func TestProxy_KilledDuringTask_OutcomeArrives(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{})
 		p := startProxy(t, program, b, b)
@@ -154,6 +157,7 @@ func TestProxy_KilledDuringTask_OutcomeArrives(t *testing.T) {
 // TestProxy_NoBalancer_ClientGetsError: if no balancer is running, a client gets an error within
 // its time limit.
 func TestProxy_NoBalancer_ClientGetsError(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		p := startProxy(t, program, nobody, nobody)
 		c := dialSDK(t, p.address, client.WithConnectTimeout(time.Second))

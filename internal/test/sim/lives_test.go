@@ -160,6 +160,7 @@ func (c *carts) load(w *world) {
 }
 
 func TestRunsThatBeginAgain_WithFaults_TakeEachSignalOnceAndLeaveNothing(t *testing.T) {
+	testkit.Long(t)
 	for seed := range max(*lifeSeeds, testkit.Scale[uint64](4, 12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			dir := t.TempDir()

@@ -103,7 +103,7 @@ func (s boundedStore) List(ctx context.Context, q task.Query) ([]task.Record, st
 
 // The loads of the seeds are too small to reach the bounds.
 func TestStoreCalls_BacklogExpiresAtOnce_AreBounded(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	for tasks, size := range map[int]int{mostRows + 2000: 0, 32: 1 << 20} {
 		play(t, func(s *scene) {
 			s.options.Dispatch.Balance.MaxResident = 1

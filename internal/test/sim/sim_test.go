@@ -64,6 +64,8 @@ func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
 		seeds = nil
 	case testing.Short():
 		seeds = seeds[:shortList]
+	default:
+		testkit.Long(t)
 	}
 	total, ran := tally{}, 0
 	for _, seed := range seeds {

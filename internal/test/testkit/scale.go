@@ -19,14 +19,26 @@ func Scale[V any](usual, long V) V {
 	return usual
 }
 
-// Long marks a test that needs real processes or servers for a long time. It runs if
+// Long marks a test that takes about a second or more, or runs whole programs. It runs if
 // REPARTO_TEST_LONG is 1 or the flag -run selects it, and is skipped otherwise. Call it in the
 // test function itself: that is how .ci/long finds the test.
 func Long(t testing.TB) {
 	t.Helper()
+	leaveTo(t, ".ci/long")
+}
+
+// BeforeRelease is like Long, for a test that a landing does not need, such as one with the programs of an older
+// release. Call it in the test function itself: that is how .ci/scale finds the test.
+func BeforeRelease(t testing.TB) {
+	t.Helper()
+	leaveTo(t, ".ci/scale")
+}
+
+func leaveTo(t testing.TB, stage string) {
+	t.Helper()
 	Slow(t)
 	if !longForm() && flag.Lookup("test.run").Value.String() == "" {
-		t.Skip("SKIPPED: .ci/long runs this test; to run it now, name it with -run")
+		t.Skipf("SKIPPED: %s runs this test; to run it now, name it with -run", stage)
 	}
 }
 

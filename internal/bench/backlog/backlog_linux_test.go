@@ -26,9 +26,8 @@ import (
 )
 
 var (
-	tasks  = flag.Int("tasks", 200_000, "the smaller backlog")
-	keys   = flag.Int("keys", 0, "how many keys the tasks have")
-	unique = flag.Bool("unique", false, "give each task a unique value")
+	tasks = flag.Int("tasks", 200_000, "the smaller backlog")
+	keys  = flag.Int("keys", 0, "how many keys the tasks have")
 )
 
 const (
@@ -64,6 +63,8 @@ type run struct {
 	store    string
 	shared   bool
 	keyed    bool // each run has its own key
+	unique   bool // each task has a unique value
+	memory   int  // 0: 512 MiB
 	tasks    int64
 
 	balancer *testkit.Process
@@ -98,7 +99,7 @@ func (r *run) measure() {
 // start starts a balancer, and waits until it answers.
 func (r *run) start(node string) {
 	r.address, r.reported = testkit.FreePort(r.b), 0
-	args := []string{"--grpc", r.address, "--http=", "--legacy-clients=", "--legacy-workers=", "--store", r.store, "--memory", strconv.Itoa(512 << 20)}
+	args := []string{"--grpc", r.address, "--http=", "--legacy-clients=", "--legacy-workers=", "--store", r.store, "--memory", strconv.Itoa(cmp.Or(r.memory, 512<<20))}
 	if r.shared {
 		args = append(args, "--node", node)
 	}
@@ -121,7 +122,7 @@ func (r *run) fill() {
 			if all[i] = (client.DurableTask{Function: "echo", Payload: payload}); *keys > 0 {
 				all[i].Key = strconv.Itoa((done + i) % *keys)
 			}
-			if *unique {
+			if r.unique {
 				all[i].Unique = strconv.Itoa(done + i)
 			}
 		}

@@ -11,7 +11,7 @@ func TestEnqueue_Unique_PrintsTheFirstID(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t, nil)
 	b.want(t, 0, `a\n`, "enqueue", "--id", "a", "--unique", "acme", "--unique-until-start", "export", "1")
-	b.want(t, 0, `a\n`, "enqueue", "--unique", "acme", "export", "acme")
+	b.want(t, 0, `a\n.*existed already.*`, "enqueue", "--unique", "acme", "export", "acme")
 	b.want(t, 0, `.*\nunique +acme\nunique until +start\n.*`, "get", "a")
 }
 
@@ -20,7 +20,7 @@ func TestDoctor_UniqueJobsUnderKeepFirst_AdvisesACommandThatWorks(t *testing.T) 
 	b := startBalancer(t, nil)
 	enqueue := func(id, payload, want string) { // as Go's Job.Unique does
 		sum := sha256.Sum256([]byte(`"acme"` + payload))
-		b.want(t, 0, want+`\n`, "enqueue", "--id", id, "--key", fmt.Sprintf("acme#%x", sum[:16]), "export", payload)
+		b.want(t, 0, want+`\n.*`, "enqueue", "--id", id, "--key", fmt.Sprintf("acme#%x", sum[:16]), "export", payload)
 	}
 	for _, function := range []string{"export", "by-key"} {
 		b.want(t, 0, `.*`, "functions", "limits", function, "--on-limit", "keep-first")

@@ -18,7 +18,7 @@ func whileHidden(t *testing.T, d *Dispatcher, s *storetest.Faulty, repeat task.T
 	time.Sleep(time.Second) // so that the two tasks differ in their age
 	gate := s.Gate()
 	var calls sync.WaitGroup
-	d.accept([]Enqueuing{{Task: repeat}}, nil) // as for a fresh ID, which is not looked up
+	d.accept([]Enqueuing{{Task: repeat}}, nil, nil) // as for a fresh ID, which is not looked up
 	synctest.Wait()
 	calls.Go(call)
 	synctest.Wait()

@@ -27,6 +27,16 @@ var tryRows = []Row{
 		"The timeout of a step cancels each try. After the last one, the reason is STEP_TIMEOUT.",
 		may | announced, stepTimesOut,
 	},
+	{
+		"tries/error-is-reported",
+		"The sleep before a step's next try has the error of the last one.",
+		may | announced, backoffHasTheError,
+	},
+	{
+		"tries/fallback-of-a-child",
+		"A step that begins after the failure of a child sends `handles_children`, also if it then fails.",
+		may | announced, fallbackHandlesChildren,
+	},
 }
 
 var stepNameRows = []Row{
@@ -100,6 +110,25 @@ func stepTimesOut(x *scene) {
 	r := x.currentWorker().newRun(slow)
 	equal(x, "the failure's step", r.fails(reason.StepTimeout).GetStep(), "a")
 	r.wantRan("a", "a")
+}
+
+func backoffHasTheError(x *scene) {
+	waits := x.currentWorker().newRun(flaky(1, 2, 5000)).advance().GetSuspend()
+	x.check(len(waits) == 1 && strings.Contains(waits[0].GetErrorMessage(), "try 1"), "got the waits %v", waits)
+}
+
+func fallbackHandlesChildren(x *scene) {
+	s := x.currentWorker()
+	for _, state := range []pb.TaskState{pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED} {
+		r := s.newRun(childCalls[0], swallowed(childCalls[1]), failingStep("b"))
+		child, failed := &pb.Input{Name: "a", TaskId: "id-a", State: state}, state == pb.TaskState_TASK_STATE_FAILED
+		if failed {
+			child.Failure = &pb.Failure{Reason: declined}
+		}
+		r.saved.Inputs = []*pb.Input{child}
+		r.fails(declined)
+		equal(x, "handles_children", r.handledChildren, failed)
+	}
 }
 
 func failureNamesItsStep(x *scene) {

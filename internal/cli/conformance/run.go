@@ -31,6 +31,8 @@ type run struct {
 	// checkpoints has each write of one, as NAME=VALUE.
 	checkpoints []string
 	failedSteps []*pb.StepFailure
+	// handledChildren says that a save had handles_children.
+	handledChildren bool
 	// clock counts the waits that have ended, and arrived has its value for each signal.
 	clock   int64
 	arrived map[*pb.Signal]int64
@@ -136,6 +138,7 @@ func (r *run) append(record []byte) {
 func (r *run) apply(save *pb.Save) *pb.Saved {
 	answer := &pb.Saved{}
 	r.append(save.GetJournal())
+	r.handledChildren = r.handledChildren || save.GetHandlesChildren()
 	r.failedSteps = append(r.failedSteps, save.GetFailedSteps()...)
 	for _, s := range save.GetSteps() {
 		if s.GetReplace() {

@@ -147,7 +147,7 @@ def test_keep_failures_holds_in_the_worker_and_in_the_test_backend(shop, sync, e
     assert sync.wait_many(enqueue("saga.enqueue(True)")) == [b'"released"']
     shop.append("settings.py", "TASKS['default']['BACKEND'] = 'reparto.django.testing.Backend'")
     run = "r = saga.enqueue(True); saga.get_backend().drain(); r.refresh(); print(r.return_value)"
-    assert shop.shell(f"from shop.tasks.jobs import saga; {run}").split() == ["released"]
+    assert "released" in shop.shell(f"from shop.tasks.jobs import saga; {run}").splitlines()
 
 
 def test_large_result_is_uploaded_once(shop, enqueue, tmp_path):

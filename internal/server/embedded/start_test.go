@@ -23,6 +23,7 @@ import (
 	"reparto/client/admin"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
+	"reparto/internal/wire/dial"
 	"reparto/worker"
 	"reparto/worker/typed"
 )
@@ -285,4 +286,12 @@ func TestData_MovesToTheProgramAndBack_RunContinues(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOutboxRow_WakesTheRelaysOfItsProcess(t *testing.T) {
+	written, unsubscribe := dial.OutboxWrites.Subscribe()
+	defer unsubscribe()
+	_, err := client.OutboxRow(t.Context(), client.DurableTask{Function: "f"})
+	check(t, err)
+	testkit.Receive(t, "the hint", written)
 }

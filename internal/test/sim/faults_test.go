@@ -169,6 +169,7 @@ func (w *world) end(p *process, kill bool, pause time.Duration) {
 	if kill {
 		w.history.locked(func() { f.killed = cmp.Or(f.killed, w.history.now()) })
 		l.kill()
+		w.killWorkersInside(p, pause)
 	}
 	l.stop()
 }

@@ -97,6 +97,7 @@ type plan struct {
 	Seed      uint64
 	Balancers int // one has the file store, and several share a store
 	Link      bool
+	Replicas  bool // each worker dies together with the balancer that it serves
 	Workers   []workerPlan
 	Features  []feature
 	Functions []string // of the callers' tasks
@@ -300,7 +301,7 @@ func (p *plan) options() (o server.Options) {
 	d.ReconnectWindow = p.ReconnectWindow
 	d.Output.MaxTask, d.Output.MaxMemory = p.MaxTaskOutput, p.MaxOutputMemory
 	b.MaxWarmTasks, b.MaxDurableTasks, b.MaxFunctionQueuedTasks = p.MaxWarm, p.MaxDurable, p.MaxQueued
-	b.MaxMemory = p.MaxMemory
+	b.MaxMemory, b.SharedFate = p.MaxMemory, p.Replicas
 	b.MaxResident, b.MaxKeys, b.FailedRetention = p.MaxResident, p.MaxKeys, p.FailedRetention
 	return o
 }

@@ -18,7 +18,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // open returns a Transport whose messages pass.
-func open(t *testing.T, url string) *Transport {
+func open(t testing.TB, url string) *Transport {
 	t.Helper()
 	x := Open(t.Context(), func(ctx context.Context) (*pgx.Conn, []byte, error) {
 		conn, err := pgx.Connect(ctx, url)
@@ -31,7 +31,7 @@ func open(t *testing.T, url string) *Transport {
 	return x
 }
 
-func next(t *testing.T, x *Transport) link.Event {
+func next(t testing.TB, x *Transport) link.Event {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -25,7 +25,8 @@ func TestGuide_Application_DoesWhatThePageSays(t *testing.T) {
 	source := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(string(page))[1]
 	program, address := filepath.Join(t.TempDir(), "shop"), testkit.FreePort(t)
 	check(t, os.WriteFile(program+".go", []byte(strings.ReplaceAll(source, "localhost:8000", address)), 0o600))
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, program+".go").CombinedOutput(); err != nil {
+	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, program+".go").CombinedOutput()
+	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	cmd := exec.Command(program)

@@ -146,7 +146,8 @@ func (w *world) killWorkersInside(p *process, pause time.Duration) {
 }
 
 func TestReplicas_WithFaults_KeepThePromises(t *testing.T) {
-	for seed := range max(*replicaSeeds, testkit.Scale(1, 8)) {
+	testkit.Long(t)
+	for seed := range max(*replicaSeeds, testkit.Scale(2, 8)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {

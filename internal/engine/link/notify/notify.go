@@ -153,7 +153,8 @@ func (t *Transport) run(ctx context.Context) {
 		if t.open.Err() != nil {
 			return
 		}
-		before := t.setState(fmt.Errorf("PostgreSQL: %w", err))
+		before := t.Err()
+		t.setState(fmt.Errorf("PostgreSQL: %w", err))
 		if before == nil || errors.Is(before, ErrConnecting) {
 			t.log.Warn("the link can't use PostgreSQL, so no tasks are handed over; it tries again", "error", err)
 		}
@@ -163,11 +164,9 @@ func (t *Transport) run(ctx context.Context) {
 	}
 }
 
-// setState records why no messages pass, or nil, and drops those that wait. It returns the previous state.
-func (t *Transport) setState(err error) (before error) {
+// setState records why no messages pass, or nil, and drops those that wait.
+func (t *Transport) setState(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	before = t.err
 	t.err, t.queue, t.queued = err, nil, 0
-	return before
 }

@@ -42,7 +42,7 @@ func (t *Transport) converse(ctx context.Context) error {
 	if err := s.listen(connecting, key); err != nil {
 		return err
 	}
-	_ = t.setState(nil) // run has logged the previous state
+	t.setState(nil)
 	t.emit(link.Event{Up: true})
 	for err == nil {
 		err = s.exchange(ctx)

@@ -1,0 +1,42 @@
+package balance
+
+import (
+	"testing"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+func TestSharedPeer_IsLost_CountsOnlyIfTheTaskMayBeTheCause(t *testing.T) {
+	s, now := New(Options{MaxLost: 10}), time.Unix(1, 0)
+	ref, err := s.Submit(now, &task.Task{ID: "t", Function: "f", MaxAttempts: 1, Deadline: now.Add(time.Hour)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := s.tasks.get(ref)
+	for _, c := range []struct {
+		name                      string
+		shared, silent, confirmed bool
+		lost                      int32
+	}{
+		{name: "the peer's workers have processes of their own", silent: true},
+		{name: "only the link has failed", shared: true},
+		{name: "the first death", shared: true, silent: true, lost: 1},
+		{name: "the second death", shared: true, silent: true, lost: 2},
+		{name: "the peer has not confirmed the suspect", shared: true, silent: true, lost: 2},
+		{name: "the peer has confirmed it", shared: true, silent: true, confirmed: true, lost: 3},
+	} {
+		now = now.Add(time.Minute)
+		s.Tick(now)
+		peer := Registration{WorkerID: "b:1", Node: "b", Functions: []string{"f"}, Slots: 1, SharedFate: c.shared}
+		ses := s.Join(now, peer)
+		if token := e.current.token; c.confirmed {
+			s.Progress(ses, token, Progress{WorkerID: "b"})
+		}
+		s.Leave(now, Leaving{Session: ses, Heard: now, Silent: c.silent})
+		s.Take()
+		if e.lost != c.lost {
+			t.Fatalf("%s: %d losses count; want %d", c.name, e.lost, c.lost)
+		}
+	}
+}

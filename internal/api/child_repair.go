@@ -16,7 +16,7 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// ancestorDelay is how long retried ancestors wait for the retry of their child. They continue sooner once that is done.
+// ancestorDelay is the longest that retried ancestors wait for the retry of their child.
 const ancestorDelay = 15 * time.Second
 
 // childRepair retries a child with options, although its parent has ended. A child runs only below unfinished

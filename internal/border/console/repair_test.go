@@ -47,7 +47,9 @@ func TestRepair_ChatAndItsCleanUpHaveFailed_EachPageSaysWhatToDo(t *testing.T) {
 		"tasks/chat":                  {"Times begun again", "third payload", "!bygone"},
 		"bulk?do=retry&function=chat": {"their clean-ups may have undone steps: 1", "!a dependency"},
 		"retry?task=chat&from=turn":   {"a clean-up may have undone", "Delete the signal"},
-		"retry?task=chat&from=greet":  {"!a clean-up may have undone", "!Delete the signal", "New idempotency keys greet Rep"},
+		"retry?task=chat&from=greet": {
+			"!a clean-up may have undone", "!Delete the signal", "New idempotency keys greet Rep",
+		},
 	} {
 		_, _, page := s.get(path)
 		shows(t, page, want...)

@@ -83,10 +83,12 @@ var runWords = map[string]text{
 	},
 
 	// Failed steps.
-	"FailedSteps":    {"Failed steps", "Pasos fallidos"},
-	"FailedStep":     {"Step", "Paso"},
-	"FailedTry":      {"failed try", "intento fallido"},
-	"StepWithheld":   {"The value of a step needs the right payloads.", "El valor de un paso necesita el permiso payloads."},
+	"FailedSteps": {"Failed steps", "Pasos fallidos"},
+	"FailedStep":  {"Step", "Paso"},
+	"FailedTry":   {"failed try", "intento fallido"},
+	"StepWithheld": {
+		"The value of a step needs the right payloads.", "El valor de un paso necesita el permiso payloads.",
+	},
 	"FailedAt":       {"Failed at", "Momento del fallo"},
 	"StepError":      {"Error", "Error"},
 	"Tries":          {"Tries", "Intentos"},

@@ -81,7 +81,8 @@ func newRetry() *cobra.Command {
 	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n" +
 		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
-	cmd.Flags().StringVar(&o.From, "from", "", "forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys")
+	cmd.Flags().StringVar(&o.From, "from", "",
+		"forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys")
 	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
 	withoutVariables(cmd.Flags(), "from", "drop-signal")
 	cli.OneValue(cmd.Flags(), "from")

@@ -3002,7 +3002,7 @@ type FailedStep struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	ErrorType string                 `protobuf:"bytes,2,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
-	// Visible like Failure.message.
+	// Visible like Failure.message, but end users get neither it nor `error_type`.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	Tries   int32  `protobuf:"varint,4,opt,name=tries,proto3" json:"tries,omitempty"`
 	// When the balancer learned of it, and in which attempt.
@@ -3196,7 +3196,7 @@ type StepTry struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// From 1.
 	TryNumber int32 `protobuf:"varint,2,opt,name=try_number,json=tryNumber,proto3" json:"try_number,omitempty"`
-	// The error of the try before. It is visible like the message of a failure.
+	// The error of the try before. It is visible like the message of a failure, but not to end users.
 	LastError     string `protobuf:"bytes,3,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

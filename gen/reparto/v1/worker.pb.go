@@ -2111,7 +2111,7 @@ type Saved struct {
 	// For each wait of `poll`, or for a `wait` that is ready: when it has ended, or 0 if it is not over; see ORDER.
 	// Empty: the task belongs to an older balancer.
 	EndUs []int64 `protobuf:"varint,12,rep,packed,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
-	// For a `poll`, or a `wait` that is not ready: another task may be waiting for the slot, so suspend soon.
+	// Only balancers of 0.6.0 set it. Ignore it: suspending sooner would cut off the handler's other branches.
 	SlotNeeded    bool `protobuf:"varint,13,opt,name=slot_needed,json=slotNeeded,proto3" json:"slot_needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

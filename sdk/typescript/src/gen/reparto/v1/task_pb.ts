@@ -1661,7 +1661,7 @@ export type FailedStep = Message<"reparto.v1.FailedStep"> & {
   errorType: string;
 
   /**
-   * Visible like Failure.message.
+   * Visible like Failure.message, but end users get neither it nor `error_type`.
    *
    * @generated from field: string message = 3;
    */
@@ -1775,7 +1775,7 @@ export type StepTry = Message<"reparto.v1.StepTry"> & {
   tryNumber: number;
 
   /**
-   * The error of the try before. It is visible like the message of a failure.
+   * The error of the try before. It is visible like the message of a failure, but not to end users.
    *
    * @generated from field: string last_error = 3;
    */

@@ -1393,7 +1393,7 @@ export type Saved = Message<"reparto.v1.Saved"> & {
   endUs: bigint[];
 
   /**
-   * For a `poll`, or a `wait` that is not ready: another task may be waiting for the slot, so suspend soon.
+   * Only balancers of 0.6.0 set it. Ignore it: suspending sooner would cut off the handler's other branches.
    *
    * @generated from field: bool slot_needed = 13;
    */

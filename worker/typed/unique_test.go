@@ -146,7 +146,8 @@ func TestUnique_InvalidOptions_AreRefused(t *testing.T) {
 func TestUnique_ExplicitValue_AppliesToTicksAndChildren(t *testing.T) {
 	u := startUniqueJobs(t)
 	holder := u.enqueue(1, typed.Options{Unique: "v"})
-	u.check(nil, u.job.Schedule(t.Context(), u.c, 2, typed.Schedule{Cron: []string{"0 0 29 2 *"}, Task: schedules.Task{Unique: "v"}}))
+	rarely := typed.Schedule{Cron: []string{"0 0 29 2 *"}, Task: schedules.Task{Unique: "v"}}
+	u.check(nil, u.job.Schedule(t.Context(), u.c, 2, rarely))
 	u.check(schedules.New(u.c).Trigger(t.Context(), "f", ""))
 	u.b.Work(worker.Handlers{"parent": func(ctx context.Context, _ worker.Task) ([]byte, error) {
 		_, err := u.job.Start(ctx, "child", 3, worker.ChildTask{Unique: "v"})

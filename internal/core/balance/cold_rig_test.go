@@ -36,6 +36,7 @@ type coldRig struct {
 	steps    int
 	mostWarm int
 	mostCold int
+	records  int // that reads have returned
 }
 
 type coldWrite struct {
@@ -208,6 +209,7 @@ func (r *coldRig) applyRead() {
 			records = append(records, cold.Record)
 		}
 		r.lookup = r.lookUp(records)
+		r.records += len(records)
 	}
 }
 

@@ -47,6 +47,8 @@ type ownerQueue struct {
 	byKey      map[string]*keyQueue
 	keyless    keyQueue // the tasks without a key
 	turns      keyTurns
+	searches   []*overflowSearch // one for each of its overflows
+	readyKeys  [priorities]int32 // counts the bits of keyQueue.readyPriorities
 	// usesKeys is set by the first task with a key, even if the queue is too full for it. Until
 	// then, no room is reserved for keys.
 	usesKeys bool
@@ -260,8 +262,12 @@ func (s *fairQueue) remove(e *entry) {
 // refresh gives a key and its owner their turns, or takes them away, after the key's queues
 // or its gate have changed.
 func (s *fairQueue) refresh(k *keyQueue) {
+	closed := s.keyClosed(k)
+	if k.name != "" {
+		k.owner.reviewKey(k, closed)
+	}
 	var in classSet
-	if !s.keyClosed(k) {
+	if !closed {
 		in = classesOf(k.occupied)
 	}
 	if in == k.classes {

@@ -74,6 +74,9 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		if q.limits == nil {
 			k.rule = nil
 		}
+		if k.len == 0 { // it gets no turn, but may have tasks in an overflow
+			q.refresh(k)
+		}
 		q.dropIfIdle(k)
 	}
 	for _, k := range q.activeKeys { // not in the order of a map: the same facts must give the same turns

@@ -143,6 +143,8 @@ type Explanation struct {
 	// Suspect says that a worker was lost while it ran the task, which therefore waits
 	// for a session that has no other suspect on trial.
 	Suspect bool
+	// Overflow says that the task is queued in its owner's overflow, and takes no turns with its key yet.
+	Overflow bool
 }
 
 // maxPosition limits the cost of Explain.
@@ -188,7 +190,8 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 			x.Position++
 		}
 		x.Position = min(e.fn.queue.position(e.key, x.Position+e.coldAhead()), maxPosition)
-		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, e.key)
+		x.Overflow = e.parked()
+		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, cmp.Or(e.fn.queue.findKey(e.task.Owner, e.task.Key), e.key))
 	}
 	if e.current != nil {
 		x.Session = e.current.session

@@ -26,6 +26,8 @@ type keyQueue struct {
 	name   string
 	rule   *gate.Rule // its limits; nil if the function has none
 	line   *line      // nil without tasks in it
+	// readyPriorities has a bit for each priority of which a named key could start a durable task.
+	readyPriorities uint8
 }
 
 // idle reports whether a new keyQueue would behave like this one, apart from its turn.

@@ -20,7 +20,7 @@ import (
 //	}
 //
 // A shelf has the end of a queue, the end of a line (pager_line.go), the tasks of keys that don't fit into
-// memory (pager_overflow.go), or tasks that wait for their time (pager_wake.go).
+// memory (pager_overflow.go, pager_search.go), or tasks that wait for their time (pager_wake.go).
 //
 // The cold end of a queue is one placeholder among its entries, with the rank of the first cold task. So keys
 // and owners take their turns as if all tasks were in memory. If the turn comes to a placeholder, the durable
@@ -42,6 +42,8 @@ type Pager struct {
 	shelves    int      // of all functions
 	keyShelves int      // those of them that belong to one key
 	overflows  []*shelf // those of them with overflowKey
+	// skippedKeys is the sum over overflowSearch.skipped.
+	skippedKeys int
 	// indexed counts the tasks in memory that have an index entry: those that were read and have not changed,
 	// and those that the present write makes cold.
 	indexed int
@@ -116,6 +118,9 @@ func (pg *Pager) SetShelves(now time.Time, stored []task.ShelfCount) {
 		if sh.placeholder != nil {
 			pg.movePlaceholder(sh, task.Place{}, nil)
 			pg.want(sh)
+			if sh.search != nil {
+				sh.search.reset()
+			}
 		} else if sh.name.OfLine() {
 			sh.from = task.Place{}
 			pg.reviewShelf(now, sh)

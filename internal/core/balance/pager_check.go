@@ -15,6 +15,13 @@ func (pg *Pager) check() error {
 	if indexed != pg.indexed {
 		return fmt.Errorf("%d tasks in memory are counted as on a shelf; there are %d", pg.indexed, indexed)
 	}
+	skipped := 0
+	for _, sh := range pg.overflows {
+		skipped += len(sh.search.skipped)
+	}
+	if skipped != pg.skippedKeys {
+		return fmt.Errorf("%d skipped keys are counted; there are %d", pg.skippedKeys, skipped)
+	}
 	tasks, shelves, keyShelves, overflows := 0, 0, 0, 0
 	for sh := range pg.eachShelf {
 		if err := pg.checkShelf(sh); err != nil {
@@ -44,6 +51,27 @@ func (pg *Pager) checkShelf(sh *shelf) error {
 		return errors.New("its first task is next, and will not be read")
 	case sh.wanted != (slices.Contains(pg.wanted, sh) || pg.read != nil && slices.Contains(pg.read.shelves, sh)):
 		return errors.New("it is wanted, and will not be read, or the reverse")
+	case sh.search != nil:
+		return sh.search.check()
+	}
+	return nil
+}
+
+// check verifies that the search has learned of each change of its keys.
+func (s *overflowSearch) check() error {
+	for key := range s.skipped {
+		k := s.findKey(key)
+		hungry := k == nil || s.isHungry(k)
+		if hungry != (s.hungry[key] != nil) {
+			return fmt.Errorf("key %q is hungry and not listed so, or the reverse", key)
+		}
+	}
+	ready := 0
+	for _, k := range s.shelf.placeholder.key.owner.byKey {
+		ready += btoi(!s.shelf.fn.queue.keyClosed(k) && s.queued(k) > 0)
+	}
+	if ready != s.ready() {
+		return fmt.Errorf("%d keys are counted as ready; there are %d", s.ready(), ready)
 	}
 	return nil
 }

@@ -182,13 +182,17 @@ func (pg *Pager) indexChanges(changes []task.Change) {
 func (pg *Pager) evictWritten(now time.Time) {
 	pg.now, pg.unsure = now, false
 	clear(pg.planned)
-	if pg.writeHasIndexEntries {
+	if pg.writeHasIndexEntries || len(pg.overflows) > 0 {
 		pg.writeHasIndexEntries = false
 		pg.core.deferAssigning()
 		for i, e := range pg.core.Writes.writing {
-			if e.matches(&pg.core.Writes.records[i]) {
-				pg.evictIfIdle(now, e)
+			if !e.matches(&pg.core.Writes.records[i]) {
+				continue
 			}
+			if e.parked() {
+				pg.wroteParked(now, e)
+			}
+			pg.evictIfIdle(now, e)
 		}
 		pg.closeEmptyOverflows(now)
 		pg.core.assignDeferred(now)

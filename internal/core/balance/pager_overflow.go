@@ -9,7 +9,8 @@ import (
 
 // Each key in use costs memory, even if its tasks are cold. When there is none left, further tasks
 // of an owner share one shelf for each priority, the overflow. They leave it in order of arrival,
-// as memory becomes free, and only then take part in the turns of their keys.
+// as memory becomes free, and only then take part in the turns of their keys. If too few keys in memory can
+// start a task, an overflowSearch looks further ahead.
 //
 // The overflow is the queue of a key that never has a turn. While it exists, all later tasks of
 // the owner are parked there, so that none overtakes an earlier one of its key.
@@ -79,18 +80,37 @@ func (pg *Pager) unpark(now time.Time, sh *shelf, before task.Place) {
 		if !e.parked() {
 			continue // a newer task has replaced it
 		}
-		sh.fn.queue.remove(e)
-		sh.fn.queue.pushBack(e)
-		e.resort(nil)
-		if name, cold := pg.shelfFor(e, pg.pressure()); cold && name.Key != overflowKey {
-			pg.core.Writes.touch(e)
-		}
-		pg.core.assignDue(now, e)
+		sh.search.headTook(e.task.Key, pg.placeOf(e))
+		pg.leaveOverflow(now, e)
+	}
+}
+
+// leaveOverflow moves a parked task to the queue of its key.
+func (pg *Pager) leaveOverflow(now time.Time, e *entry) {
+	e.fn.queue.remove(e)
+	e.fn.queue.pushBack(e)
+	e.resort(nil)
+	if name, cold := pg.shelfFor(e, pg.pressure()); cold && name.Key != overflowKey {
+		pg.core.Writes.touch(e)
+	}
+	pg.core.assignDue(now, e)
+}
+
+// wroteParked is for a parked task after its write.
+func (pg *Pager) wroteParked(now time.Time, e *entry) {
+	switch {
+	case e.d.cold != nil:
+		e.overflow().search.added(e.task.Key, pg.placeOf(e))
+	case !e.d.changed: // it is pinned, so no search would find it
+		pg.leaveOverflow(now, e)
 	}
 }
 
 func (pg *Pager) closeOverflow(now time.Time, sh *shelf) {
 	pg.overflows = slices.DeleteFunc(pg.overflows, func(o *shelf) bool { return o == sh })
+	owner := sh.placeholder.key.owner
+	owner.searches = slices.DeleteFunc(owner.searches, func(s *overflowSearch) bool { return s == sh.search })
+	sh.search.reset()
 	pg.unpark(now, sh, afterAll)
 }
 
@@ -121,4 +141,19 @@ func (pg *Pager) refillOverflow(sh *shelf) {
 	if sh.tasks > 0 && pg.hasRoomForOverflow(sh, pg.pressure()) {
 		pg.want(sh)
 	}
+	sh.search.wake()
+}
+
+// overflowRange returns what to read of an overflow, or false if that is nothing.
+func (pg *Pager) overflowRange(sh *shelf, pressure int) (_ task.ColdRange, reads bool) {
+	hasRoom := pg.hasRoomForOverflow(sh, pressure)
+	if sh.from == (task.Place{}) { // without room, this only finds where it begins: earlier tasks need not wait for it
+		sh.search.reading = nil
+		return task.ColdRange{Limit: btoi(hasRoom)*pg.overflowPage() + 1}, true
+	}
+	searched, searches := sh.search.nextRange(hasRoom)
+	if searches {
+		return searched, true
+	}
+	return task.ColdRange{From: sh.from, Limit: pg.overflowPage() + 1}, hasRoom
 }

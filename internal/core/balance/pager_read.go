@@ -102,26 +102,14 @@ func (pg *Pager) Query(ids []string) *task.ColdQuery {
 	for tasks := 0; len(pg.wanted) > 0 && len(rd.shelves) < maxReadShelves && tasks < maxReadTasks; {
 		sh := pg.wanted[0]
 		pg.wanted[0], pg.wanted = nil, pg.wanted[1:]
-		overflow := sh.name.Key == overflowKey
-		full := overflow && !sh.closed() && !pg.hasRoomForOverflow(sh, pg.pressure()+tasks)
-		if sh.closed() || full && sh.from != (task.Place{}) {
+		tasksOfPage, reads := pg.rangeOf(sh, tasks)
+		if !reads {
 			sh.wanted = false
 			continue
 		}
-		page := pg.pageOf(sh)
-		switch {
-		case full: // this only finds where it begins, so that earlier tasks need not wait for it
-			page = 0
-		case overflow:
-			page = pg.overflowPage()
-		case sh.name.OfLine() && sh.fn.lined():
-			page = min(page, maxLinePage)
-		}
 		sh.added = afterAll
-		tasks += page
+		tasks += tasksOfPage.Limit - 1
 		rd.shelves = append(rd.shelves, sh)
-		// The last task of a full range only shows where the next one begins.
-		tasksOfPage := task.ColdRange{From: sh.from, Limit: page + 1}
 		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: tasksOfPage})
 	}
 	if w := &pg.byWake; w.due {
@@ -132,6 +120,22 @@ func (pg *Pager) Query(ids []string) *task.ColdQuery {
 	}
 	pg.read = rd
 	return &rd.query
+}
+
+// rangeOf returns what to read of a shelf beside so many other tasks, or false if that is nothing. The last task of a
+// full range only shows where the next one begins.
+func (pg *Pager) rangeOf(sh *shelf, others int) (_ task.ColdRange, reads bool) {
+	if sh.closed() {
+		return task.ColdRange{}, false
+	}
+	if sh.search != nil {
+		return pg.overflowRange(sh, pg.pressure()+others)
+	}
+	page := pg.pageOf(sh)
+	if sh.name.OfLine() && sh.fn.lined() {
+		page = min(page, maxLinePage)
+	}
+	return task.ColdRange{From: sh.from, Limit: page + 1}, true
 }
 
 // NotLoaded reports that the read has failed. The next Query asks again.
@@ -198,6 +202,11 @@ func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, lim
 		pg.refillLine(sh)
 		return
 	}
+	if sh.search != nil && sh.search.reading != nil {
+		sh.search.load(now, page, limit)
+		pg.refillOverflow(sh)
+		return
+	}
 	pg.adaptPage(sh)
 	for i := range page {
 		if i == limit-1 || page[i].Cut {
@@ -222,6 +231,7 @@ func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, lim
 	pg.movePlaceholder(sh, from, rd.last)
 	if sh.name.Key == overflowKey {
 		pg.unpark(now, sh, from)
+		sh.search.headMoved()
 		pg.refillOverflow(sh)
 		rd.pause = true
 		return

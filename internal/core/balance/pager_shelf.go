@@ -24,6 +24,13 @@ func minPlace(a, b task.Place) task.Place {
 	return a
 }
 
+func maxPlace(a, b task.Place) task.Place {
+	if b.Compare(a) > 0 {
+		return b
+	}
+	return a
+}
+
 // shelf counts the tasks of a task.Shelf that are not in memory. It exists while there are any.
 type shelf struct {
 	name         task.Shelf
@@ -39,6 +46,7 @@ type shelf struct {
 	wanted      bool   // it is in Pager.wanted, or is being read
 	paused      bool   // it is in Pager.paused
 	hold        lineHold
+	search      *overflowSearch // nil unless the shelf is an overflow
 }
 
 // isPlaceholder reports whether an entry of a queue stands for cold tasks.
@@ -95,6 +103,9 @@ func (pg *Pager) openShelf(f *function, name task.Shelf, from task.Place, near *
 	f.queue.insert(sh.placeholder, near)
 	if name.Key == overflowKey {
 		pg.overflows = append(pg.overflows, sh)
+		sh.search = newOverflowSearch(pg, sh)
+		owner := sh.placeholder.key.owner
+		owner.searches = append(owner.searches, sh.search)
 	}
 	return sh
 }

@@ -2,6 +2,7 @@ package task
 
 import (
 	"fmt"
+	"hash/crc32"
 	"strings"
 )
 
@@ -15,6 +16,8 @@ type End struct {
 	// parent that end in one write share a mark.
 	Writer string
 	Write  uint64
+	// Queue is that of the task that has ended; see EndQueue.
+	Queue uint32
 	// ParentID names the parent. If ForChildren is set it has ended itself, and otherwise some of its children have.
 	ParentID    string
 	ForChildren bool
@@ -22,16 +25,24 @@ type End struct {
 
 const forParent, forChildren = "parent", "children"
 
-// Name returns the name of the mark. Those of one Writer ascend with Write.
+// EndQueue returns the End.Queue for the marks of a task. Queues take turns, so that many ends of one function don't
+// delay those of another. The owners and keys of a function share 16 queues.
+func (t *Task) EndQueue() uint32 {
+	const keyBits = 4
+	function, key := crc32.ChecksumIEEE([]byte(t.Function)), crc32.ChecksumIEEE([]byte(t.Owner+"\n"+t.Key))
+	return function<<keyBits | key%(1<<keyBits)
+}
+
+// Name returns the name of the mark. Those of one Writer and Queue ascend with Write.
 func (e End) Name() string {
 	addressee := forParent
 	if e.ForChildren {
 		addressee = forChildren
 	}
-	return fmt.Sprintf("%s %016x %s %s", e.Writer, e.Write, addressee, e.ParentID)
+	return fmt.Sprintf("%s %08x%016x %s %s", e.Writer, e.Queue, e.Write, addressee, e.ParentID)
 }
 
-// ParseEnd returns the content of a mark, without Write; false if it is damaged.
+// ParseEnd returns the content of a mark, without Queue and Write; false if it is damaged.
 func ParseEnd(name string) (_ End, ok bool) {
 	parts := strings.Fields(name)
 	if len(parts) != 4 {

@@ -16,8 +16,8 @@ type Alerts struct {
 
 	// Dispatcher.mu guards what follows.
 
-	writes uint64 // see task.End.Write
-	unread uint64 // above that of each mark, until Relay.Written has covered them all; otherwise 0
+	writes uint64                  // see task.End.Write
+	unread map[ends.Batch]struct{} // the marks that are yet to be passed to Relay.Written
 	// held has the tasks of runs that are about to be cancelled. Until heldUntil, the end of a relative must not let
 	// them go on, so they are neither alerted nor become dormant.
 	held      map[string]bool
@@ -25,7 +25,7 @@ type Alerts struct {
 }
 
 func newAlerts(d *Dispatcher) *Alerts {
-	a := &Alerts{d: d}
+	a := &Alerts{d: d, unread: map[ends.Batch]struct{}{}}
 	o := ends.Options{Store: d.opt.Store, Holder: a, Writer: d.id, ReadLimit: d.opt.ReadLimit, Stalls: &d.stalls}
 	if d.shared() {
 		o.AlertPeer = d.opt.Peers.AlertTasks
@@ -49,10 +49,12 @@ func (a *Alerts) addMarks(changes []task.Change) {
 		}
 		parent, children := a.d.state.Dormancy.NeededMarks(c)
 		if parent {
-			c.EndMarks = append(c.EndMarks, a.newMark(task.End{ParentID: c.Record.ParentID()}))
+			end := task.End{Queue: c.Record.EndQueue(), ParentID: c.Record.ParentID()}
+			c.EndMarks = append(c.EndMarks, a.newMark(end))
 		}
 		if children {
-			c.EndMarks = append(c.EndMarks, a.newMark(task.End{ParentID: c.Record.ID, ForChildren: true}))
+			end := task.End{Queue: c.Record.EndQueue(), ParentID: c.Record.ID, ForChildren: true}
+			c.EndMarks = append(c.EndMarks, a.newMark(end))
 		}
 		if a.held != nil && c.Record.State.Terminal() {
 			delete(a.held, c.Record.ID)
@@ -62,7 +64,7 @@ func (a *Alerts) addMarks(changes []task.Change) {
 }
 
 func (a *Alerts) newMark(end task.End) string {
-	a.unread = a.writes + 1
+	a.unread[ends.Batch{Queue: end.Queue, Write: a.writes}] = struct{}{}
 	end.Writer, end.Write = a.d.id, a.writes
 	return end.Name()
 }
@@ -75,11 +77,11 @@ func (a *Alerts) request(id string) {
 
 // written is for each write that has succeeded. The caller holds Dispatcher.mu.
 func (a *Alerts) written() {
-	if a.unread > 0 {
-		a.relay.Written(a.writes)
-	}
-	if a.unread <= a.writes { // else a request is yet to be written
-		a.unread = 0
+	for batch := range a.unread {
+		if batch.Write < a.writes { // else a request is yet to be written
+			a.relay.Written(batch)
+			delete(a.unread, batch)
+		}
 	}
 	if a.held != nil && (len(a.held) == 0 || time.Now().After(a.heldUntil)) {
 		a.held = nil

@@ -11,48 +11,106 @@ import (
 // fewChildren is the size of the first page of children. A store may allocate a whole page.
 const fewChildren = 8
 
-// delivery handles the marks of one round.
+// delivery handles the marks of one round or sweep.
 type delivery struct {
 	Options
 
 	// pending has the tasks to alert, each with the marks that need that.
 	pending map[string][]string
-	// kept has the marks of the present page that must stay.
-	kept map[string]bool
-	// away has the journals whose holders have not answered. They are not asked again in this round.
+	// marks are those that were added since the last call of finish, and kept those of them that must stay.
+	marks []string
+	kept  map[string]bool
+	// away has the journals whose holders have not answered. They are not asked again.
 	away []uint32
 	err  error // the last one
 }
 
-// handle alerts the tasks of some marks, and deletes these. It reports whether any remain.
-func (d *delivery) handle(ctx context.Context, marks []string) (remain bool) {
-	d.pending, d.kept = map[string][]string{}, map[string]bool{}
-	for _, mark := range marks {
+func newDelivery(o Options) *delivery {
+	return &delivery{Options: o, pending: map[string][]string{}, kept: map[string]bool{}}
+}
+
+// round gives each queue a turn. It returns the ranges in which marks remain that have had theirs.
+func (d *delivery) round(ctx context.Context, q *queues) (left []markRange) {
+	turns := q.beginRound()
+	defer q.endRound()
+	var handled []markRange
+	for _, m := range turns {
+		share := roundSize / len(turns)
+		names, ok := d.readMarks(ctx, m.from, share)
+		if !ok {
+			return turns
+		}
+		names = slices.DeleteFunc(names, func(name string) bool { return !m.has(name) })
+		added := d.add(ctx, names, share)
+		if added < len(names) || added == share {
+			rest := markRange{m.queue, after(names[:added]), m.before}
+			q.add(rest)
+			m.before = rest.from
+		}
+		handled = append(handled, m)
+	}
+	kept := d.finish(ctx)
+	return slices.DeleteFunc(handled, func(m markRange) bool { return !slices.ContainsFunc(kept, m.has) })
+}
+
+func (d *delivery) readMarks(ctx context.Context, from string, limit int) (names []string, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, d.ReadLimit)
+	defer cancel()
+	page, err := d.Store.ReadSettings(ctx, task.SettingRange{Kind: task.EndMark, From: from, Limit: limit})
+	if err != nil {
+		d.err = err
+		return nil, false
+	}
+	for i := range page {
+		names = append(names, page[i].Name)
+	}
+	return names, true
+}
+
+// after returns the least name that follows a page.
+func after(page []string) string { return page[len(page)-1] + "\x00" }
+
+// add adds the first of some marks, until these have so many tasks to alert. It returns how many it has added.
+func (d *delivery) add(ctx context.Context, marks []string, tasks int) (added int) {
+	for ; added < len(marks) && tasks > 0; added++ {
+		mark := marks[added]
+		d.marks = append(d.marks, mark)
 		switch end, ok := task.ParseEnd(mark); {
 		case !ok: // it names no task
 		case !end.ForChildren:
 			d.pending[end.ParentID] = append(d.pending[end.ParentID], mark)
+			tasks--
 		default:
-			if err := d.addChildren(ctx, end.ParentID, mark); err != nil {
+			children, err := d.addChildren(ctx, end.ParentID, mark)
+			if err != nil {
 				d.err, d.kept[mark] = err, true
 			}
+			tasks -= children
 		}
 	}
+	return added
+}
+
+// finish alerts the tasks of the added marks, and deletes these. It returns those that remain.
+func (d *delivery) finish(ctx context.Context) (remaining []string) {
 	d.flush(ctx)
-	done := slices.DeleteFunc(slices.Clone(marks), func(mark string) bool { return d.kept[mark] })
+	marks, kept := d.marks, d.kept
+	d.marks, d.kept = nil, map[string]bool{}
+	done := slices.DeleteFunc(slices.Clone(marks), func(mark string) bool { return kept[mark] })
 	if err := d.Holder.DeleteMarks(ctx, done); err != nil {
 		d.err = err
-		return true
+		return marks
 	}
-	return len(d.kept) > 0
+	return slices.Collect(maps.Keys(kept))
 }
 
 // addChildren includes those that the store has as watching, since their check may be under way.
-func (d *delivery) addChildren(ctx context.Context, parent, mark string) error {
+func (d *delivery) addChildren(ctx context.Context, parent, mark string) (children int, _ error) {
 	for q := (task.Query{Parent: parent, Among: task.UnfinishedStates, Limit: fewChildren}); ; {
 		limited, cancel := context.WithTimeout(ctx, d.ReadLimit)
 		page, next, err := d.Store.List(limited, q)
 		cancel()
+		children += len(page)
 		for i := range page {
 			if child := &page[i]; child.NeedsParentsEnd() {
 				d.pending[child.ID] = append(d.pending[child.ID], mark)
@@ -62,7 +120,7 @@ func (d *delivery) addChildren(ctx context.Context, parent, mark string) error {
 			d.flush(ctx)
 		}
 		if err != nil || next == "" {
-			return err
+			return children, err
 		}
 		q.Before, q.Limit = next, min(8*q.Limit, pageSize)
 	}

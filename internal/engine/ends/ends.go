@@ -4,16 +4,15 @@
 //
 //	r := ends.NewRelay(options)
 //	go r.Run(ctx)
-//	r.Written(n)   // after each write with marks
+//	r.Written(b)   // after each write with marks
 //	r.Sweep()      // after an adoption
 package ends
 
 import (
 	"context"
+	"math"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
@@ -51,6 +50,8 @@ type Options struct {
 
 const (
 	pageSize = 1000 // of marks, and of children
+	// roundSize is about how many tasks the queues alert together before each has its next turn.
+	roundSize = 500
 	// The pause between sweeps doubles from the first to the longest while marks remain.
 	firstPause, longestPause = 50 * time.Millisecond, time.Second
 	// strayPause is how often a balancer looks for the marks of others, which may have stopped without leaving a task.
@@ -59,76 +60,67 @@ const (
 	patience = 5 * time.Second
 )
 
-// Relay has two loops, so that a balancer that is away delays no alert here. The first follows the new marks of this
-// balancer, and alerts its tasks. The second sweeps what that has left, and what other processes have.
+// Relay has three loops, so that a balancer that is away delays no alert here. The first follows the new marks of this
+// balancer, and alerts its tasks. The second takes the rest to the other balancers. The third sweeps what these have
+// left, and what other processes have.
 type Relay struct {
-	opt     Options
-	written chan struct{} // wakes follow
-	left    chan struct{} // wakes sweep
-	// next is the last argument of Written. Later marks may still be joined by some with lower names.
-	next atomic.Uint64
-	// followed is above the names of all marks that follow has had.
-	followed atomic.Pointer[string]
-	// strays says that the next sweep includes the marks of other processes.
-	strays atomic.Bool
+	opt             Options
+	fresh, forPeers *queues
+	left            chan struct{} // wakes sweep
 }
 
 // NewRelay returns a Relay that begins with a sweep. Call Run.
 func NewRelay(o Options) *Relay {
-	r := &Relay{opt: o, written: make(chan struct{}, 1), left: make(chan struct{}, 1)}
-	r.followed.Store(&o.Writer)
+	r := &Relay{opt: o, fresh: newQueues(), forPeers: newQueues(), left: make(chan struct{}, 1)}
 	r.Sweep()
 	return r
 }
 
-// Written reports that the writes before this task.End.Write are over. It does not block.
-func (r *Relay) Written(next uint64) {
-	r.next.Store(next)
-	loop.Wake(r.written)
+// Batch stands for the marks of this balancer with one task.End.Queue and task.End.Write.
+type Batch struct {
+	Queue uint32
+	Write uint64
+}
+
+// Written reports that the write of some marks is over. It does not block.
+func (r *Relay) Written(b Batch) {
+	leastName := func(write uint64) string {
+		return task.End{Writer: r.opt.Writer, Queue: b.Queue, Write: write, ForChildren: true}.Name()
+	}
+	r.fresh.add(markRange{queue: b.Queue, from: leastName(b.Write), before: leastName(b.Write + 1)})
 }
 
 // Sweep makes the Relay look at all marks soon. It does not block.
-func (r *Relay) Sweep() {
-	r.strays.Store(true)
-	loop.Wake(r.left)
-}
+func (r *Relay) Sweep() { loop.Wake(r.left) }
 
 // Run handles marks until ctx ends.
 func (r *Relay) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { r.follow(ctx) })
+	loops.Go(func() { r.forward(ctx) })
 	r.sweep(ctx)
 	loops.Wait()
 }
 
 func (r *Relay) follow(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.written:
-		}
-		end := task.End{Writer: r.opt.Writer, Write: r.next.Load(), ForChildren: true}.Name() // the least of that write
-		names, err := r.readMarks(ctx, *r.followed.Load())
-		if err != nil {
-			r.Sweep() // which reports it
-			loop.Sleep(ctx, longestPause)
-			loop.Wake(r.written)
-			continue
-		}
-		names = slices.DeleteFunc(names, func(name string) bool { return name >= end })
-		if len(names) == 0 {
-			continue
-		}
-		here := &delivery{Options: r.opt}
+	for r.fresh.await(ctx) {
+		here := newDelivery(r.opt)
 		here.AlertPeer = nil
-		remain := here.handle(ctx, names)
-		r.followed.Store(new(after(names)))
-		if remain {
-			loop.Wake(r.left)
+		for _, left := range here.round(ctx, r.fresh) {
+			r.forPeers.add(left)
 		}
-		if len(names) == pageSize {
-			loop.Wake(r.written)
+	}
+}
+
+func (r *Relay) forward(ctx context.Context) {
+	for r.forPeers.await(ctx) {
+		d := newDelivery(r.opt)
+		left := d.round(ctx, r.forPeers)
+		if d.err != nil { // each further round could wait for the same balancer, and a sweep does so only once
+			r.forPeers.clear()
+		}
+		if d.err != nil || len(left) > 0 {
+			r.Sweep()
 		}
 	}
 }
@@ -143,10 +135,9 @@ func (r *Relay) sweep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticks:
-			r.strays.Store(true)
 		case <-r.left:
 		}
-		all := &delivery{Options: r.opt}
+		all := newDelivery(r.opt)
 		if r.sweepOnce(ctx, all) {
 			pause = min(2*pause, longestPause)
 			r.Sweep()
@@ -159,28 +150,15 @@ func (r *Relay) sweep(ctx context.Context) {
 
 // sweepOnce reports whether marks remain.
 func (r *Relay) sweepOnce(ctx context.Context, d *delivery) (remain bool) {
-	strays, followed, from := r.strays.Swap(false), *r.followed.Load(), r.opt.Writer
-	if strays {
-		from = ""
-	}
-	skipped := func(name string) bool {
-		if r.isOwn(name) {
-			return name >= followed
-		}
-		return !strays
-	}
-	for more := true; more; {
-		names, err := r.readMarks(ctx, from)
-		if err != nil {
-			d.err = err
-			return true
-		}
+	queued := func(name string) bool { return r.fresh.has(name) || r.forPeers.has(name) }
+	for from, more := "", true; more; {
+		names, ok := d.readMarks(ctx, from, pageSize)
 		if len(names) == 0 {
-			break
+			return remain || !ok
 		}
-		from = after(names)
-		more = len(names) == pageSize && (strays || from < followed)
-		if d.handle(ctx, slices.DeleteFunc(names, skipped)) {
+		from, more = after(names), len(names) == pageSize
+		d.add(ctx, slices.DeleteFunc(names, queued), math.MaxInt)
+		if len(d.finish(ctx)) > 0 {
 			remain = true
 		}
 	}
@@ -197,19 +175,4 @@ func (r *Relay) report(err error) {
 		Remedy:   "repair the store, or start the balancer that is missing; this one tries again by itself",
 		Patience: patience,
 	})
-}
-
-func (r *Relay) isOwn(name string) bool { return strings.HasPrefix(name, r.opt.Writer) }
-
-// after returns the least name that follows a page.
-func after(page []string) string { return page[len(page)-1] + "\x00" }
-
-func (r *Relay) readMarks(ctx context.Context, from string) (names []string, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, r.opt.ReadLimit)
-	defer cancel()
-	page, err := r.opt.Store.ReadSettings(ctx, task.SettingRange{Kind: task.EndMark, From: from, Limit: pageSize})
-	for i := range page {
-		names = append(names, page[i].Name)
-	}
-	return names, err
 }

@@ -41,6 +41,11 @@ func chosen(id string) task.Change {
 	return c
 }
 
+func fresh(c task.Change) task.Change {
+	c.New = true
+	return c
+}
+
 func childOf(id string) string { return task.ChildID(id, time.Time{}, "name") }
 
 // apart returns two changes with unrelated ones between them.
@@ -57,6 +62,9 @@ func TestDivide_RelatedChanges_ShareALane(t *testing.T) {
 		"its output":               {{NotesOf: "a"}, plain("a")},
 		"a key":                    {keyed("a", "k"), keyed("b", "k")},
 		"no key under limits":      {keyed("a", ""), keyed("b", "")},
+		"new tasks of a key":       {fresh(keyed("a", "k")), fresh(keyed("b", "k"))},
+		"a key's new and old task": {keyed("a", "k"), fresh(keyed("b", "k"))},
+		"new tasks under limits":   {fresh(keyed("a", "")), fresh(keyed("b", ""))},
 		"a child":                  {plain("a"), plain(childOf("a"))},
 		"a long ID's grandchild":   {plain(long), plain(childOf(childOf(long)))},
 		"a long ID's callback":     {plain(long), plain(task.CallbackID(long, "1"))},
@@ -129,6 +137,7 @@ func TestDivide_RandomChainsOfRelations_AreNeverCut(t *testing.T) {
 		changes := make([]task.Change, 2+rng.IntN(40))
 		for i := range changes {
 			changes[i] = keyed(fmt.Sprint(rng.IntN(30)), fmt.Sprint(rng.IntN(30)))
+			changes[i].New = rng.IntN(2) == 0
 			changes[i].Notes = make([]task.Note, rng.IntN(5))
 		}
 		laneOf, n := Divide(changes, 4, 1)

@@ -45,7 +45,7 @@ func (ad *admission) admit(now time.Time, t *task.Task, f *function, free *Sessi
 	q := &f.queue
 	k := q.findKey(t.Owner, t.Key)
 	if k == nil && t.Key != "" {
-		if err := ad.admitKey(t.Owner, f); err != nil {
+		if err := ad.admitKey(t, f); err != nil {
 			return err
 		}
 	}
@@ -77,12 +77,14 @@ func (ad *admission) admitDelayed(delay time.Duration, t *task.Task, f *function
 	if r := l.ruleOf(t.Key); delay >= r.RefillTime() && !f.lined() {
 		return nil
 	}
-	return ad.admitKey(t.Owner, f)
+	return ad.admitKey(t, f)
 }
 
-// admitKey returns an error if an owner may not use one more key.
-func (ad *admission) admitKey(owner string, f *function) error {
-	if f.queue.hasRoomForKey(owner) {
+// admitKey returns an error if the owner of a task may not use one more key. Only memory refuses a child in a line,
+// since the runs that wait for such children may hold all keys.
+func (ad *admission) admitKey(t *task.Task, f *function) error {
+	childInLine := t.Parent() != nil && f.lined()
+	if childInLine || f.queue.hasRoomForKey(t.Owner) {
 		return nil
 	}
 	return &LimitError{Reason: TooManyKeys, Message: fmt.Sprintf(

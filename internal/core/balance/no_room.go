@@ -38,8 +38,12 @@ func (a *assignment) endsForLackOfRoom(f *task.Failure) bool {
 }
 
 func backsOff(f *task.Failure) bool {
-	why := reason.Reason(f.Reason)
-	return why == reason.QueueFull || why == reason.KeyInUse || why == reason.CleanUpBegun
+	switch reason.Reason(f.Reason) {
+	case reason.QueueFull, reason.TooManyKeys, reason.StoreUnavailable, reason.KeyInUse, reason.CleanUpBegun:
+		return true
+	default:
+		return false
+	}
 }
 
 // noRoomPause returns how long e backs off after its last attempt has found no room. It follows from the

@@ -113,8 +113,9 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 		c.Task.ID = v.Child(c.Name, c.kind()).TaskID
 		names[i] = task.Step{Name: c.Name, Kind: c.kind(), Value: []byte(c.Task.ID)}
 	}
-	if err := v.Admit(names); err != nil {
-		return err
+	refusal := v.Admit(names)
+	if refusal != nil && !isFull(refusal) { // a full quota refuses each child instead, so that the parent backs off
+		return refusal
 	}
 	for i := range x.Children {
 		c := &x.Children[i]
@@ -124,6 +125,7 @@ func (l *launch) add(v balance.Saver, x *saving) error {
 			c.Digest = known.Digest
 			continue
 		}
+		c.Err = cmp.Or(c.Err, refusal)
 		l.children = append(l.children, c)
 		if known.Restart {
 			l.restart[c.Task.ID] = true

@@ -42,6 +42,9 @@ func (r *runs) answer(ses *session, saved Saved) {
 		v.NoteKeyHolder(busy.TaskID)
 		return
 	}
+	if passes(refusal) { // the store or the home has a stall of its own
+		return
+	}
 	r.d.stalls.Fail(stall.Stall{
 		Kind: stall.Runs, Function: run.Function,
 		Problem: "runs of function " + run.Function + " back off, because their steps or children are refused: " + refusal.Error(),
@@ -68,7 +71,7 @@ func (s *Saved) lackOfRoom() error {
 	}
 	for i := range s.Children {
 		err := s.Children[i].Err
-		if isFull(err) || isKeyBusy(err) || isRepairPending(err) {
+		if childMustWait(err) || isRepairPending(err) {
 			return err
 		}
 	}
@@ -81,7 +84,13 @@ func isFull(err error) bool {
 	return queue || memory
 }
 
-func isKeyBusy(err error) bool {
-	_, busy := errors.AsType[*KeyBusyError](err)
-	return busy
+// childMustWait reports whether a child was refused for lack of room: in memory, among the keys, or in the store.
+func childMustWait(err error) bool {
+	limit, limited := errors.AsType[*LimitError](err)
+	if limited {
+		return limit.Reason == balance.TooManyKeys
+	}
+	_, keyIsBusy := errors.AsType[*KeyBusyError](err)
+	_, ofStore := errors.AsType[*StoreError](err)
+	return isFull(err) || keyIsBusy || ofStore
 }

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -56,6 +57,15 @@ func TestExplanationToWire_HandlerOfTheTaskIsStuck_SaysSoInEachState(t *testing.
 		x := dispatch.Explanation{Record: &task.Record{State: state}, StuckAt: []string{"w1"}}
 		if !explanationToWire(&x, nil).GetStuck() {
 			t.Errorf("%v: stuck is not set", state)
+		}
+	}
+}
+
+func TestState_TaskIsInTheOverflow_SaysSo(t *testing.T) {
+	for _, overflow := range []bool{false, true} {
+		text := State(&dispatch.Explanation{Record: &task.Record{State: task.Queued}, Overflow: overflow}, nil)
+		if strings.Contains(text, "in the overflow") != overflow {
+			t.Errorf("overflow is %t, and the explanation is %q", overflow, text)
 		}
 	}
 }

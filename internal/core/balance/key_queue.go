@@ -19,15 +19,16 @@ type keyQueue struct {
 	surplus     bool     // there was no room for the key, but its task had been accepted earlier
 	weight      int16
 	activeIndex int32 // its place in fairQueue.activeKeys, while it has tasks
-	tag         float64
-	arrival     uint64 // orders keys with equal tags
+	// readyPriorities has a bit for each priority of which a named key could start a durable task.
+	readyPriorities uint8
+
+	tag     float64
+	arrival uint64 // orders keys with equal tags
 	priorityQueues
 	places [classes]int32 // in those heaps
 	name   string
 	rule   *gate.Rule // its limits; nil if the function has none
 	line   *line      // nil without tasks in it
-	// readyPriorities has a bit for each priority of which a named key could start a durable task.
-	readyPriorities uint8
 }
 
 // idle reports whether a new keyQueue would behave like this one, apart from its turn.

@@ -102,6 +102,17 @@ func (s *overflowSearch) ready() int {
 	return int(s.shelf.placeholder.key.owner.readyKeys[s.shelf.name.Priority-task.Urgent])
 }
 
+// needsKeys reports whether fewer than so many keys are ready. If many overflows have used up the memory, an owner
+// gets only one ready key for all priorities.
+func (s *overflowSearch) needsKeys(keys int) bool {
+	pg := s.pager
+	inMemory := pg.core.counts.waitingDurables() - pg.tasks
+	if inMemory < threeQuarters(pg.core.opt.MaxWarmTasks)+max(pg.window()/2, minSearchPage) {
+		return s.ready() < keys
+	}
+	return s.shelf.placeholder.key.owner.readyKeys == [priorities]int32{}
+}
+
 // reviewKey is for a named key whose queues or gate have changed.
 func (h *ownerQueue) reviewKey(k *keyQueue, closed bool) {
 	var ready uint8
@@ -127,7 +138,7 @@ func (s *overflowSearch) wake() {
 }
 
 func (s *overflowSearch) due() bool {
-	fewAreReady := s.ready() <= s.pager.overflowPage()/2
+	fewAreReady := s.needsKeys(s.pager.overflowPage()/2 + 1)
 	return fewAreReady && (len(s.hungry) > 0 || s.mayExplore())
 }
 
@@ -275,7 +286,7 @@ func (s *overflowSearch) load(now time.Time, page []task.ColdRecord, limit int) 
 		r := &page[met]
 		place := withoutID(r.OnShelf())
 		endsRange := met == limit-1 || r.Cut || place.Compare(end) >= 0
-		if endsRange || s.ready() >= s.pager.overflowPage() {
+		if endsRange || !s.needsKeys(s.pager.overflowPage()) {
 			end = minPlace(end, place)
 			break
 		}

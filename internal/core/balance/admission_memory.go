@@ -20,7 +20,8 @@ func (ad *admission) admitMemory(t *task.Task, f *function) error {
 	} else { // its payload leaves memory with the write
 		need = costOf(t, f).total() + awaited
 	}
-	if ad.core.tasks.runs.children.haveRoom(t, f, most) {
+	runs := &ad.core.tasks.runs
+	if t.Parent() != nil && runs.children.haveRoom(t, kindOfChild(t, f, runs.mayCool), most) {
 		return nil
 	}
 	// The rest of the memory is for the tasks themselves, which must get there to end a wait.

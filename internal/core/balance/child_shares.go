@@ -6,39 +6,36 @@ import "reparto/internal/core/task"
 // Children that may wait for each other have separate shares, so that they can't keep out the one that they need:
 // parents wait for those of the next depth, and the rest of a line waits for its first task.
 type childShares struct {
-	free, leading [task.MaxDepth + 1]int // by task.Parent.Depth
-	blocked       int
+	free, leading, following [task.MaxDepth + 1]int // by task.Parent.Depth
+	blocked                  int
 }
 
 // childKind says what keeps a pinned child in memory.
 type childKind uint8
 
 const (
-	freeChild    childKind = iota // it runs, or is about to become dormant
-	leadingChild                  // it is the first of its line
-	blockedChild                  // it waits for other tasks
+	freeChild      childKind = iota // it runs, or is about to become dormant
+	leadingChild                    // it is the first of its line
+	followingChild                  // it is behind another in strict order, and is about to become dormant and cold
+	blockedChild                    // it waits for other tasks, and can't become cold meanwhile
 )
 
-// kindOfChild is for a child that is new or has no open children. f may be nil.
-func kindOfChild(t *task.Task, f *function) childKind {
+// kindOfChild returns the kind of a child of f, which may be nil. mayCool is Dormancy.Enabled.
+func kindOfChild(t *task.Task, f *function, mayCool bool) childKind {
 	if pinnedByAfter(t, f) {
 		return blockedChild
 	}
 	if f == nil || !f.lined() {
 		return freeChild
 	}
-	if l := f.lineOf(t.Owner, t.Key); l != nil && len(l.members) > 0 && l.members[0].entry.task.ID != t.ID {
-		return blockedChild
+	l := f.lineOf(t.Owner, t.Key)
+	switch {
+	case l == nil || l.members[0].entry.task.ID == t.ID:
+		return leadingChild
+	case mayCool && f.queue.limits.KeyOrder == task.StrictOrder:
+		return followingChild
 	}
-	return leadingChild
-}
-
-func (e *entry) childKind() childKind {
-	kind := kindOfChild(&e.task, e.fn)
-	if kind == freeChild && e.state == task.Scheduled && e.task.Run().Open > 0 {
-		return blockedChild // it stays pinned if one of its own children is in a line
-	}
-	return kind
+	return blockedChild
 }
 
 // of returns the share of a child, and the part of the memory that it may take: 8 is an eighth.
@@ -49,6 +46,8 @@ func (s *childShares) of(t *task.Task, kind childKind) (bytes *int, part int) {
 		return &s.free[depth], 32 << depth
 	case leadingChild:
 		return &s.leading[depth], 32 << depth
+	case followingChild:
+		return &s.following[depth], 32 << depth
 	default: // these may end only after their parents, so they must fit together
 		return &s.blocked, 8
 	}
@@ -60,12 +59,9 @@ func (s *childShares) add(t *task.Task, c runCharge, sign int) {
 	*bytes += sign * int(c.child)
 }
 
-// haveRoom reports whether t is a child whose share is small. f may be nil.
-func (s *childShares) haveRoom(t *task.Task, f *function, maxMemory int) bool {
-	if t.Parent() == nil {
-		return false
-	}
-	bytes, part := s.of(t, kindOfChild(t, f))
+// haveRoom reports whether the share of a child is small.
+func (s *childShares) haveRoom(t *task.Task, kind childKind, maxMemory int) bool {
+	bytes, part := s.of(t, kind)
 	return *bytes <= maxMemory/part
 }
 

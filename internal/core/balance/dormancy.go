@@ -23,8 +23,7 @@ import (
 type Dormancy struct {
 	core *State
 
-	allowed bool // each balancer on the store writes marks
-	next    int  // the index in runCounts.spare at which Choose goes on
+	next int // the index in runCounts.spare at which Choose goes on
 }
 
 const (
@@ -41,10 +40,12 @@ const (
 )
 
 // Allow reports whether each balancer on the store writes marks. Until then, no task becomes dormant.
-func (dm *Dormancy) Allow(allowed bool) { dm.allowed = allowed }
+func (dm *Dormancy) Allow(allowed bool) {
+	dm.core.tasks.runs.mayCool = allowed && dm.core.Pager.enabled
+}
 
 // Enabled reports whether tasks can become dormant.
-func (dm *Dormancy) Enabled() bool { return dm.allowed && dm.core.Pager.enabled }
+func (dm *Dormancy) Enabled() bool { return dm.core.tasks.runs.mayCool }
 
 // urgency is how much the memory of waiting runs is needed.
 type urgency uint8
@@ -93,6 +94,9 @@ type Check struct {
 	Parent *task.Parent
 	// Children are the IDs of those without an outcome.
 	Children []string
+	// MayBeInCycle says that the task was alerted, and no child has ended since. It must stay watching if it waits
+	// for itself.
+	MayBeInCycle bool
 }
 
 // Choose begins the check of some tasks that watch. The waiting runs that don't, drop their ledgers at once.
@@ -127,7 +131,7 @@ func (e *entry) hasRested(now time.Time, need urgency) bool {
 
 func (dm *Dormancy) beginCheck(e *entry) Check {
 	e.d.run.checking = true
-	c := Check{Ref: e.ref, ID: e.task.ID, Owner: e.task.Owner}
+	c := Check{Ref: e.ref, ID: e.task.ID, Owner: e.task.Owner, MayBeInCycle: e.d.run.alerted}
 	if e.task.NeedsParentsEnd() {
 		c.Parent = e.task.Parent()
 		if parent := dm.core.tasks.byID[c.Parent.ID]; parent.isUnsettled() && !parent.state.Terminal() {
@@ -168,6 +172,7 @@ func (dm *Dormancy) Checked(now time.Time, ref Ref, passed bool) {
 		return
 	}
 	r.checkPause, r.storedDormant = 0, true
+	r.alerted = false
 	run := e.task.Run()
 	run.Dormant = true
 	run.MarksEnd = run.MarksEnd || run.Open > 0 // its children will ask for that
@@ -221,6 +226,8 @@ func (dm *Dormancy) Alert(ref Ref) bool {
 		return false
 	}
 	if e.inRun() && !e.state.Terminal() {
+		state := e.runState()
+		state.alerted = state.alerted || e.task.Dormant()
 		dm.markEndOf(e)
 		dm.watch(e)
 	}
@@ -254,4 +261,33 @@ func (dm *Dormancy) written(now time.Time, e *entry, r *task.Record) {
 	if dm.core.memoryShort() {
 		dm.core.dropLedger(e)
 	}
+}
+
+// CycleStarts returns pinned tasks of which each cycle through a child has one: the first tasks of lines, and the
+// children with dependencies, if these wait for other tasks. It costs a step for each line and each dependent.
+func (dm *Dormancy) CycleStarts() (ids []string) {
+	if !dm.core.Pager.enabled {
+		return nil
+	}
+	for _, f := range dm.core.functions {
+		if !f.lined() {
+			continue
+		}
+		for k := range f.queue.keys {
+			if k.behindFirst() == 0 {
+				continue
+			}
+			first := k.line.members[0].entry
+			if first.waitsFor.Has(task.WaitDependencies | task.WaitChildren) {
+				ids = append(ids, first.task.ID)
+			}
+		}
+	}
+	for e := range dm.core.Dependencies.byEntry {
+		isChild := e.task.Parent() != nil && !e.task.IsCleanUp()
+		if isChild && e.waitsForTasks() {
+			ids = append(ids, e.task.ID)
+		}
+	}
+	return ids
 }

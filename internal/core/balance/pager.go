@@ -38,10 +38,11 @@ type Pager struct {
 	unsure bool
 	now    time.Time // of the latest Tick, write or read
 
-	tasks      int      // the sum over all shelves
-	shelves    int      // of all functions
-	keyShelves int      // those of them that belong to one key
-	overflows  []*shelf // those of them with overflowKey
+	tasks       int      // the sum over all shelves
+	shelves     int      // of all functions
+	keyShelves  int      // those of them that belong to one key
+	lineShelves int      // those of them that are the ends of lines
+	overflows   []*shelf // those of them with overflowKey
 	// skippedKeys is the sum over overflowSearch.skipped.
 	skippedKeys int
 	// indexed counts the tasks in memory that have an index entry: those that were read and have not changed,

@@ -126,7 +126,8 @@ func (pg *Pager) hasRoomForShelf(f *function, name task.Shelf) bool {
 	if _, planned := c.planned[name]; planned || f.shelves[name] != nil {
 		return true
 	}
-	return c.shelves+len(c.planned) < 2*most && (!ofKey(name) || c.keyShelves+len(c.planned) < most)
+	counted := c.shelves - max(c.keyShelves-most, 0) // see lineShelfFor
+	return counted+len(c.planned) < 2*most && (!ofKey(name) || c.keyShelves+len(c.planned) < most)
 }
 
 // offer makes a restored task cold with the next write if there is no room for it.

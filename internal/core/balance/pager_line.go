@@ -81,6 +81,10 @@ func (m *member) needsMemory() bool {
 func (pg *Pager) lineShelfFor(m *member, pressure int) (name task.Shelf, cold bool) {
 	e := m.entry
 	name = e.fn.lineShelfName(e.task.Owner, e.task.Key)
+	if e.task.Parent() != nil && pg.core.memoryShort() {
+		// The line may be waiting for the run, so the child can't be refused. The shelf takes less memory than it.
+		return name, true
+	}
 	long := len(m.line.members) > max(pg.longestWarm(pressure), lineLead)
 	if e.fn.shelves[name] != nil {
 		return name, m.behindCold() || long && e.d.offered
@@ -91,13 +95,22 @@ func (pg *Pager) lineShelfFor(m *member, pressure int) (name task.Shelf, cold bo
 // refillLine asks for the next page of a line if it is needed soon. sh may be nil.
 func (pg *Pager) refillLine(sh *shelf) {
 	switch {
-	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(pg.pageOf(sh), lineLead)):
+	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(pg.linePage(sh), lineLead)):
 	case pg.isHeld(sh):
 		sh.paused = true
 		pg.paused = append(pg.paused, sh)
 	default:
 		pg.want(sh)
 	}
+}
+
+// linePage returns how many tasks are read from the shelf of a line at once. If the lines are too many for the memory,
+// each has only its first task there.
+func (pg *Pager) linePage(sh *shelf) int {
+	if pg.core.memoryShort() && pg.pageRoom() < minPage*pg.shelves {
+		return 1
+	}
+	return min(pg.pageOf(sh), maxLinePage)
 }
 
 // hasLead reports whether a line has n members before the cursor of its shelf.

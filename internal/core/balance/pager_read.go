@@ -133,7 +133,10 @@ func (pg *Pager) rangeOf(sh *shelf, others int) (_ task.ColdRange, reads bool) {
 	}
 	page := pg.pageOf(sh)
 	if sh.name.OfLine() && sh.fn.lined() {
-		page = min(page, maxLinePage)
+		page = pg.linePage(sh)
+		if page == 1 && sh.from == (task.Place{}) { // the first task is probably warm, so find where the shelf begins
+			page = 0
+		}
 	}
 	return task.ColdRange{From: sh.from, Limit: page + 1}, true
 }

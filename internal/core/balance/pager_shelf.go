@@ -87,6 +87,7 @@ func (pg *Pager) openShelf(f *function, name task.Shelf, from task.Place, near *
 	}
 	f.shelves[name] = sh
 	pg.shelves++
+	pg.lineShelves += btoi(name.OfLine())
 	pg.keyShelves += btoi(ofKey(name))
 	if name.Delayed() || name.OfLine() {
 		return sh
@@ -119,6 +120,7 @@ func (pg *Pager) closeShelf(now time.Time, sh *shelf) {
 	pg.count(sh, -sh.tasks, -sh.bytes)
 	delete(f.shelves, sh.name)
 	pg.shelves--
+	pg.lineShelves -= btoi(sh.name.OfLine())
 	pg.keyShelves -= btoi(ofKey(sh.name))
 	if sh.name.Key == overflowKey {
 		pg.closeOverflow(now, sh)

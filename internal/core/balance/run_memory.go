@@ -21,6 +21,7 @@ const (
 // runState is what a task of a run has in memory beside its record and its ledger.
 type runState struct {
 	checking      bool          // see Dormancy
+	alerted       bool          // see Check.MayBeInCycle
 	storedDormant bool          // the store has it as dormant, or may get it so
 	written       time.Time     // when its last change was stored
 	nextCheck     time.Time     // no check begins before then
@@ -52,9 +53,10 @@ type runCounts struct {
 	spare      []*entry // in any order
 	spareBytes int
 	children   childShares
+	mayCool    bool // see Dormancy.Enabled
 }
 
-func (e *entry) runCost(all charge) (c runCharge) {
+func (e *entry) runCost(all charge, mayCool bool) (c runCharge) {
 	switch {
 	case all.task == 0 || e.state.Terminal():
 		return c
@@ -65,15 +67,19 @@ func (e *entry) runCost(all charge) (c runCharge) {
 	default:
 		c.spare = int32(e.ledger().Memory())
 	}
-	if e.task.Parent() != nil {
-		c.child, c.childKind = int32(all.pinnedBytes()), e.childKind()
+	if e.task.Parent() == nil {
+		return c
+	}
+	c.childKind = kindOfChild(&e.task, e.fn, mayCool)
+	if c.childKind != followingChild || watchesRelatives(&e.task) {
+		c.child = int32(all.pinnedBytes())
 	}
 	return c
 }
 
 // recharge counts a task of a run with its new charge.
 func (n *runCounts) recharge(e *entry, all charge) {
-	r, c := e.runState(), e.runCost(all)
+	r, c := e.runState(), e.runCost(all, n.mayCool)
 	switch {
 	case r.charge.spare == 0 && c.spare > 0:
 		r.spareIndex = len(n.spare)

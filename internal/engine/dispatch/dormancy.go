@@ -43,7 +43,7 @@ func (c *dormancyChecker) run(ctx context.Context) {
 		if g.await(ctx) == nil {
 			relatives = c.read(ctx, checks)
 		}
-		c.decide(checks, relatives)
+		c.decide(ctx, checks, relatives)
 	}
 }
 
@@ -56,12 +56,17 @@ func (c *dormancyChecker) choose() ([]balance.Check, *group) {
 		return nil, nil
 	}
 	defer d.settle()
-	d.state.Dormancy.Allow(d.opt.AllMarkEnds == nil || d.opt.AllMarkEnds())
+	c.allow()
 	checks := d.state.Dormancy.Choose(d.now())
 	if len(checks) == 0 {
 		return nil, nil
 	}
 	return checks, d.committer.join()
+}
+
+// allow tells the state whether tasks may become dormant. The caller holds Dispatcher.mu.
+func (c *dormancyChecker) allow() {
+	c.d.state.Dormancy.Allow(c.d.opt.AllMarkEnds == nil || c.d.opt.AllMarkEnds())
 }
 
 // read returns the stored relatives by their IDs. The waits.Tracker reports those that can't be read.
@@ -84,11 +89,14 @@ func (c *dormancyChecker) read(ctx context.Context, checks []balance.Check) map[
 	return found
 }
 
-func (c *dormancyChecker) decide(checks []balance.Check, relatives map[string]*task.Record) {
+func (c *dormancyChecker) decide(ctx context.Context, checks []balance.Check, relatives map[string]*task.Record) {
 	d := c.d
 	passed, unmarked := make([]bool, len(checks)), map[string]bool{}
 	for i, check := range checks {
-		passed[i] = !slices.ContainsFunc(check.Children, func(id string) bool { return c.mustWatch(relatives[id]) })
+		passed[i] = !slices.ContainsFunc(check.Children, func(id string) bool { return mustWatch(relatives[id]) })
+		if passed[i] && check.MayBeInCycle {
+			passed[i] = !d.waits.ParentInCycle(ctx, waitKey(check.Ref))
+		}
 		if check.Parent == nil {
 			continue
 		}
@@ -116,13 +124,26 @@ func parentEnded(check balance.Check, parent *task.Record) bool {
 	return seen.ParentEnded(check.Owner, check.Parent)
 }
 
-// mustWatch reports whether a child, which is nil if it is missing, keeps its parent from becoming dormant. One that
-// waits for other tasks does, since only a parent that watches finds out if these wait for it in turn.
-func (c *dormancyChecker) mustWatch(child *task.Record) bool {
-	if child == nil || child.State.Terminal() || child.Damage != nil {
-		return true
+// mustWatch reports whether a child, which is nil if it is missing, keeps its parent from becoming dormant.
+func mustWatch(child *task.Record) bool {
+	return child == nil || child.State.Terminal() || child.Damage != nil
+}
+
+func (h holder) CycleStarts() []string {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	return h.d.state.Dormancy.CycleStarts()
+}
+
+func (h holder) Alert(parents []string) {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	if h.d.health.err != nil {
+		return // the next search asks again
 	}
-	return child.State == task.Scheduled && (child.Waiting() || c.d.LineKind(child.Function) != task.NoLine)
+	for _, id := range parents {
+		h.d.alerts.request(id)
+	}
 }
 
 // freesMemory reports whether memory is nearly full, and tasks are about to become dormant.

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -89,11 +88,7 @@ func TestChildren_OthersFillTheMemoryBehindALine_StillStart(t *testing.T) {
 		w.save(manySteps(2 * testMemory / ledger.NameBytes))
 		start("plain", "", "free")
 		start("lined", "unused", "leading")
-		behind := childSave("lined", "blocked")
-		behind.Children[0].Task.Key = name(0)
-		if _, err := w.try(behind); !errors.As(err, new(*balance.QueueFullError)) {
-			t.Errorf("one more behind a line: got %v", err)
-		}
+		start("lined", name(0), "following")
 	})
 }
 

@@ -68,6 +68,7 @@ func (d *Dispatcher) recountIfAsked() {
 	}
 	d.mu.Lock()
 	d.state.Pager.SetBesideOlder(d.opt.BesideOlder != nil && d.opt.BesideOlder())
+	d.dormancy.allow()
 	asked := d.shelves.recounts
 	d.shelves.recounts = nil
 	retry := !d.shelves.enabled && d.now().Sub(d.shelves.triedAt) >= shelvesRetry

@@ -13,7 +13,8 @@ import (
 // dependent arrives between two retries, or if the store has no index. Such a cycle contains the first of
 // a line with an older task, so searches begin there.
 // The reuse of an ID can close one too, which contains a task that is older than its dependency.
-// So can a child, if it stands in a line or has dependencies.
+// So can a child, if it stands in a line or has dependencies. Its parent searches for that; see
+// cycle_dormant.go for one that is dormant.
 
 // The time between two searches is at least cyclePause, and at most longestCyclePause.
 const (
@@ -63,6 +64,7 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 				t.breakCycle(ctx, waiterKey{task: key})
 			}
 		}
+		t.alertParentsInCycles(ctx)
 		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), longestCyclePause))
 	}
 }
@@ -80,15 +82,20 @@ func (d *dependency) markEarly(seen Sighting) {
 	}
 }
 
+// subscriptions returns a waiter, or nil, and a copy of its open dependencies.
+func (t *Tracker) subscriptions(key waiterKey) (*waiter, []*dependency) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w := t.waiters[key]
+	if w == nil {
+		return nil, nil
+	}
+	return w, slices.Clone(w.open)
+}
+
 // breakCycle fails the first open dependency of a task that leads back to it.
 func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
-	t.mu.Lock()
-	w := t.waiters[key]
-	var open []*dependency
-	if w != nil {
-		open = slices.Clone(w.open)
-	}
-	t.mu.Unlock()
+	w, open := t.subscriptions(key)
 	if w == nil {
 		return
 	}
@@ -152,7 +159,12 @@ func (t *Tracker) findCycle(ctx context.Context, w *waiter, open []*dependency) 
 
 // awaitedBy returns the tasks that must end before one can start.
 func (t *Tracker) awaitedBy(ctx context.Context, id string, s Sighting) (ids []string, _ error) {
-	after, first := s.Waiting, t.holder.Ahead(ctx, id, s.Stored)
+	return t.awaitedBehind(ctx, id, s, t.holder.Ahead(ctx, id, s.Stored))
+}
+
+// awaitedBehind is awaitedBy with the result of Holder.Ahead.
+func (t *Tracker) awaitedBehind(ctx context.Context, id string, s Sighting, first string) (ids []string, _ error) {
+	after := s.Waiting
 	if r := s.Stored; r != nil && r.State == task.Scheduled && r.Waiting() {
 		after = r.After()
 	}

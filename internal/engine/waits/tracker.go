@@ -51,6 +51,10 @@ type Holder interface {
 	AwaitedChildren(id string) []string
 	// Overtakers returns those of the waiting tasks that are first in a line with an older task.
 	Overtakers(keys []uint64) []uint64
+	// CycleStarts returns tasks in the Holder's memory. Each cycle through a child has one of some Holder.
+	CycleStarts() []string
+	// Alert makes dormant parents watch their children soon, whichever balancer holds them.
+	Alert(parents []string)
 	// Ahead returns the ID of the first task in the line of another; empty if there is none, or if the
 	// balancer that holds them does not answer. stored is Sighting.Stored.
 	Ahead(ctx context.Context, id string, stored *task.Record) string

@@ -82,13 +82,7 @@ func TestKeepFirst_DuplicateArrivesWhileTheCallerLeaves_ItsAnswerRuns(t *testing
 // The child stands behind a task that waits for its parent. Either balancer may notice that first.
 func TestStrictOrder_ChildClosesACycle_OnlyTheWaitForItFails(t *testing.T) {
 	play(t, func(s *scene) {
-		members := s.strictPair(func(ctx context.Context, _ worker.Task) ([]byte, error) {
-			_, err := worker.Call(ctx, "child", worker.ChildTask{Function: strict, Payload: []byte("0s")})
-			if _, failed := errors.AsType[*worker.ChildError](err); failed {
-				return nil, nil
-			}
-			return nil, cmp.Or(err, errors.New("the child has run"))
-		})
+		members := s.strictPair(callBlockedChild)
 		for _, at := range members {
 			for range 2 { // the second round begins just after a search of this balancer
 				parent, err := at.Enqueue(s.Context(), client.DurableTask{Function: plain, Key: "k", Delay: time.Second / 2})
@@ -141,4 +135,13 @@ func (s *scene) strictPair(parent worker.Handler) []*member {
 		s.workerWith(at, "parent", worker.Handlers{plain: parent})
 	}
 	return members
+}
+
+// callBlockedChild is a handler that succeeds only if the wait for its child fails.
+func callBlockedChild(ctx context.Context, _ worker.Task) ([]byte, error) {
+	_, err := worker.Call(ctx, "child", worker.ChildTask{Function: strict, Payload: []byte("0s")})
+	if _, failed := errors.AsType[*worker.ChildError](err); failed {
+		return nil, nil
+	}
+	return nil, cmp.Or(err, errors.New("the child has run"))
 }

@@ -53,6 +53,19 @@ func (f *findings) quiet(s span) bool { return f.undisturbed(s, anyFault) }
 // ofBalancers selects the faults that concern more than one worker.
 func ofBalancers(o *fault) bool { return !o.hitsWorker() }
 
+// meets selects the faults that can disturb an attempt: all but those of other workers.
+func (a *attempt) meets(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
+
+// afterCalm returns the end of the first span of this length, from a moment on, that is free of the faults that count.
+func (f *findings) afterCalm(from moment, length time.Duration, counts func(*fault) bool) moment {
+	for _, free := range (spans{{from, never}}).without(f.troubled(counts)) {
+		if free.length() >= length {
+			return free.from + length
+		}
+	}
+	return never
+}
+
 // givenUp returns the moment from which an attempt no longer counts although its handler runs, or never.
 func (f *findings) givenUp(a *attempt) moment {
 	first := max(f.mayBeGivenUp(a), f.provedGivenUp(a))
@@ -169,20 +182,18 @@ func (f *findings) unaware() time.Duration {
 // repeatedWithin is how long after a call has returned a copy of it may still arrive.
 const repeatedWithin = time.Minute
 
-// unique is storedOnce for a task that has also forgotten none of its names, like its ancestors.
-func (f *findings) unique(s *story) bool {
-	return len(s.rewinds) == 0 && f.storedOnce(s)
-}
-
 // storedOnce reports whether the task was stored only once. A call that is repeated after the task was
 // deleted stores it again.
 func (f *findings) storedOnce(s *story) bool {
 	h := f.history
-	if s.parent != nil && !f.unique(s.parent) {
+	if s.parent != nil && !f.storedOnce(s.parent) {
 		return false
 	}
 	if !s.submitted && !h.storedAgain(s.id) {
 		return true
+	}
+	if s.parent != nil && len(s.parent.rewinds) > 0 {
+		return false
 	}
 	if s.parent != nil && f.plan.Retention <= time.Hour && h.may(retries, s.parent, always) {
 		return false // the parent starts a child anew whose failure is gone
@@ -192,9 +203,4 @@ func (f *findings) storedOnce(s *story) bool {
 		return true
 	}
 	return !h.may(deletions, s, span{0, s.sent.to + repeatedWithin}) && f.plan.Retention > time.Hour
-}
-
-// once reports whether the task has had one life: it was stored once, and never retried by hand.
-func (f *findings) once(s *story) bool {
-	return f.unique(s) && !(f.history.revived(s.id) && f.history.may(retries, s, always))
 }

@@ -101,30 +101,20 @@ func (f *findings) add(next finding) {
 // checkPromises reads the history. The promises 15 and 16 are checked while the world settles.
 func (f *findings) checkPromises() {
 	f.history.dropRefused()
+	f.history.applySetbacks()
 	f.checkNoDamage()
 	for _, s := range f.history.stories {
 		f.checkNoGapInSaves(s)
-		if !f.checkAcrossSetbacks(s) {
-			continue
-		}
-		for _, check := range []func(*story){
-			f.checkOneOutcome, f.checkInItsTime, f.checkNewTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
-			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
-			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
-			f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
-			f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
-			f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
-			f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.countOutcome,
-		} {
-			if !s.foreign {
-				check(s)
-			}
+		switch {
+		case s.foreign:
+		case f.history.predatesSetback(s):
+			f.checkAcrossSetbacks(s)
+		default:
+			f.checkTask(s)
+			f.countOutcome(s)
 		}
 	}
 	f.checkNoRightOutlives()
-	if len(f.history.setbacks) > 0 { // the others compare tasks, some of which the store has lost or repeated
-		return
-	}
 	f.checkStrictOrder()
 	f.checkLatestWins()
 	f.checkLimitsHold()
@@ -133,6 +123,21 @@ func (f *findings) checkPromises() {
 	f.checkQuota()
 	f.checkBulkIsAtOnce()
 	f.checkTroubleIsReported()
+}
+
+// checkTask has the checks of a single task.
+func (f *findings) checkTask(s *story) {
+	for _, check := range []func(*story){
+		f.checkOneOutcome, f.checkInItsTime, f.checkNewTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
+		f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
+		f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
+		f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
+		f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
+		f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
+		f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.checkChildOutcomes,
+	} {
+		check(s)
+	}
 }
 
 func (f *findings) countOutcome(s *story) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/internal/core/task"
 )
 
@@ -28,6 +29,8 @@ type version struct {
 	sure bool  // the balancer has learned that it is stored; otherwise it may or may not be
 	lost bool  // the store has refused it
 	new  bool
+	// setBack says that the store may have lost it afterwards; see history.applySetbacks.
+	setBack bool
 	// cold says that the task may leave memory, and overflow that it then waits with all keys of its owner
 	// in their order of arrival.
 	cold, overflow bool
@@ -37,6 +40,7 @@ type version struct {
 	priority int
 	due      moment
 	finished time.Time
+	reason   string // of its outcome
 	// awaitsDependencies and awaitsChildren say why a scheduled task waits beside its time.
 	awaitsDependencies, awaitsChildren bool
 	steps                              []string // the names that this write saves
@@ -49,6 +53,10 @@ type version struct {
 }
 
 func (v *version) unfinished() bool { return v.state != task.None && !v.state.Terminal() }
+
+func (v *version) endedByDependency() bool {
+	return v.state == task.Cancelled && v.reason == string(reason.DependencyFailed)
+}
 
 func (v *version) lastAttempt() (last task.Attempt) {
 	if len(v.attempts) > 0 {
@@ -132,6 +140,9 @@ func (h *history) addVersion(r *task.Record, v *version) *version {
 	v.awaitsDependencies, v.awaitsChildren = r.Open() > 0, r.AwaitsChildren()
 	v.awaitsSignal, v.unreadSignals = r.Waits().Has(task.WaitSignal), int(r.Run().Inbox.Unread)
 	v.priority = r.Priority
+	if r.State.Terminal() {
+		v.reason = r.Reason()
+	}
 	v.hasSaves, v.attempts = r.HasSaves, slices.Clone(r.Attempts)
 	t.versions = append(t.versions, v)
 	if *showLog {
@@ -183,7 +194,7 @@ func (t *storedTask) mayBe(accept func(*version) bool) (all spans) {
 			continue
 		}
 		end := never
-		if next := slices.IndexFunc(t.versions[i+1:], func(o *version) bool { return o.sure }); next >= 0 {
+		if next := slices.IndexFunc(t.versions[i+1:], func(o *version) bool { return o.sure && !o.setBack }); next >= 0 {
 			end = t.versions[i+1+next].to
 		}
 		all = append(all, span{v.from, end})
@@ -208,15 +219,6 @@ func (t *storedTask) endedSince(at moment) moment {
 func (h *history) storedAgain(id string) bool {
 	versions := h.versionsOf(id)
 	return len(versions) > 0 && slices.ContainsFunc(versions[1:], func(v *version) bool { return v.new })
-}
-
-// revived reports whether a balancer has begun to store a finished task as unfinished, or with a later outcome.
-func (h *history) revived(id string) bool {
-	versions := h.versionsOf(id)
-	end := slices.IndexFunc(versions, func(v *version) bool { return !v.unfinished() })
-	return end >= 0 && slices.ContainsFunc(versions[end:], func(v *version) bool {
-		return v.state != task.None && !v.finished.Equal(versions[end].finished)
-	})
 }
 
 // assignmentOf returns the version that has assigned an attempt, or nil if it is not stored.

@@ -37,7 +37,8 @@ type history struct {
 	actions      []*action
 	movedBatches map[string]bool // whose retries may have got new times
 	faults       []*fault
-	setbacks     []span // the times whose writes the store has lost
+	setbacks     []span   // the times whose writes the store has lost
+	reopenings   []moment // when a balancer has noticed that
 	exits        []exit
 	limits       []*limitChange
 	reports      []storeReport
@@ -120,6 +121,8 @@ type attempt struct {
 	inputs    []worker.Input
 	cancelled moment // when its context ended
 	result    string
+	// ownVerdict says that the handler has made all its moves, and then returned Retry, Fail or Snooze.
+	ownVerdict bool
 }
 
 // A sight is an answer about a task, which was true at some moment of its span.

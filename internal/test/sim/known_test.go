@@ -20,7 +20,6 @@ type knownFault struct {
 }
 
 var knownFaults = []knownFault{
-	{"tasks in an overflow wait although it is their turn", 1021, []promise{turnsAreTaken, workStarts, priorityCounts}, behindOverflow},
 	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
 	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
 	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
@@ -36,12 +35,6 @@ func (o finding) overlaps(f *findings, accept func(*storedTask, *version) bool) 
 	return slices.ContainsFunc(f.history.storedInOrder, func(t *storedTask) bool {
 		all := t.mayBe(func(v *version) bool { return accept(t, v) })
 		return len(all.within(spans{o.during})) > 0
-	})
-}
-
-func behindOverflow(f *findings, o finding) bool {
-	return o.overlaps(f, func(t *storedTask, v *version) bool {
-		return v.overflow && t.line.function == o.line.function && t.line.owner == o.line.owner
 	})
 }
 

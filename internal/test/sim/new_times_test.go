@@ -92,7 +92,7 @@ func (f *findings) checkNewTime(s *story) {
 		f.report(inItsTime, []*story{s}, "the call at %v has succeeded, and its delay of %v is not stored", call.span, call.delay)
 	}
 	for _, a := range s.attempts {
-		movedAgain := !f.once(s) || f.history.movedBatches[s.batch] && call.info.Attempt > 0
+		movedAgain := !f.oneStretch(s, span{call.from, max(call.to, a.from)}) || f.history.movedBatches[s.batch] && call.info.Attempt > 0
 		if a.number > call.info.Attempt && f.judges(newTimeHolds, movedAgain) && a.from < earliest {
 			f.report(inItsTime, []*story{s}, "attempt %d starts before its new time, %s", a.number, short(earliest))
 		}

@@ -83,7 +83,7 @@ func (f *findings) checkNoRightOutlives() {
 	if h.revoked == never {
 		return
 	}
-	delayed := false
+	delayed := !h.calm(span{h.revoked - time.Second, h.revoked + 2*time.Second}, ofBalancers)
 	for _, at := range h.guest {
 		switch {
 		case at-h.revoked <= 2*time.Second:

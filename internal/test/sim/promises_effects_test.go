@@ -27,11 +27,15 @@ func (f *findings) checkCleanUpComesLast(s *story) {
 	began, patience := s.attempts[0].from, min(cleanUpPatience, cmp.Or(s.task.TTL, never)/2)
 	ended := f.history.stored[s.parent.id].endedSince(began)
 	for _, a := range s.parent.attemptsWithChildren() {
-		overlaps := a.from < began && began < a.to && began < ended+patience-time.Second-f.plan.tolerance()
-		excused := !f.once(s.parent) || !f.once(a.story) ||
+		overlaps := began < a.to && began < ended+patience-time.Second-f.plan.tolerance()
+		if a.from > began {
+			continue
+		}
+		between := span{a.from, began}
+		excused := !f.oneStretch(s.parent, between) || !f.oneStretch(a.story, between) || ended == never ||
 			f.mayBeGone(s.parent, began) || f.mayBeGone(a.story, began) ||
-			f.givenUp(a) <= began || !f.undisturbed(span{a.from, began}, (*fault).hitsStore)
-		if f.judges(cleanUpComesLast, overlaps && excused) && overlaps {
+			f.givenUp(a) <= began || !f.undisturbed(between, (*fault).hitsStore)
+		if f.judges(cleanUpComesLast, excused) && overlaps {
 			f.report(cleanUpsRun, []*story{s, a.story}, "it begins beside attempt %d of %s", a.number, a.story.id)
 		}
 	}
@@ -131,11 +135,12 @@ func (f *findings) checkStepsRunOnce(s *story) {
 		if first.kind != stepBody || first.err != nil {
 			continue
 		}
+		own := f.history.stretchOf(s, first.attempt)
 		again := slices.ContainsFunc(s.calls[i+1:], func(c namedCall) bool {
-			return c.kind == stepBody && c.name == first.name
+			return c.kind == stepBody && c.name == first.name && f.history.stretchOf(s, c.attempt) == own
 		})
 		interrupted := func(a *attempt) bool { return a.number == first.attempt && f.interrupted(a) }
-		if f.judges(stepRunsOnce, again && (!f.once(s) || slices.ContainsFunc(s.attempts, interrupted))) && again {
+		if f.judges(stepRunsOnce, !f.storedOnce(s) || slices.ContainsFunc(s.attempts, interrupted)) && again {
 			f.report(savedOnce, []*story{s}, "%s has succeeded in attempt %d, and runs again", first.name, first.attempt)
 		}
 	}
@@ -154,5 +159,5 @@ func (f *findings) checkRehearsal(apart mover) {
 func (f *findings) interrupted(a *attempt) bool {
 	limit := a.story.task.AttemptTimeout
 	overdue := limit > 0 && a.to >= f.assigned(a)+limit
-	return a.cancelled != never || overdue || !f.quiet(span{a.delivery.at, a.to})
+	return a.cancelled != never || overdue || !f.undisturbed(span{a.delivery.at, a.to}, a.meets)
 }

@@ -42,7 +42,7 @@ func (f *findings) checkFailuresShown(s *story) {
 		calledAgain := slices.ContainsFunc(s.calls, func(c namedCall) bool {
 			return c.kind == triedBody && c.name == undone.name && c.attempt > undone.attempt && c.from > undone.from
 		})
-		if kept := s.failed.shown[i].Kept; kept && calledAgain || !kept && !f.mayForget(s) {
+		if kept := s.failed.shown[i].Kept; kept && calledAgain || !kept && !f.mayForget(s, undone, afterAllAttempts) {
 			f.report(decisionsStay, []*story{s}, "the failure of %s is wrongly shown with kept=%t", undone.name, kept)
 		}
 	}
@@ -64,7 +64,15 @@ func (f *findings) checkFailuresRepeated(s *story) {
 	}
 }
 
-// mayForget reports whether a task may call a failed step again, as after a verdict of its handler's own.
-func (f *findings) mayForget(s *story) bool {
-	return s.script.Retries > 0 || s.script.Snoozes || s.script.Broken || !f.once(s)
+// mayForget reports whether an attempt may call a failed step again that an earlier one has undone. That takes an
+// operator who asks for it, or a verdict of the handler's own unless the step is a decision.
+func (f *findings) mayForget(s *story, undone namedCall, number int) bool {
+	was, is := f.history.stretchOf(s, undone.attempt), f.history.stretchOf(s, number)
+	askedFor := was.rewinds != is.rewinds || was.retries != is.retries && s.failed.repeat != nil
+	if askedFor || !f.storedOnce(s) {
+		return true
+	}
+	isDecision := func(m move) bool { return m.Name == undone.name && m.Decision }
+	repeatsAll := func(a *attempt) bool { return a.ownVerdict && undone.attempt <= a.number && a.number < number }
+	return !slices.ContainsFunc(s.script.Moves, isDecision) && slices.ContainsFunc(s.attempts, repeatsAll)
 }

@@ -38,10 +38,12 @@ func (f *findings) checkAfterDependencies(s *story) {
 	for _, a := range s.attempts {
 		for i, d := range s.after {
 			about := []*story{s, d}
-			if !f.judges(dependenciesFirst, !f.unique(d)) {
+			if !f.judges(dependenciesFirst, !f.storedOnce(d)) {
 				continue
 			}
-			if v, seen := d.lastOutcome(); seen && f.once(d) && f.history.at(v.Finished) > a.from+f.plan.tolerance() {
+			v, seen := f.outcomeOfStretch(d, span{f.assigned(a), a.from})
+			keepsInputs := f.continues(a) && !f.firstStretch(d, a.from)
+			if seen && !keepsInputs && f.history.at(v.Finished) > a.from+f.plan.tolerance() {
 				f.report(afterDependencies, about, "%s starts before %s has ended", s.id, d.id)
 			}
 			result, failed := a.payload, false
@@ -78,15 +80,17 @@ func (f *findings) mayHaveFailed(s *story, during span) bool {
 func (f *findings) checkDeletableOnceDone(s *story) {
 	succeeded := func(d *story) bool {
 		_, is := d.succeededBy(never)
-		return is && f.once(d)
+		return is
 	}
 	all := len(s.after) > 0 && !slices.ContainsFunc(s.after, func(d *story) bool { return !succeeded(d) })
-	if v, seen := s.lastOutcome(); seen && all && s.acked && f.judges(successIsEnough, false) && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
+	v, seen := s.lastOutcome()
+	hadFailed := slices.ContainsFunc(s.after, func(d *story) bool { return !f.lastStretch(d, s.sent.from) })
+	if seen && all && s.acked && f.judges(successIsEnough, hadFailed) && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
 		f.report(deletableOnceDone, append([]*story{s}, s.after...), "%s was cancelled, although its dependencies have succeeded", s.id)
 	}
 	for _, v := range s.sights {
 		missing := reasonOf(v.Err) == string(reason.DependencyMissing)
-		if len(s.after) > 0 && s.acked && v.ended() && f.judges(dependencyStays, !f.once(s)) && missing {
+		if len(s.after) > 0 && s.acked && v.ended() && f.judges(dependencyStays, !f.firstStretch(s, v.to)) && missing {
 			f.report(deletableOnceDone, append([]*story{s}, s.after...), "a dependency of %s was deleted before it had the outcome", s.id)
 		}
 	}
@@ -95,7 +99,7 @@ func (f *findings) checkDeletableOnceDone(s *story) {
 			continue
 		}
 		refused := reasonOf(r.err) == string(reason.DependencyNotFound)
-		failureGone := refused && !f.failuresKept(s, r.to, func(d *story) bool { return !f.mayBeGone(d, r.to) })
+		failureGone := !f.failuresKept(s, r.to, func(d *story) bool { return !f.mayBeGone(d, r.to) })
 		if f.judges(retryFindsSuccess, failureGone) && refused {
 			f.report(deletableOnceDone, append([]*story{s}, s.after...), "the retry at %v needs a dependency that has succeeded: %v", r.span, r.err)
 		}
@@ -124,8 +128,12 @@ func (f *findings) checkRepairable(s *story) {
 		return
 	}
 	gone := slices.IndexFunc(s.sights, func(o sight) bool { return o.missing && o.from > v.to })
-	mayBeGone := gone >= 0 &&
-		(!f.once(s) || h.may(deletions, s, always) || !f.once(cause) || f.mayBeGone(cause, s.sights[gone].to+f.plan.tolerance()))
+	asked := v.to
+	if gone >= 0 {
+		asked = s.sights[gone].to
+	}
+	retried := !f.lastStretch(s, v.from) || !f.lastStretch(cause, s.sent.from)
+	mayBeGone := retried || h.may(deletions, s, span{0, asked}) || f.mayBeGone(cause, asked+f.plan.tolerance())
 	if f.judges(keptWithItsCause, mayBeGone) && gone >= 0 {
 		f.report(repairable, []*story{s, cause}, "%s is gone, and the failure of %s is still kept", s.id, cause.id)
 	}
@@ -139,8 +147,13 @@ func (f *findings) checkRetryReaches(s *story) {
 		if !retried || !s.needs(a.named) || a.left != nil && (a.left.Left > 0 || a.left.Incomplete) {
 			continue
 		}
+		if !f.storedBy(s, a.to, (*version).endedByDependency) {
+			continue
+		}
 		stays := seen && v.Cause != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
-		mayStay := stays && (!f.quiet(a.span) || !f.unique(s) || f.plan.Retention <= time.Hour || f.cutOff(s, a))
+		gone := func(d *story) bool { return (d == s || s.needs(d)) && d.needs(a.named) && f.mayBeGone(d, a.to) }
+		incomplete := slices.ContainsFunc(h.stories, gone) || f.cutOff(s, a)
+		mayStay := incomplete || !f.undisturbed(a.span, ofBalancers) || !f.storedOnce(s)
 		if f.judges(retryReaches, mayStay) && stays {
 			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
 		}
@@ -149,10 +162,11 @@ func (f *findings) checkRetryReaches(s *story) {
 
 // cutOff reports whether a task between the retried one and s may have an ending of its own by now.
 func (f *findings) cutOff(s *story, retry *action) bool {
-	before := span{0, retry.to}
-	ownEnding := func(v sight) bool { return v.ended() && v.Cause == nil && v.State != client.Succeeded }
+	ownEnding := func(v *version) bool {
+		return v.state.Terminal() && v.state != task.Succeeded && !v.endedByDependency()
+	}
 	return slices.ContainsFunc(f.history.stories, func(d *story) bool {
-		return s.needs(d) && d.needs(retry.named) && (slices.ContainsFunc(d.sights, ownEnding) || f.history.may(cancels, d, before))
+		return s.needs(d) && d.needs(retry.named) && f.storedBy(d, retry.to, ownEnding)
 	})
 }
 
@@ -191,7 +205,8 @@ func (f *findings) checkBulkIsAtOnce() {
 		if b.dry.Matched+b.did.Changed == 0 || !f.atRest(b) {
 			continue
 		}
-		if f.judges(dryRunIsRight, !f.undisturbed(span{b.dryFrom, b.to}, ofBalancers)) && b.dry.Matched != b.did.Changed {
+		disturbed := !f.undisturbed(span{b.dryFrom, b.to}, ofBalancers)
+		if f.judges(dryRunIsRight, disturbed || slices.ContainsFunc(batch, f.history.predatesSetback)) && b.dry.Matched != b.did.Changed {
 			f.report(bulkIsAtOnce, batch, "the dry run has counted other tasks: %v", b)
 		}
 	}
@@ -202,11 +217,11 @@ func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 	if !s.acked || s.sent.to > b.from || h.stored[s.id].endedSince(b.from) < b.from {
 		return
 	}
-	if !f.judges(cancelStartsNone, !f.unique(s) || !h.calm(b.span, ofBalancers)) {
+	if !f.judges(cancelStartsNone, h.predatesSetback(s) || !f.storedOnce(s) || !h.calm(b.span, ofBalancers)) {
 		return
 	}
 	for _, a := range s.attempts {
-		if h.revived(s.id) && h.may(retries, s, span{b.from, a.from}) {
+		if !f.firstStretch(s, a.from) && h.may(retries, s, span{b.from, a.from}) {
 			return
 		}
 		if f.assigned(a) > b.to {
@@ -227,10 +242,11 @@ func (f *findings) checkRetryRevivesNothingReplaced(b *action, s *story) {
 		if reasonOf(v.Err) != string(reason.Superseded) || v.to > b.from {
 			continue
 		}
-		if !f.judges(replacedStaysOut, !f.unique(s) || f.history.may(retriesByID, s, always)) {
+		byID := func(by moment) bool { return f.history.may(retriesByID, s, span{v.from, by}) }
+		if !f.judges(replacedStaysOut, f.history.predatesSetback(s) || !f.storedOnce(s) || byID(b.to)) {
 			continue
 		}
-		if slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.from > b.from && !f.stale(a) }) {
+		if slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.from > b.from && !f.stale(a) && !byID(a.from) }) {
 			f.report(bulkIsAtOnce, []*story{s}, "%s was replaced, and starts after a bulk retry", s.id)
 		}
 	}

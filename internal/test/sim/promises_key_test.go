@@ -63,10 +63,12 @@ func (f *findings) checkStrictOrder() {
 		f.checkRunning(oneAtATime, attemptsOf(tasks), func(span) int { return 1 })
 		for _, older := range tasks {
 			for _, newer := range tasks {
-				if len(newer.attempts) == 0 || !f.precedes(older, newer) || !f.judges(inTheirOrder, !f.once(older)) {
+				if len(newer.attempts) == 0 || !f.precedes(older, newer) {
 					continue
 				}
-				if f.overtaken(older, newer) != nil {
+				excused := f.history.predatesSetback(older) || !f.firstStretch(older, newer.attempts[0].from)
+				a := f.overtaken(older, newer)
+				if f.judges(inTheirOrder, excused) && a != nil && f.firstStretch(older, a.from) {
 					f.report(strictOrder, []*story{older, newer}, "%s starts after %s", older.id, newer.id)
 				}
 			}
@@ -87,14 +89,26 @@ func (f *findings) checkLatestWins() {
 					if moved := older.newTime; moved != nil && moved.delay > 0 && older.task.Delay > 0 {
 						continue // its delay ends later
 					}
-					a := f.overtaken(older, newer)
-					renewed := a != nil && (f.continues(a) || !f.unique(older) || f.history.may(retriesByID, older, span{0, a.from}))
-					if len(newer.attempts) > 0 && f.judges(olderStaysOut, renewed) && a != nil {
-						f.report(latestWins, []*story{older, newer}, "%s starts after %s", older.id, newer.id)
+					if len(newer.attempts) > 0 {
+						f.checkStaysOut(older, newer)
 					}
 				}
 			}
 		}
+	}
+}
+
+func (f *findings) checkStaysOut(older, newer *story) {
+	h, started := f.history, newer.attempts[0].from
+	retried := func(by moment) bool { return !f.firstStretch(older, by) && h.may(retriesByID, older, span{0, by}) }
+	hasSaved := f.storedBy(older, started, func(v *version) bool { return v.hasSaves })
+	unknown := h.predatesSetback(older) || !f.storedOnce(older)
+	if !f.judges(olderStaysOut, unknown || hasSaved || retried(started)) {
+		return
+	}
+	a := f.overtaken(older, newer)
+	if a != nil && !f.continues(a) && !retried(a.from) {
+		f.report(latestWins, []*story{older, newer}, "%s starts after %s", older.id, newer.id)
 	}
 }
 
@@ -106,7 +120,7 @@ func (f *findings) checkReplacedBySure(s *story) {
 		return
 	}
 	replaces := func(o *story) bool {
-		renewed := o.task.Delay > 0 || !f.once(o) || f.history.mayHaveLost(o)
+		renewed := o.task.Delay > 0 || !f.firstStretch(o, v.to) || f.history.mayHaveLost(o)
 		sure := (!o.submitted || len(o.attempts) > 0 || !f.quiet(o.sent)) && (!o.task.Manual || s.task.Manual || len(o.answers) > 0)
 		return o != s && sure && o.sent.from < f.history.at(v.Finished)+f.plan.tolerance() && (renewed || !f.precedes(o, s))
 	}
@@ -123,7 +137,7 @@ func (f *findings) checkFirstIsKept(s *story) {
 	if s.acked && s.task.Function == first && len(s.after) == 0 {
 		for _, o := range f.lines(first)[s.line()] {
 			v, seen := o.lastOutcome()
-			excused := !f.once(o) || h.mayHaveLost(o)
+			excused := !f.lastStretch(o, s.sent.from) || h.mayHaveLost(o)
 			if seen && f.precedes(o, s) && f.judges(noSecondTask, excused) && h.at(v.Finished) > s.sent.to+slack {
 				f.report(firstIsKept, []*story{o, s}, "%s was stored while %s was unfinished", s.id, o.id)
 			}
@@ -138,13 +152,13 @@ func (f *findings) checkFirstIsKept(s *story) {
 		return
 	}
 	about := []*story{o, s}
-	f.judges(firstIsRight, !f.once(o))
+	sameStretch := f.judges(firstIsRight, !f.lastStretch(o, s.sent.from))
 	switch v, seen := o.lastOutcome(); {
 	case len(s.attempts) > 0 && f.quiet(s.sent):
 		f.report(firstIsKept, about, "%s was dropped, and has run", s.id)
 	case !seen && f.settled && !o.submitted && !f.mayBeGone(o, f.length):
 		f.report(firstIsKept, about, "%s was not stored", o.id)
-	case !seen || !f.once(o):
+	case !seen || !sameStretch:
 	case h.at(v.Finished) < s.sent.from-slack && f.quiet(o.sent):
 		f.report(firstIsKept, about, "%s had ended before", o.id)
 	case reasonOf(v.Err) == string(reason.TaskCancelled) && !h.may(cancels, o, always):

@@ -52,7 +52,7 @@ func (c *capacity) checkWaitsEnd(s *story) {
 				over = min(over, v.to)
 			}
 		}
-		if over >= c.length || !c.judges(waitEndsInTime, !c.once(s)) {
+		if over >= c.length || !c.judges(waitEndsInTime, c.history.predatesSetback(s) || !c.keepsNames(s, span{0, w.to})) {
 			continue
 		}
 		waiting = waiting.within(spans{{over + c.plan.tolerance(), c.length}})
@@ -139,7 +139,7 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 		if other.root().sent.from+lead <= wait.from {
 			continue
 		}
-		excused := queued.maybeSuspect() || !c.undisturbed(wait, (*fault).hitsStore)
+		excused := queued.maybeSuspect() || c.history.crossesSetback(wait) || !c.undisturbed(wait, (*fault).hitsStore)
 		for _, a := range other.attempts {
 			v := c.history.assignmentOf(a)
 			later := v != nil && v.by == queued.by && wait.from < v.from

@@ -92,6 +92,9 @@ func (f *findings) checkRunning(c *check, attempts []*attempt, limit func(span) 
 	counts := map[*attempt]span{}
 	for _, a := range attempts {
 		counts[a] = span{a.from, min(a.to, f.givenUp(a))}
+		if f.history.crossesSetback(span{f.assigned(a), a.to}) { // no balancer may know of it
+			counts[a] = span{}
+		}
 	}
 	for _, last := range attempts {
 		var running []*story
@@ -101,7 +104,7 @@ func (f *findings) checkRunning(c *check, attempts []*attempt, limit func(span) 
 				running, assigned.from = append(running, a.story), min(assigned.from, f.assigned(a))
 			}
 		}
-		if most := limit(assigned); most > 0 && f.judges(c, f.stale(last)) && len(running) > most {
+		if most := limit(assigned); most > 0 && f.judges(c, counts[last].to <= last.from) && len(running) > most {
 			f.report(c.promise, running, "%d attempts run at %s, and the limit is %d", len(running), short(last.from), most)
 		}
 	}
@@ -118,13 +121,13 @@ func (f *findings) checkRate(c *check, function string, attempts []*attempt, rat
 		var times []moment
 		for _, a := range part {
 			if v := f.history.assignmentOf(a); v != nil {
-				f.judges(c, false)
+				f.judges(c, f.history.crossesSetback(v.span))
 				times = append(times, f.history.at(v.lastAttempt().Started))
 			} else if f.judges(c, !f.quiet(span{a.delivery.at, a.delivery.at})) { // else it was delayed on its way
 				times = append(times, a.delivery.at+f.plan.skewOf(a.delivery.from.name))
 			}
 		}
-		f.checkSpacing(times, rate, func(span) bool { return true })
+		f.checkSpacing(times, rate, func(s span) bool { return !f.history.crossesSetback(s) })
 		all = append(all, times...)
 	}
 	if f.clusterWide(function) {

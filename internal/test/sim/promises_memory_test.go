@@ -61,7 +61,7 @@ func (f *findings) checkQuota() {
 	held := map[*life]spans{}
 	for _, t := range f.history.storedInOrder {
 		for i, v := range t.versions {
-			if t.line.owner == quotaOwner && v.sure && v.unfinished() {
+			if t.line.owner == quotaOwner && v.sure && v.unfinished() && !f.history.crossesSetback(span{v.from, t.lasts(i)}) {
 				held[v.by] = append(held[v.by], t.lastsInMemory(i, f.plan.StoreLatency))
 			}
 		}

@@ -28,11 +28,12 @@ var (
 func (f *findings) checkSavedOnce(s *story) {
 	for _, saved := range s.calls {
 		isSave := saved.kind == step || saved.kind == checkpoint || saved.kind == waitAny
-		if !isSave || saved.err != nil || !f.judges(stepsStay, !f.unique(s)) {
+		if !isSave || saved.err != nil || !f.judges(stepsStay, !f.storedOnce(s)) {
 			continue
 		}
+		rewinds := f.history.stretchOf(s, saved.attempt).rewinds
 		for _, c := range s.calls {
-			if c.name != saved.name {
+			if c.name != saved.name || f.history.stretchOf(s, c.attempt).rewinds != rewinds {
 				continue
 			}
 			later := c.attempt > saved.attempt && c.from > saved.to
@@ -57,16 +58,19 @@ func (f *findings) checkLateSaves(s *story) {
 
 // checkDecisionsStay: a handler keeps a decision on which it has acted.
 func (f *findings) checkDecisionsStay(s *story) {
-	forgets := f.mayForget(s)
 	for _, undone := range s.calls {
-		continues := func(c namedCall) bool {
-			return c.kind == tryStep && c.name == undone.name && c.err == nil && c.attempt > undone.attempt && c.from > undone.from
-		}
-		if undone.kind != undoBody {
+		if !isUndo(undone) {
 			continue
 		}
-		if changed := slices.ContainsFunc(s.calls, continues); f.judges(branchStays, changed && forgets) && changed {
-			f.report(decisionsStay, []*story{s}, "attempt %d has undone %s, and a later one has continued after it", undone.attempt, undone.name)
+		for _, c := range s.calls {
+			later := c.attempt > undone.attempt && c.from > undone.from
+			if c.kind != tryStep || c.name != undone.name || !later {
+				continue
+			}
+			if f.judges(branchStays, f.mayForget(s, undone, c.attempt)) && c.err == nil {
+				f.report(decisionsStay, []*story{s}, "attempt %d has undone %s, and attempt %d has continued after it",
+					undone.attempt, undone.name, c.attempt)
+			}
 		}
 	}
 }
@@ -88,9 +92,9 @@ func (f *findings) checkSleeps(s *story) {
 	}
 }
 
-// checkOneChild: a name has one child, and a wait returns the outcome of that child.
+// checkOneChild: a name has one child, until a retry forgets the name.
 func (f *findings) checkOneChild(s *story) {
-	if len(s.children) == 0 || !f.judges(nameHasOneChild, !f.unique(s)) {
+	if len(s.children) == 0 || !f.judges(nameHasOneChild, !f.storedOnce(s)) {
 		return
 	}
 	for _, d := range s.digests {
@@ -98,25 +102,36 @@ func (f *findings) checkOneChild(s *story) {
 			f.report(oneChild, []*story{s}, "an assignment has another digest for the child %s", d.name)
 		}
 	}
+	last := f.history.stretchOf(s, afterAllAttempts)
 	for name, children := range s.children {
-		if replaced := children[0].cleanUp && !f.once(s); len(children) > 1 && !replaced {
+		most := 1 + last.rewinds
+		if children[0].cleanUp { // each end of the parent uses it up
+			most = 1 + last.retries
+		}
+		if len(children) > most {
 			f.report(oneChild, append([]*story{s}, children...), "the name %s has %d children", name, len(children))
 		}
 	}
+}
+
+// checkChildOutcomes: a wait returns an outcome that a child of its name has had.
+func (f *findings) checkChildOutcomes(s *story) {
 	for _, c := range s.calls {
-		if c.kind != childResult {
-			continue
-		}
-		child := s.children[c.name][0]
 		failure, failed := errors.AsType[*worker.ChildError](c.err)
-		if !failed && c.err != nil {
+		if c.kind != childResult || !failed && c.err != nil {
 			continue
 		}
-		f.judges(childOutcome, failed && !f.once(child))
-		v, seen := child.lastOutcome()
-		wrongFailure := failed && seen && f.once(child) && failure.State != string(v.State) && failure.Reason != string(reason.ChildBehindAncestor)
-		if wrongFailure || c.err == nil && !slices.Contains(child.results(c.to), c.value) {
-			f.report(waitsAreTrue, []*story{s, child}, "attempt %d has another outcome of %s", c.attempt, c.name)
+		children := s.children[c.name]
+		hasHadIt := func(child *story) bool {
+			if !failed {
+				return slices.Contains(child.results(c.to), c.value)
+			}
+			return f.storedBy(child, c.to, func(v *version) bool { return v.state.String() == failure.State })
+		}
+		unseen := func(child *story) bool { return child.id == "" }
+		unknown := failed && (failure.Reason == string(reason.ChildBehindAncestor) || slices.ContainsFunc(children, unseen))
+		if f.judges(childOutcome, unknown || !f.storedOnce(s)) && !slices.ContainsFunc(children, hasHadIt) {
+			f.report(waitsAreTrue, append([]*story{s}, children...), "attempt %d has another outcome of %s", c.attempt, c.name)
 		}
 	}
 }
@@ -128,28 +143,35 @@ func (f *findings) checkEndsWithParent(s *story) {
 		return
 	}
 	h, about := f.history, []*story{s, s.parent}
-	end, seen := s.parent.lastOutcome()
-	ended, known := h.at(end.Finished), seen && f.once(s.parent)
+	parent, known := h.stored[s.parent.id], f.storedOnce(s.parent)
 	for _, v := range s.sights {
 		alive := v.from
 		if v.ended() {
 			alive = h.at(v.Finished)
 		}
-		if reasonOf(v.Err) == string(reason.ParentFinished) && (s.detached && !f.unnamedCleanUp(s) || known && alive < ended-f.plan.tolerance()) {
+		hasEnded := func(o *version) bool { return o.state.Terminal() && h.at(o.finished) <= alive+f.plan.tolerance() }
+		_, seen := s.parent.lastOutcome()
+		early := known && seen && !f.storedBy(s.parent, never, hasEnded)
+		spared := s.detached && !f.unnamedCleanUp(s)
+		if reasonOf(v.Err) == string(reason.ParentFinished) && (spared || early) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}
+		end, seen := f.outcomeOfStretch(s.parent, span{alive, alive})
+		if !known {
+			end, seen = s.parent.lastOutcome() // only to count the case
+		}
+		ended := h.at(end.Finished)
 		if !seen || s.detached || v.missing || alive < ended-f.plan.tolerance() {
 			continue
 		}
-		late := alive > ended+endsWithin
-		if f.judges(childIsCancelled, !known || late && !f.quiet(span{alive - endsWithin, alive})) && late {
+		due := f.afterCalm(ended, endsWithin, anyFault)
+		if f.judges(childIsCancelled, !f.oneStretch(s, span{ended, alive})) && alive > due {
 			f.report(endsWithParent, about, "the child is unfinished %v after its parent", alive-ended)
 		}
 	}
-	stored := h.stored[s.parent.id].endedSince(f.length)
 	for _, a := range s.attempts {
-		late := f.assigned(a) > stored
-		if !s.detached && f.judges(childStartsNoMore, late && !known) && late {
+		late := f.assigned(a) > parent.endedSince(a.from)
+		if !s.detached && f.judges(childStartsNoMore, !f.oneStretch(s.parent, span{f.assigned(a), a.from})) && late {
 			f.report(endsWithParent, about, "attempt %d is assigned after the end of its parent was stored", a.number)
 		}
 	}
@@ -161,12 +183,10 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 	if s.task.Manual && len(s.attempts) > 0 {
 		f.report(firstAnswerWins, []*story{s}, "a worker has got the manual task")
 	}
-	v, seen := s.lastOutcome()
-	if !seen || v.Attempts == nil { // a listing has no results
-		return
-	}
 	for _, a := range s.answers {
-		if !f.judges(answerIsOutcome, !f.once(s)) {
+		v, seen := f.outcomeOfStretch(s, a.span)
+		answered := v.State == client.Succeeded || v.State == client.Failed
+		if !f.judges(answerIsOutcome, !seen || answered && v.Attempts == nil) { // a listing has no results
 			continue
 		}
 		won := string(v.Result) == a.text || v.Err != nil && strings.Contains(v.Err.Error(), a.text)
@@ -179,8 +199,13 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 
 // checkOutputOfRun: the output of a run has that of each saved step and of no other try of it, and ends with that of
 // its last attempt.
-func (f *findings) checkOutputOfRun(s *story, r reading, last string) {
-	lacks := func(c namedCall) bool { return c.kind == step && c.err == nil && !strings.Contains(r.text, c.value) }
+func (f *findings) checkOutputOfRun(winner *attempt, r reading, last string) {
+	s, h := winner.story, f.history
+	lacks := func(c namedCall) bool {
+		saved := c.kind == step && c.err == nil
+		kept := saved && h.stretchOf(s, c.attempt).rewinds == h.stretchOf(s, winner.number).rewinds
+		return kept && !strings.Contains(r.text, c.value)
+	}
 	repeats := func(c namedCall) bool { return c.kind == step && strings.Count(r.text, c.name+"@") > 1 }
 	if r.skipped == 0 && slices.ContainsFunc(s.calls, repeats) {
 		f.report(wholeOutput, []*story{s}, "a reader of the run has %q, with two tries of one step", r.text)

@@ -41,7 +41,7 @@ func (f *findings) checkSignalsStay(s *story) {
 		}
 		refused := reasonOf(c.err) == string(reason.InboxClosed) || reasonOf(c.err) == string(reason.TaskFinished)
 		// A copy of a refused call may still be on its way, and meet the task after a retry.
-		if s.inboxRead && (copies > 1 || c.acked() && copies == 0 || refused && copies > 0 && f.once(s)) {
+		if s.inboxRead && (copies > 1 || c.acked() && copies == 0 || refused && copies > 0 && f.lastStretch(s, c.from)) {
 			f.report(signalsArrive, about, "the inbox has %d copies of %v", copies, c)
 		}
 	}
@@ -59,7 +59,7 @@ func (f *findings) checkSignalRefused(s *story, c *signalling) {
 	}
 	closed := f.history.stored[s.id].endedSince(c.to)
 	for _, call := range s.calls {
-		if call.kind == closeInbox && call.err == nil && f.unique(s) {
+		if call.kind == closeInbox && call.err == nil && f.keepsNames(s, span{call.from, c.to}) {
 			closed = min(closed, call.to)
 		}
 	}
@@ -70,9 +70,19 @@ func (f *findings) checkSignalRefused(s *story, c *signalling) {
 
 // checkSignalsTaken: each signal is taken once, and in the order of arrival.
 func (f *findings) checkSignalsTaken(s *story) {
+	for rewinds := range 1 + f.history.stretchOf(s, afterAllAttempts).rewinds {
+		f.checkSignalsTakenAfter(s, rewinds)
+	}
+}
+
+// checkSignalsTakenAfter judges the attempts that follow so many retries from a name.
+func (f *findings) checkSignalsTakenAfter(s *story, rewinds int) {
 	about, values, takenBy := []*story{s}, map[string]string{}, map[string]string{}
 	for _, c := range s.calls {
-		if c.kind != receive && c.kind != closeInbox || c.err != nil || !f.judges(signalTakenOnce, !f.unique(s)) {
+		if c.kind != receive && c.kind != closeInbox || c.err != nil {
+			continue
+		}
+		if f.history.stretchOf(s, c.attempt).rewinds != rewinds || !f.judges(signalTakenOnce, !f.storedOnce(s)) {
 			continue
 		}
 		if first, again := values[c.name]; again && first != c.value {
@@ -131,7 +141,7 @@ func (f *findings) checkNoneIsPassedOver(s *story, m move, value string, order [
 
 func (f *findings) checkTimeoutsStay(s *story) {
 	for _, c := range s.calls {
-		if c.kind == timedCall && c.err == nil && f.judges(timeoutStays, !f.unique(s)) && c.value != "true" {
+		if c.kind == timedCall && c.err == nil && f.judges(timeoutStays, !f.storedOnce(s)) && c.value != "true" {
 			f.report(decisionsStay, []*story{s}, "in attempt %d, the wait %s has ended in another way", c.attempt, c.name)
 		}
 	}
@@ -147,7 +157,7 @@ func (f *findings) checkCleanUp(s *story) {
 		gone := f.mayBeGone(s.parent, a.from) // a parent that is missing counts as failed
 		failed := parent.mayBe(func(v *version) bool { return !v.unfinished() && v.state != task.Succeeded })
 		needed := slices.ContainsFunc(failed, span{0, a.from}.overlaps)
-		if f.judges(cleanUpIfNeeded, !needed && gone) && !needed {
+		if f.judges(cleanUpIfNeeded, gone) && !needed {
 			f.report(cleanUpsRun, about, "attempt %d of the clean-up starts before a failure of its parent", a.number)
 		}
 	}

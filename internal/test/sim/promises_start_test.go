@@ -226,7 +226,8 @@ func (c *capacity) checkAssigned(t *storedTask, v *version, wait span) {
 		return
 	}
 	open = open.without(c.faults).without(c.history.shortagesOf(t.line.function))
-	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || v.maybeSuspect()) && idle.length() > startsWithin {
+	unknown := v.maybeSuspect() || c.history.mayBeOutdated(t, v, wait)
+	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || unknown) && idle.length() > startsWithin {
 		c.reportWait(workStarts, t, idle, "it may run, and a slot is free")
 	}
 }

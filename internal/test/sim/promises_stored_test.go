@@ -93,8 +93,13 @@ func (f *findings) checkCauseOfOutcome(s *story) {
 		if !s.task.ExpireAt.IsZero() {
 			deadline = h.at(s.task.ExpireAt)
 		}
+		for _, r := range h.revivals(s) { // each begins the time to live again
+			if r.from < v.to && deadline != never {
+				deadline = min(deadline, r.from+s.task.TTL)
+			}
+		}
 		const workerIsAhead = time.Second
-		if f.judges(outcomeHasItsCause, !f.once(s)) && h.at(v.Finished) < deadline-workerIsAhead-f.plan.tolerance() {
+		if f.judges(outcomeHasItsCause, !f.storedOnce(s)) && h.at(v.Finished) < deadline-workerIsAhead-f.plan.tolerance() {
 			f.report(inItsTime, []*story{s}, "the task has expired before its deadline")
 		}
 	}

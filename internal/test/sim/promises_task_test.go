@@ -7,6 +7,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/core/task"
 )
 
 var (
@@ -29,7 +30,7 @@ var (
 // checkOneOutcome: an acknowledged task gets exactly one outcome, and keeps it until it is retried or
 // its retention ends.
 func (f *findings) checkOneOutcome(s *story) {
-	h, about := f.history, []*story{s}
+	about := []*story{s}
 	for _, a := range s.attempts {
 		f.judges(contentIsKept, false)
 		if got := a.metadata[ownMetadata]; got != s.task.Metadata[ownMetadata] {
@@ -47,24 +48,17 @@ func (f *findings) checkOneOutcome(s *story) {
 			f.report(oneOutcome, about, "the task is gone at %v", v.span)
 		}
 	}
-	if s.submitted || !f.judges(outcomeStays, !f.unique(s)) {
+	if s.submitted {
 		return
 	}
-	for i, first := range s.sights {
-		for _, next := range s.sights[i+1:] {
-			revived := first.State != client.Succeeded && h.may(retries, s, span{first.from, next.to})
-			if first.ended() && first.to < next.from && !next.missing && !revived && (next.State != first.State || !next.Finished.Equal(first.Finished)) {
-				f.report(oneOutcome, about, "the outcome seen at %v has changed at %v", first.span, next.span)
-			}
-		}
-	}
+	f.checkOutcomeStays(s)
 	for i, a := range s.attempts {
 		if a.result == "" || a.cancelled != never {
 			continue
 		}
 		// The result may be lost with its worker or its connection, or arrive after the attempt was given up.
-		concerns := func(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
-		lost := !f.once(s) || f.givenUp(a) <= a.to || !f.undisturbed(span{a.to, a.to + time.Second}, concerns)
+		// A cancel may also come just before it, and a retry then starts another attempt.
+		lost := !f.lastStretch(s, a.from) || f.givenUp(a) <= a.to || !f.undisturbed(span{a.to, a.to + time.Second}, a.meets)
 		if f.judges(successIsLast, lost) && i+1 < len(s.attempts) {
 			f.report(oneOutcome, about, "attempt %d follows a success, without a fault", s.attempts[i+1].number)
 		}
@@ -74,6 +68,22 @@ func (f *findings) checkOneOutcome(s *story) {
 	f.checkRepeats(s)
 }
 
+// checkOutcomeStays has a case for each sight after that of an outcome.
+func (f *findings) checkOutcomeStays(s *story) {
+	for i, first := range s.sights {
+		for _, next := range s.sights[i+1:] {
+			if !first.ended() || first.to >= next.from || next.missing {
+				continue
+			}
+			retried := first.State != client.Succeeded && f.history.may(retries, s, span{first.from, next.to})
+			changed := next.State != first.State || !next.Finished.Equal(first.Finished)
+			if f.judges(outcomeStays, retried || !f.storedOnce(s)) && changed {
+				f.report(oneOutcome, []*story{s}, "the outcome seen at %v has changed at %v", first.span, next.span)
+			}
+		}
+	}
+}
+
 // checkAttempts: a handler that asks for a retry gets one until the task has used its attempts.
 func (f *findings) checkAttempts(s *story) {
 	v, seen := s.lastOutcome()
@@ -81,7 +91,7 @@ func (f *findings) checkAttempts(s *story) {
 	if most == 0 || s.script.Retries == 0 || !seen || len(s.script.Moves) > 0 {
 		return
 	}
-	if !f.judges(attemptsAreKept, !f.once(s)) {
+	if !f.judges(attemptsAreKept, !f.storedOnce(s)) {
 		return
 	}
 	early := reasonOf(v.Err) == string(reason.HandlerError) && v.FailedAttempts < most && s.task.ExpireAt.IsZero() && s.task.TTL == 0
@@ -90,19 +100,27 @@ func (f *findings) checkAttempts(s *story) {
 	}
 }
 
-// mayBeGone reports whether a task may have been deleted by a moment, by hand or after its retention.
+// mayBeGone reports whether a task may have been deleted by a moment, by hand or after its retention. Both need an
+// outcome.
 func (f *findings) mayBeGone(s *story, by moment) bool {
-	if f.history.may(deletions, s, span{0, by}) {
-		return true
-	}
-	if v, seen := s.lastOutcome(); seen && !f.history.may(retries, s, span{v.from, by}) {
-		return f.history.at(v.Finished)+f.retentionOf(v)-f.plan.tolerance() <= by
-	}
-	return s.sent.from+f.plan.Retention-f.plan.tolerance() <= by
+	h := f.history
+	return slices.ContainsFunc(h.versionsOf(s.id), func(v *version) bool {
+		if !v.state.Terminal() || v.from > by {
+			return false
+		}
+		ended := span{v.from, by}
+		for _, next := range h.versionsOf(s.id) {
+			retried := next.from > v.from && next.unfinished() && !next.new
+			if retried && next.sure && !next.setBack && next.to < by {
+				return false
+			}
+		}
+		return h.may(deletions, s, ended) || h.at(v.finished)+f.retentionOf(v.state)-f.plan.tolerance() <= by
+	})
 }
 
-func (f *findings) retentionOf(v sight) time.Duration {
-	if v.State == client.Failed || v.State == client.Expired {
+func (f *findings) retentionOf(outcome task.State) time.Duration {
+	if outcome == task.Failed || outcome == task.Expired {
 		return max(f.plan.Retention, f.plan.FailedRetention)
 	}
 	return f.plan.Retention
@@ -111,7 +129,7 @@ func (f *findings) retentionOf(v sight) time.Duration {
 // checkCallback: an outcome has one callback.
 func (f *findings) checkCallback(s *story) {
 	v, seen := s.lastOutcome()
-	if s.task.OnFinish.Function == "" || !seen || !f.settled || !f.judges(oneCallback, !f.once(s)) {
+	if s.task.OnFinish.Function == "" || !seen || !f.settled || !f.judges(oneCallback, !f.storedOnce(s)) {
 		return
 	}
 	callbacks := 0
@@ -121,7 +139,8 @@ func (f *findings) checkCallback(s *story) {
 		}
 	}
 	// The ID of a callback begins with that of its task, so a bulk action selects it too.
-	if callbacks > 1 || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s, always) {
+	outcomes := 1 + len(f.history.revivals(s))
+	if callbacks > outcomes || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s, always) {
 		f.report(oneOutcome, []*story{s}, "the outcome %s has %d callbacks", v.State, callbacks)
 	}
 }
@@ -133,7 +152,7 @@ const endsWithin = 5 * time.Second
 // after a time without any balancer moves that.
 func (f *findings) checkInItsTime(s *story) {
 	for _, a := range s.attempts {
-		if s.task.Delay > 0 && s.newTime == nil && f.judges(notEarly, !f.once(s)) && a.from < s.sent.from+s.task.Delay-f.plan.tolerance() {
+		if s.task.Delay > 0 && s.newTime == nil && f.judges(notEarly, !f.firstStretch(s, a.from)) && a.from < s.sent.from+s.task.Delay-f.plan.tolerance() {
 			f.report(inItsTime, []*story{s}, "attempt %d starts before its time", a.number)
 		}
 	}
@@ -147,13 +166,14 @@ func (f *findings) checkInItsTime(s *story) {
 
 func (f *findings) checkDeadline(s *story, deadline moment) {
 	h, about, slack := f.history, []*story{s}, f.plan.tolerance()
-	moved := !f.once(s) || f.outageAt(deadline)
+	moved := func(by moment) bool { return !f.firstStretch(s, by) || f.outageAt(deadline) }
 	for _, a := range s.attempts {
 		// An assignment or a call may be on its way for as long as a network stalls.
-		stalls := func(o *fault) bool { return o.kind != down && !o.hitsStore() }
+		stalls := func(o *fault) bool { return o.kind != down && !o.hitsStore() && a.meets(o) }
 		late := a.from > deadline+slack
-		onItsWay := late && !h.calm(span{min(deadline, s.sent.to), a.from}, stalls) || s.submitted && !f.quiet(s.sent)
-		if f.judges(notLate, moved || onItsWay) && late {
+		untilLate := span{min(deadline, s.sent.to), max(deadline+slack, a.from)}
+		onItsWay := !h.calm(untilLate, stalls) || s.submitted && !f.quiet(s.sent)
+		if f.judges(notLate, moved(a.from) || onItsWay) && late {
 			f.report(inItsTime, about, "attempt %d starts after the deadline", a.number)
 		}
 	}
@@ -161,11 +181,11 @@ func (f *findings) checkDeadline(s *story, deadline moment) {
 		if v.missing || s.submitted {
 			continue
 		}
-		if f.judges(deadlineStays, moved) && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
+		if f.judges(deadlineStays, moved(v.to)) && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
 			f.report(inItsTime, about, "the deadline has moved to %s", short(h.at(v.ExpireAt)))
 		}
 		since := v.from - endsWithin
-		if since > max(deadline, s.sent.to) && f.judges(expiresInTime, moved || !f.quiet(span{since, v.to})) && !v.ended() {
+		if since > max(deadline, s.sent.to) && f.judges(expiresInTime, moved(v.to) || !f.quiet(span{since, v.to})) && !v.ended() {
 			f.report(inItsTime, about, "the task is unfinished %v after its deadline", v.from-deadline)
 		}
 	}
@@ -198,7 +218,7 @@ func (f *findings) checkNoStaleStart(s *story) {
 		}
 		// A balancer that is cut off from the store goes on with the attempts that it has stored.
 		replaced := f.plan.Balancers > 1 && !f.history.calm(span{a.delivery.at, a.from}, (*fault).hitsStore)
-		if f.judges(lostDoesNotStart, replaced || !f.once(s)) && a.from > lost+f.unaware() {
+		if f.judges(lostDoesNotStart, replaced || !f.storedOnce(s)) && a.from > lost+f.unaware() {
 			f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-lost)
 		}
 	}
@@ -226,7 +246,7 @@ func (s *stream) allowsStart(at moment, interval time.Duration) bool {
 func (f *findings) checkCancelArrives(s *story) {
 	const within = 5 * time.Second
 	var cancels []span
-	if end, seen := s.lastOutcome(); seen && f.once(s) && reasonOf(end.Err) == string(reason.ParentFinished) {
+	if end, seen := s.lastOutcome(); seen && f.storedOnce(s) && reasonOf(end.Err) == string(reason.ParentFinished) {
 		at := f.history.at(end.Finished)
 		cancels = append(cancels, span{at - f.plan.tolerance(), at + f.plan.tolerance()})
 	}
@@ -246,7 +266,7 @@ func (f *findings) checkCancelArrives(s *story) {
 			if !f.reachable(a, span{c.to, due}) {
 				due = f.reconnected(a, c.to, within)
 			}
-			if f.judges(handlerIsStopped, f.givenUp(a) < min(due, a.to, a.cancelled)) && min(a.to, a.cancelled) >= due {
+			if f.judges(handlerIsStopped, f.givenUp(a) < due) && min(a.to, a.cancelled) >= due {
 				f.report(cancelArrives, []*story{s}, "attempt %d has not learned of the cancel by %s", a.number, short(due))
 			}
 		}
@@ -259,13 +279,7 @@ func (f *findings) reconnected(a *attempt, from moment, length time.Duration) mo
 	if f.plan.Balancers > 1 && f.plan.Workers[processNumber(a.worker)].Serves != everyBalancer {
 		length += f.plan.ClaimWindow // it may be at another balancer, until the holder gives it up
 	}
-	concerns := func(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
-	for _, free := range (spans{{from, never}}).without(f.troubled(concerns)) {
-		if free.length() >= length {
-			return free.from + length
-		}
-	}
-	return never
+	return f.afterCalm(from, length, a.meets)
 }
 
 // reachable reports whether the worker of an attempt had a connection to each running balancer
@@ -292,7 +306,7 @@ func (f *findings) reachable(a *attempt, during span) bool {
 func (f *findings) checkWholeOutput(s *story) {
 	for _, r := range s.readings {
 		winner := slices.IndexFunc(s.attempts, func(a *attempt) bool { return a.result != "" && a.result == string(r.task.Result) })
-		if winner < 0 || !f.judges(outputIsWhole, !f.unique(s)) {
+		if winner < 0 || !f.judges(outputIsWhole, !f.storedOnce(s)) {
 			continue
 		}
 		var whole []string
@@ -300,7 +314,7 @@ func (f *findings) checkWholeOutput(s *story) {
 			whole = append(whole, strings.TrimSpace(string(itemOf(s.script, s.attempts[winner].number, i))))
 		}
 		if len(s.script.Moves) > 0 {
-			f.checkOutputOfRun(s, r, strings.Join(whole, ""))
+			f.checkOutputOfRun(s.attempts[winner], r, strings.Join(whole, ""))
 			continue
 		}
 		foreign := slices.ContainsFunc(strings.SplitAfter(r.text, ";"), func(item string) bool { return item != "" && !slices.Contains(whole, item) })

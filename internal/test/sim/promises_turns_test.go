@@ -45,8 +45,9 @@ func (f *findings) checkTurns() {
 					byKey[o.line.key]++
 				}
 			}
-			f.checkShare(keysTakeTurns, t, wait, byKey, t.line.key)
-			f.checkShare(ownersTakeTurns, t, wait, byOwner, t.line.owner)
+			queued := queuedTask{t, wait, v.overflow}
+			f.checkShare(keysTakeTurns, queued, byKey, t.line.key)
+			f.checkShare(ownersTakeTurns, queued, byOwner, t.line.owner)
 		}
 	}
 }
@@ -91,9 +92,17 @@ func (f *findings) addLentTurns(turns map[*life][]turn) {
 	}
 }
 
+// A queuedTask is a task during one wait for its turn.
+type queuedTask struct {
+	*storedTask
+	wait     span
+	overflow bool // see version
+}
+
 // checkShare compares the turns that others have had during the wait of a task with those of its own key
 // or owner. It is a case only if another one has had several.
-func (f *findings) checkShare(c *check, t *storedTask, wait span, turns map[string]int, own string) {
+func (f *findings) checkShare(c *check, queued queuedTask, turns map[string]int, own string) {
+	t, wait := queued.storedTask, queued.wait
 	most, other := 0, ""
 	for name, n := range turns {
 		if name != own && n > most {
@@ -104,7 +113,9 @@ func (f *findings) checkShare(c *check, t *storedTask, wait span, turns map[stri
 		return
 	}
 	short := len(spans{wait}.within(f.history.shortagesOf(plain))) > 0
-	if f.judges(c, short || !f.undisturbed(wait, (*fault).hitsStore)) && most > turns[own]+spareTurns {
+	byArrival := c == keysTakeTurns && queued.overflow // the exception of the promise
+	excused := short || byArrival || !f.undisturbed(wait, (*fault).hitsStore)
+	if f.judges(c, excused) && most > turns[own]+spareTurns {
 		o := f.longWait(turnsAreTaken, t, wait, fmt.Sprintf("%q gets %d turns and %q gets %d", other, most, own, turns[own]))
 		if c == keysTakeTurns {
 			o.share = &keyShare{other, most, turns[own]}

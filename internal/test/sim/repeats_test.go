@@ -64,7 +64,9 @@ var repeatJoins = newCheck(oneOutcome, "a repeat joins its task, and another tas
 // checkRepeats: the same task joins the stored one, and a different one is refused.
 func (f *findings) checkRepeats(s *story) {
 	for _, r := range s.repeats {
-		f.judges(repeatJoins, false)
+		if !f.judges(repeatJoins, !f.storedOnce(s)) {
+			continue
+		}
 		switch {
 		case r.read:
 			f.report(oneOutcome, []*story{s}, "another owner has read a task of this ID at %v", r.span)

@@ -19,6 +19,7 @@ type move struct {
 	Name     string
 	Takes    time.Duration // of a step, a page or a sleep
 	Catches  bool          // the handler goes on after the failure of a child
+	Decision bool          // a tried step is one
 	children []*story      // models, which history.starting copies
 }
 
@@ -68,6 +69,7 @@ func (b *batch) addMoves(s *story, levels int) {
 		} else if m.Kind == nap {
 			m.Takes *= 5
 		}
+		m.Decision = m.Kind == tryStep && i%2 == 1
 		s.script.Moves = append(s.script.Moves, m)
 	}
 	if b.w.plan.has(signals) && levels > 0 {
@@ -140,7 +142,8 @@ var errDeclined = errors.New("declined")
 
 // try records which branch the handler takes after a step whose second run would succeed.
 func (r mover) try(ctx context.Context, m move) error {
-	_, err := worker.Step(ctx, m.Name, func(context.Context) (string, error) {
+	options := worker.StepOptions{Decision: m.Decision}
+	_, err := worker.StepWith(ctx, m.Name, options, func(context.Context) (string, error) {
 		return "", r.record(triedBody, m.Name, func() (_ string, err error) {
 			r.h.locked(func() {
 				if !slices.ContainsFunc(r.story.calls, func(c namedCall) bool { return c.kind == triedBody && c.name == m.Name }) {

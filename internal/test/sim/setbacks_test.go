@@ -53,6 +53,7 @@ func (w *world) loseWrites(lag, downtime time.Duration) {
 func (h *history) beginReopening(l *life) {
 	l.reopening = &fault{span: span{h.now(), never}, kind: down, target: l.name}
 	h.faults, h.takeovers = append(h.faults, l.reopening), append(h.takeovers, l.reopening.from)
+	h.reopenings = append(h.reopenings, l.reopening.from)
 }
 
 // endReopening ends that, if it has begun. The caller holds h.mu.
@@ -74,24 +75,67 @@ func (f *findings) checkNoDamage() {
 	}
 }
 
-// checkAcrossSetbacks checks a task that was sent before the store went back. It reports whether the
-// task is a later one, for which all promises hold.
-func (f *findings) checkAcrossSetbacks(s *story) (later bool) {
+// applySetbacks corrects the history for what the store has lost: versions, and the ends of pauses and of limits.
+func (h *history) applySetbacks() {
+	for _, t := range h.storedInOrder {
+		for _, v := range t.versions {
+			v.setBack = slices.ContainsFunc(h.setbacks, v.overlaps)
+		}
+	}
+	prolong := func(setting *span) {
+		if h.crossesSetback(*setting) {
+			setting.to = never
+		}
+	}
+	for _, pauses := range h.pauses {
+		for i := range pauses {
+			prolong(&pauses[i])
+		}
+	}
+	for _, c := range h.limits {
+		prolong(&c.span)
+	}
+}
+
+// crossesSetback reports whether a span meets a lost time, or the moment at which a balancer starts again after it.
+func (h *history) crossesSetback(s span) bool {
+	return slices.ContainsFunc(h.setbacks, s.overlaps) || slices.ContainsFunc(h.reopenings, s.has)
+}
+
+func (s span) has(m moment) bool { return s.from <= m && m <= s.to }
+
+// predatesSetback reports whether a task, or one that it needs, was sent before the store last went back.
+func (h *history) predatesSetback(s *story) bool {
+	return len(h.setbacks) > 0 && !s.beganAfter(h.setbacks[len(h.setbacks)-1].to)
+}
+
+// mayBeOutdated reports whether the store may have lost a version of a task, or an outcome for which that waits.
+func (h *history) mayBeOutdated(t *storedTask, v *version, wait span) bool {
+	s, awaits := h.byID[t.id], v.awaitsChildren || v.awaitsDependencies
+	return h.crossesSetback(span{v.from, wait.to}) || awaits && s != nil && h.predatesSetback(s)
+}
+
+// checkAcrossSetbacks checks a task that predates a setback. It must end; its other cases count as excused.
+func (f *findings) checkAcrossSetbacks(s *story) {
 	h := f.history
-	if len(h.setbacks) == 0 || s.beganAfter(h.setbacks[len(h.setbacks)-1].to) {
-		return true
+	apart := newFindings(f.plan, h)
+	apart.length, apart.settled = f.length, f.settled
+	apart.checkTask(s)
+	for c, n := range apart.tally {
+		for range n.judged + n.excused {
+			f.judges(c, true)
+		}
 	}
 	if !s.acked || s.submitted || s.parent != nil || !f.settled || h.mayHaveLost(s) {
-		return false
+		return
 	}
 	if f.plan.Retention <= time.Hour || s.firstID != "" { // it may be gone, or was never stored
-		return false
+		return
 	}
 	last := s.sights[len(s.sights)-1]
 	if f.judges(keptTaskEnds, h.may(deletions, s, always)) && !last.ended() {
 		f.report(everyTaskEnds, []*story{s}, "the store had the task when it went back, but it has no outcome")
 	}
-	return false
 }
 
 // mayHaveLost reports whether a task was sent in a lost time. A repeat may then have stored it as a new task, or

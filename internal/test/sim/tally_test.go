@@ -30,7 +30,8 @@ type tally map[*check]cases
 
 type cases struct{ judged, excused int }
 
-// judges counts a case of a check, and reports whether the check must judge it.
+// judges counts a case of a check, and reports whether the check must judge it. A case that could not have
+// failed is not judged, so excused must not depend on whether the promise was broken.
 func (f *findings) judges(c *check, excused bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -112,6 +112,7 @@ func (pg *Pager) closeOverflow(now time.Time, sh *shelf) {
 	owner.searches = slices.DeleteFunc(owner.searches, func(s *overflowSearch) bool { return s == sh.search })
 	sh.search.reset()
 	pg.unpark(now, sh, afterAll)
+	pg.refillOverflows(sh.fn, sh.name.Owner)
 }
 
 // closeEmptyOverflows closes those that were opened for tasks which have not become cold after all.
@@ -132,9 +133,22 @@ func (pg *Pager) overflowPage() int {
 // memory may use all of it, so that another one's backlog does not stop it, and one with no queued task always reads.
 func (pg *Pager) hasRoomForOverflow(sh *shelf, pressure int) bool {
 	k, page := sh.placeholder.key, pg.overflowPage()
+	goesBefore := func(s *overflowSearch) bool { return s.shelf.tasks > 0 && s.shelf.placeholder.before(sh.placeholder) }
+	if slices.ContainsFunc(k.owner.searches, goesBefore) { // the priorities of an owner get the room by their ranks
+		return false
+	}
 	return pressure+page*(1+shelfWeight) < threeQuarters(pg.core.opt.MaxWarmTasks) ||
 		len(k.owner.byKey) <= page && pressure < pg.core.opt.MaxWarmTasks ||
 		k.owner.len == k.len
+}
+
+// refillOverflows is refillOverflow for all priorities of an owner.
+func (pg *Pager) refillOverflows(f *function, owner string) {
+	if h := f.queue.find(owner); h != nil {
+		for _, search := range h.searches {
+			pg.refillOverflow(search.shelf)
+		}
+	}
 }
 
 func (pg *Pager) refillOverflow(sh *shelf) {

@@ -62,9 +62,7 @@ func (pg *Pager) leftQueue(e *entry) {
 		}
 	}
 	if len(pg.overflows) > 0 {
-		if sh := e.overflow(); sh != nil {
-			pg.refillOverflow(sh)
-		}
+		pg.refillOverflows(e.fn, e.task.Owner)
 	}
 }
 
@@ -235,7 +233,7 @@ func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, lim
 	if sh.name.Key == overflowKey {
 		pg.unpark(now, sh, from)
 		sh.search.headMoved()
-		pg.refillOverflow(sh)
+		pg.refillOverflows(sh.fn, sh.name.Owner)
 		rd.pause = true
 		return
 	}

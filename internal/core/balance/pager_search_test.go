@@ -92,6 +92,21 @@ func TestOverflow_UrgentTaskWhileAllSlotsAreBusy_DoesNotWaitForTheBacklog(t *tes
 	}
 }
 
+func TestOverflow_BacklogOfAHigherPriority_GetsTheMemoryFirst(t *testing.T) {
+	r := newTenantRig(t, task.FunctionLimits{}, arrivals["in turns"])
+	var last *task.Task
+	for n := range tenants {
+		last = r.task(9000+n, fmt.Sprint(n))
+		last.Priority = task.Urgent
+		r.enqueue(last)
+	}
+	r.join("f", 1, 0)
+	r.drain()
+	if got := slices.Index(r.started["f"], last.ID); got > 2*tenants {
+		t.Errorf("the last of %d urgent tasks has started after %d others", tenants, got)
+	}
+}
+
 func TestOverflow_TaskIsExplained_NamesTheOverflowAndTheLimitOfItsKey(t *testing.T) {
 	r := newTenantRig(t, oneAnHour, arrivals["in turns"])
 	r.join("f", 3, 0)

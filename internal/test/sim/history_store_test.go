@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"reparto/gen/reason"
 	"reparto/internal/core/task"
 )
 
@@ -40,7 +39,7 @@ type version struct {
 	priority int
 	due      moment
 	finished time.Time
-	reason   string // of its outcome
+	cause    string // the task at which the failure began, if a dependency has ended this one
 	// awaitsDependencies and awaitsChildren say why a scheduled task waits beside its time.
 	awaitsDependencies, awaitsChildren bool
 	steps                              []string // the names that this write saves
@@ -53,10 +52,6 @@ type version struct {
 }
 
 func (v *version) unfinished() bool { return v.state != task.None && !v.state.Terminal() }
-
-func (v *version) endedByDependency() bool {
-	return v.state == task.Cancelled && v.reason == string(reason.DependencyFailed)
-}
 
 func (v *version) lastAttempt() (last task.Attempt) {
 	if len(v.attempts) > 0 {
@@ -140,8 +135,8 @@ func (h *history) addVersion(r *task.Record, v *version) *version {
 	v.awaitsDependencies, v.awaitsChildren = r.Open() > 0, r.AwaitsChildren()
 	v.awaitsSignal, v.unreadSignals = r.Waits().Has(task.WaitSignal), int(r.Run().Inbox.Unread)
 	v.priority = r.Priority
-	if r.State.Terminal() {
-		v.reason = r.Reason()
+	if cause := r.Cause(); cause != nil && r.State.Terminal() {
+		v.cause = cause.TaskID
 	}
 	v.hasSaves, v.attempts = r.HasSaves, slices.Clone(r.Attempts)
 	t.versions = append(t.versions, v)

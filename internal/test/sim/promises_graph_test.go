@@ -147,27 +147,36 @@ func (f *findings) checkRetryReaches(s *story) {
 		if !retried || !s.needs(a.named) || a.left != nil && (a.left.Left > 0 || a.left.Incomplete) {
 			continue
 		}
-		if !f.storedBy(s, a.to, (*version).endedByDependency) {
+		if !h.cancelledFor(s, a) {
 			continue
 		}
 		stays := seen && v.Cause != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
-		gone := func(d *story) bool { return (d == s || s.needs(d)) && d.needs(a.named) && f.mayBeGone(d, a.to) }
-		incomplete := slices.ContainsFunc(h.stories, gone) || f.cutOff(s, a)
-		mayStay := incomplete || !f.undisturbed(a.span, ofBalancers) || !f.storedOnce(s)
+		mayStay := !f.leadsBack(s, a) || !h.calm(a.span, ofBalancers) || !f.storedOnce(s)
 		if f.judges(retryReaches, mayStay) && stays {
 			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
 		}
 	}
 }
 
-// cutOff reports whether a task between the retried one and s may have an ending of its own by now.
-func (f *findings) cutOff(s *story, retry *action) bool {
-	ownEnding := func(v *version) bool {
-		return v.state.Terminal() && v.state != task.Succeeded && !v.endedByDependency()
+// cancelledFor reports whether a task was stored as cancelled because of the retried one when the retry began.
+func (h *history) cancelledFor(s *story, retry *action) bool {
+	for _, v := range slices.Backward(h.versionsOf(s.id)) {
+		if v.from < retry.from {
+			return v.sure && v.to < retry.from && v.cause == retry.named.id
+		}
 	}
-	return slices.ContainsFunc(f.history.stories, func(d *story) bool {
-		return s.needs(d) && d.needs(retry.named) && f.storedBy(d, retry.to, ownEnding)
-	})
+	return false
+}
+
+// leadsBack reports whether a chain of such tasks, none of which may be gone, leads from s to the retried one.
+func (f *findings) leadsBack(s *story, retry *action) bool {
+	if s == retry.named {
+		return true
+	}
+	if !f.history.cancelledFor(s, retry) || f.mayBeGone(s, retry.to) {
+		return false
+	}
+	return slices.ContainsFunc(s.after, func(d *story) bool { return f.leadsBack(d, retry) })
 }
 
 // checkWaitingJoinRuns: a join that only waits runs, however many of its dependencies fail and whatever

@@ -139,7 +139,9 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 		if other.root().sent.from+lead <= wait.from {
 			continue
 		}
-		excused := queued.maybeSuspect() || c.history.crossesSetback(wait) || !c.undisturbed(wait, (*fault).hitsStore)
+		// The tasks that were in memory first may go before one in the overflow; see the exception of the promise.
+		apart := queued.overflow || queued.maybeSuspect()
+		excused := apart || c.history.crossesSetback(wait) || !c.undisturbed(wait, (*fault).hitsStore)
 		for _, a := range other.attempts {
 			v := c.history.assignmentOf(a)
 			later := v != nil && v.by == queued.by && wait.from < v.from

@@ -7,8 +7,9 @@ import (
 )
 
 var (
-	keysTakeTurns   = newCheck(turnsAreTaken, "a key gets its turns beside the backlog of another")
-	ownersTakeTurns = newCheck(turnsAreTaken, "an owner gets its turns beside the backlog of another")
+	keysTakeTurns      = newCheck(turnsAreTaken, "a key gets its turns beside the backlog of another")
+	ownersTakeTurns    = newCheck(turnsAreTaken, "an owner gets its turns beside the backlog of another")
+	overflowKeepsOrder = newCheck(turnsAreTaken, "a key in the overflow is not passed over for later arrivals")
 )
 
 // spareTurns is how many turns more than its share a key or an owner may get. Each may have been
@@ -22,6 +23,7 @@ type turn struct {
 	// foreign says that the task has come over the link. It uses a turn of its key and owner, but the
 	// tasks of several balancers take turns only approximately.
 	foreign bool
+	queued  *version // the one before the assignment; nil if that is not known
 }
 
 // checkTurns: while a task is queued, no other key or owner of its balancer gets more turns than its own.
@@ -45,9 +47,12 @@ func (f *findings) checkTurns() {
 					byKey[o.line.key]++
 				}
 			}
-			queued := queuedTask{t, wait, v.overflow}
-			f.checkShare(keysTakeTurns, queued, byKey, t.line.key)
-			f.checkShare(ownersTakeTurns, queued, byOwner, t.line.owner)
+			if v.overflow {
+				f.checkArrivalOrder(t, v, wait, turns[v.by])
+			} else {
+				f.checkShare(keysTakeTurns, t, wait, byKey, t.line.key)
+			}
+			f.checkShare(ownersTakeTurns, t, wait, byOwner, t.line.owner)
 		}
 	}
 }
@@ -56,16 +61,20 @@ func (f *findings) turnsByBalancer() map[*life][]turn {
 	turns := map[*life][]turn{}
 	for _, t := range f.history.storedInOrder {
 		var token uint64
+		var before *version
 		for _, v := range t.versions {
 			if last := v.lastAttempt(); t.line.function == plain && v.state == task.Running && last.Token != token {
-				turns[v.by], token = append(turns[v.by], turn{at: v.from, line: t.line}), last.Token
+				turns[v.by], token = append(turns[v.by], turn{at: v.from, line: t.line, queued: before}), last.Token
+			}
+			if !task.IsChildID(t.id) { // a child takes the place of its parent
+				before = v
 			}
 		}
 	}
 	for _, s := range f.history.stories {
 		for _, a := range s.attempts {
 			if v := f.history.assignmentOf(a); s.task.Function == plain && (v == nil || v.by != a.delivery.from) {
-				turns[a.delivery.from] = append(turns[a.delivery.from], turn{a.delivery.at, s.line(), v != nil || f.plan.Link})
+				turns[a.delivery.from] = append(turns[a.delivery.from], turn{a.delivery.at, s.line(), v != nil || f.plan.Link, nil})
 			}
 		}
 	}
@@ -85,24 +94,48 @@ func (f *findings) addLentTurns(turns map[*life][]turn) {
 		for _, a := range s.attempts {
 			for l := range turns {
 				if l != a.delivery.from {
-					turns[l] = append(turns[l], turn{a.delivery.at, s.line(), true})
+					turns[l] = append(turns[l], turn{a.delivery.at, s.line(), true, nil})
 				}
 			}
 		}
 	}
 }
 
-// A queuedTask is a task during one wait for its turn.
-type queuedTask struct {
-	*storedTask
-	wait     span
-	overflow bool // see version
+// checkArrivalOrder is checkShare for the key of a task in the overflow. Of other keys, only those turns count
+// whose tasks have entered the same overflow later. It is a case only if several have.
+func (f *findings) checkArrivalOrder(t *storedTask, v *version, wait span, turns []turn) {
+	byKey, rivals := map[string]int{}, 0
+	for _, o := range turns {
+		if o.line.owner != t.line.owner {
+			continue
+		}
+		cameLater := o.queued != nil && o.queued.follows(v) && o.queued.from < wait.to
+		if cameLater {
+			rivals++
+		}
+		if wait.has(o.at) && (cameLater || o.line.key == t.line.key) {
+			byKey[o.line.key]++
+		}
+	}
+	if rivals <= spareTurns || !f.judges(overflowKeepsOrder, f.history.crossesSetback(wait)) {
+		return
+	}
+	for key, n := range byKey {
+		if n > byKey[t.line.key]+spareTurns {
+			f.reportWait(turnsAreTaken, t, wait, fmt.Sprintf("%d later tasks of %q leave the overflow", n, key))
+		}
+	}
+}
+
+// follows reports whether a version is that of a new task, which has entered the overflow of another one after it.
+func (v *version) follows(o *version) bool {
+	sameOverflow := v.overflow && v.priority == o.priority
+	return sameOverflow && v.new && v.seq > o.seq && v.from >= o.from
 }
 
 // checkShare compares the turns that others have had during the wait of a task with those of its own key
 // or owner. It is a case only if another one has had several.
-func (f *findings) checkShare(c *check, queued queuedTask, turns map[string]int, own string) {
-	t, wait := queued.storedTask, queued.wait
+func (f *findings) checkShare(c *check, t *storedTask, wait span, turns map[string]int, own string) {
 	most, other := 0, ""
 	for name, n := range turns {
 		if name != own && n > most {
@@ -113,8 +146,7 @@ func (f *findings) checkShare(c *check, queued queuedTask, turns map[string]int,
 		return
 	}
 	short := len(spans{wait}.within(f.history.shortagesOf(plain))) > 0
-	byArrival := c == keysTakeTurns && queued.overflow // the exception of the promise
-	excused := short || byArrival || !f.undisturbed(wait, (*fault).hitsStore)
+	excused := short || !f.undisturbed(wait, (*fault).hitsStore)
 	if f.judges(c, excused) && most > turns[own]+spareTurns {
 		o := f.longWait(turnsAreTaken, t, wait, fmt.Sprintf("%q gets %d turns and %q gets %d", other, most, own, turns[own]))
 		if c == keysTakeTurns {

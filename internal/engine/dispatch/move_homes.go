@@ -64,7 +64,10 @@ func (d *Dispatcher) idleHomes() (functions []string) {
 	homes, room := d.Homes(), maxHandedOver
 	for _, name := range slices.Sorted(maps.Keys(homes)) {
 		tasks, _ := d.state.Presence(name)
-		if d.homes.mayLeave(name) && !d.state.Busy(name) && tasks <= room {
+		// The marks that overtake cold tasks under keep-latest hold only in their journal.
+		needsItsJournal := d.state.KeepLatest.MustStore(name) && d.homes.departures[name] != leaving
+		movable := d.homes.mayLeave(name) && !d.state.Busy(name) && !needsItsJournal
+		if movable && tasks <= room {
 			functions, room = append(functions, name), room-tasks
 		}
 	}

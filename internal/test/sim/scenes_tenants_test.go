@@ -10,6 +10,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/gen/reason"
 	"reparto/internal/core/task"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -138,6 +139,36 @@ func TestRuns_AnotherFunctionIsCancelledInBulk_ApprovedRunGoesOn(t *testing.T) {
 		s.check(err)
 		if len(left) < offers*2/5 {
 			s.Errorf("the order has waited until only %d of %d clean-ups were left", len(left), offers)
+		}
+	})
+}
+
+func TestKeepLatest_HomeStopsWithAnOvertakenColdTask_ItDoesNotStart(t *testing.T) {
+	play(t, func(s *scene) {
+		s.options.Dispatch.Balance.Window = 1
+		home := s.balancer(0)
+		limits := admin.FunctionLimits{OnLimit: admin.KeepLatest, KeyMaxRunning: 1, Scope: admin.ScopeCluster}
+		s.check(admin.New(home.Client).SetFunctionLimits(s.Context(), latest, limits))
+		handlers := worker.Handlers{latest: func(_ context.Context, t worker.Task) ([]byte, error) {
+			if t.ID == "older" && t.Attempt == 1 {
+				return nil, worker.Snooze(time.Minute)
+			}
+			return nil, nil
+		}}
+		s.workerWith(home, "w", handlers)
+		s.enqueue(home, 2, "ballast", 0)
+		for _, id := range []string{"older", "newer"} {
+			s.enqueueAll(home, []client.DurableTask{{ID: id, Function: latest, Key: "k"}})
+			time.Sleep(time.Second)
+		}
+		s.worker(home, "slow", plain)
+		s.awaitRuns(1, s.enqueue(home, 1, plain, 20*time.Second)...)
+		next := s.balancer(1)
+		s.workerWith(next, "w", handlers)
+		time.Sleep(5 * time.Second)
+		home.stop()
+		if _, err := s.outcome(next, "older"); reasonOf(err) != string(reason.Superseded) {
+			s.Errorf("the older task has ended with %v", err)
 		}
 	})
 }

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -49,6 +51,7 @@ func (f *findings) checkTurns() {
 			}
 			if v.overflow {
 				f.checkArrivalOrder(t, v, wait, turns[v.by])
+				f.countReadsOnce(byOwner, t.line.owner, wait, turns[v.by])
 			} else {
 				f.checkShare(keysTakeTurns, t, wait, byKey, t.line.key)
 			}
@@ -98,6 +101,25 @@ func (f *findings) addLentTurns(turns map[*life][]turn) {
 				}
 			}
 		}
+	}
+}
+
+// countReadsOnce recounts the turns of other owners beside a task in the overflow. They don't wait for its reads,
+// so all their turns within the time of one count as one.
+func (f *findings) countReadsOnce(byOwner map[string]int, own string, wait span, turns []turn) {
+	readTime := 4*f.plan.StoreLatency + time.Millisecond
+	for owner := range byOwner {
+		if owner == own {
+			continue
+		}
+		var reads []moment
+		for _, o := range turns {
+			if o.line.owner == owner && !o.foreign && wait.has(o.at) {
+				reads = append(reads, o.at/readTime)
+			}
+		}
+		slices.Sort(reads)
+		byOwner[owner] = min(byOwner[owner], len(slices.Compact(reads)))
 	}
 }
 

@@ -46,8 +46,8 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 	}
 	if x.Overflow {
 		say("It is in the overflow on disk, because the balancer's memory has no room for the tasks of all keys. " +
-			"Tasks leave the overflow in their order of arrival, or earlier if the keys before them are at their limits. " +
-			"With a larger --memory, more keys take turns.")
+			"Tasks leave the overflow by priority and arrival, or earlier if the keys before them " +
+			"are at their limits. With a larger --memory, more keys take turns.")
 	}
 	if x.Line.Debounced {
 		say("Until it starts, a newer task of its key replaces it.")

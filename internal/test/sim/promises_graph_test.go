@@ -85,7 +85,9 @@ func (f *findings) checkDeletableOnceDone(s *story) {
 	all := len(s.after) > 0 && !slices.ContainsFunc(s.after, func(d *story) bool { return !succeeded(d) })
 	v, seen := s.lastOutcome()
 	hadFailed := slices.ContainsFunc(s.after, func(d *story) bool { return !f.lastStretch(d, s.sent.from) })
-	if seen && all && s.acked && f.judges(successIsEnough, hadFailed) && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
+	isCase := seen && all && s.acked
+	cancelled := reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v)
+	if isCase && f.judges(successIsEnough, hadFailed) && cancelled {
 		f.report(deletableOnceDone, append([]*story{s}, s.after...), "%s was cancelled, although its dependencies have succeeded", s.id)
 	}
 	for _, v := range s.sights {
@@ -215,7 +217,8 @@ func (f *findings) checkBulkIsAtOnce() {
 			continue
 		}
 		disturbed := !f.undisturbed(span{b.dryFrom, b.to}, ofBalancers)
-		if f.judges(dryRunIsRight, disturbed || slices.ContainsFunc(batch, f.history.predatesSetback)) && b.dry.Matched != b.did.Changed {
+		setBack := slices.ContainsFunc(batch, f.history.predatesSetback)
+		if f.judges(dryRunIsRight, disturbed || setBack) && b.dry.Matched != b.did.Changed {
 			f.report(bulkIsAtOnce, batch, "the dry run has counted other tasks: %v", b)
 		}
 	}

@@ -52,7 +52,8 @@ func (c *capacity) checkWaitsEnd(s *story) {
 				over = min(over, v.to)
 			}
 		}
-		if over >= c.length || !c.judges(waitEndsInTime, c.history.predatesSetback(s) || !c.keepsNames(s, span{0, w.to})) {
+		forgotten := c.history.predatesSetback(s) || !c.keepsNames(s, span{0, w.to})
+		if over >= c.length || !c.judges(waitEndsInTime, forgotten) {
 			continue
 		}
 		waiting = waiting.within(spans{{over + c.plan.tolerance(), c.length}})

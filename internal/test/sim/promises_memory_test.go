@@ -61,7 +61,8 @@ func (f *findings) checkQuota() {
 	held := map[*life]spans{}
 	for _, t := range f.history.storedInOrder {
 		for i, v := range t.versions {
-			if t.line.owner == quotaOwner && v.sure && v.unfinished() && !f.history.crossesSetback(span{v.from, t.lasts(i)}) {
+			kept := v.sure && !f.history.crossesSetback(span{v.from, t.lasts(i)})
+			if t.line.owner == quotaOwner && kept && v.unfinished() {
 				held[v.by] = append(held[v.by], t.lastsInMemory(i, f.plan.StoreLatency))
 			}
 		}

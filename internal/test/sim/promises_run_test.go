@@ -129,7 +129,8 @@ func (f *findings) checkChildOutcomes(s *story) {
 			return f.storedBy(child, c.to, func(v *version) bool { return v.state.String() == failure.State })
 		}
 		unseen := func(child *story) bool { return child.id == "" }
-		unknown := failed && (failure.Reason == string(reason.ChildBehindAncestor) || slices.ContainsFunc(children, unseen))
+		inCycle := failed && failure.Reason == string(reason.ChildBehindAncestor)
+		unknown := inCycle || failed && slices.ContainsFunc(children, unseen)
 		if f.judges(childOutcome, unknown || !f.storedOnce(s)) && !slices.ContainsFunc(children, hasHadIt) {
 			f.report(waitsAreTrue, append([]*story{s}, children...), "attempt %d has another outcome of %s", c.attempt, c.name)
 		}

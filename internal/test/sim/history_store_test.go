@@ -39,6 +39,7 @@ type version struct {
 	priority int
 	due      moment
 	finished time.Time
+	outcome  task.Outcome
 	cause    string // the task at which the failure began, if a dependency has ended this one
 	// awaitsDependencies and awaitsChildren say why a scheduled task waits beside its time.
 	awaitsDependencies, awaitsChildren bool
@@ -134,7 +135,8 @@ func (h *history) addVersion(r *task.Record, v *version) *version {
 	v.state, v.seq, v.due, v.finished = r.State, r.Seq, h.at(r.Due), r.Finished
 	v.awaitsDependencies, v.awaitsChildren = r.Open() > 0, r.AwaitsChildren()
 	v.awaitsSignal, v.unreadSignals = r.Waits().Has(task.WaitSignal), int(r.Run().Inbox.Unread)
-	v.priority = r.Priority
+	v.priority, v.outcome = r.Priority, r.Outcome
+	v.outcome.Result = slices.Clone(r.Outcome.Result)
 	if cause := r.Cause(); cause != nil && r.State.Terminal() {
 		v.cause = cause.TaskID
 	}

@@ -185,14 +185,17 @@ func (f *findings) checkFirstAnswerWins(s *story) {
 		f.report(firstAnswerWins, []*story{s}, "a worker has got the manual task")
 	}
 	for _, a := range s.answers {
-		v, seen := f.outcomeOfStretch(s, a.span)
-		answered := v.State == client.Succeeded || v.State == client.Failed
-		if !f.judges(answerIsOutcome, !seen || answered && v.Attempts == nil) { // a listing has no results
+		versions := f.history.versionsOf(s.id)
+		end := slices.IndexFunc(versions, func(v *version) bool {
+			return v.sure && v.state.Terminal() && f.oneStretch(s, span{min(a.from, v.to), max(a.to, v.to)})
+		})
+		if !f.judges(answerIsOutcome, end < 0 || a.to == never) {
 			continue
 		}
-		won := string(v.Result) == a.text || v.Err != nil && strings.Contains(v.Err.Error(), a.text)
-		won = won && a.rejects == (v.State == client.Failed)
-		if a.to != never && a.err == nil && !won || reasonOf(a.err) == string(reason.TaskFinished) && won {
+		o := versions[end].outcome
+		won := string(o.Result) == a.text || o.Failure != nil && strings.Contains(o.Failure.Message, a.text)
+		won = won && a.rejects == (o.State == task.Failed)
+		if a.err == nil && !won || reasonOf(a.err) == string(reason.TaskFinished) && won {
 			f.report(firstAnswerWins, []*story{s}, "the outcome contradicts %v", a)
 		}
 	}

@@ -54,6 +54,13 @@ func (a *action) reaches(s *story) bool {
 	if a.named == nil {
 		return a.batch == s.batch && (a.kind != deleteAll || len(s.results(a.to)) > 0)
 	}
+	if a.kind == retryOne && len(a.named.rewinds) > 0 { // a child's retry from a name includes its failed ancestors
+		for above := a.named.parent; above != nil; above = above.parent {
+			if above == s || above.needs(s) {
+				return true
+			}
+		}
+	}
 	// A dependent is retried with all that it needs, which may be any task of its graph.
 	return a.named == s || a.kind == retryOne && a.named.needs(s) || a.kind == repair && a.batch == s.batch
 }

@@ -126,6 +126,11 @@ func (f *findings) countReadsOnce(byOwner map[string]int, own string, wait span,
 // checkArrivalOrder is checkShare for the key of a task in the overflow. Of other keys, only those turns count
 // whose tasks have entered the same overflow later. It is a case only if several have.
 func (f *findings) checkArrivalOrder(t *storedTask, v *version, wait span, turns []turn) {
+	for _, lost := range f.history.setbacks { // the task may be gone from then on
+		if lost.to > v.from {
+			wait.to = min(wait.to, lost.to)
+		}
+	}
 	byKey, rivals := map[string]int{}, 0
 	for _, o := range turns {
 		if o.line.owner != t.line.owner {
@@ -139,7 +144,7 @@ func (f *findings) checkArrivalOrder(t *storedTask, v *version, wait span, turns
 			byKey[o.line.key]++
 		}
 	}
-	if rivals <= spareTurns || !f.judges(overflowKeepsOrder, f.history.crossesSetback(wait)) {
+	if rivals <= spareTurns || !f.judges(overflowKeepsOrder, slices.ContainsFunc(f.history.reopenings, wait.has)) {
 		return
 	}
 	for key, n := range byKey {

@@ -76,7 +76,8 @@ func (b *Balancer) Conn() grpc.ClientConnInterface { return b.running.Conn }
 // o.DrainTimeout, and returns. After Close it returns nil at once. Call it once for each set of handlers that needs
 // slots of its own.
 //
-// Work also logs the error that it returns, so you may start it with a plain go statement.
+// Work also returns nil when an operator drains the worker. It logs that, and any error that it returns, so you may
+// start it with a plain go statement.
 func (b *Balancer) Work(ctx context.Context, h worker.Handlers, o worker.Options) error {
 	return b.running.Work(ctx, h, o)
 }

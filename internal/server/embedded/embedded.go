@@ -102,6 +102,8 @@ func (b *Balancer) Work(ctx context.Context, h worker.Handlers, o worker.Options
 	err := worker.Run(ctx, b.Conn, h, o)
 	if err != nil { // a go statement would drop it
 		o.Log.Error("the worker has ended with an error", "error", err)
+	} else if ctx.Err() == nil {
+		o.Log.Warn("an operator has drained the worker, so it takes no more jobs: restart the application to get it back")
 	}
 	return err
 }

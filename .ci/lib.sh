@@ -15,6 +15,8 @@ GOFLAGS=$(go env GOFLAGS)
 export GOFLAGS
 # Releases are built without cgo. With it, Pebble would also compile a zstd in C that the store never uses.
 export CGO_ENABLED=0
+# The tests start hundreds of Python processes, and each would compile the SDK again.
+unset PYTHONDONTWRITEBYTECODE
 
 # Tools are kept here between runs. Under root, RabbitMQ runs as a user who can't read root's home.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/reparto-ci

@@ -110,6 +110,7 @@ func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	report(t, "in the dispatcher", testkit.Dropped(stored, sent, map[string]string{
 		"RunAt": "Durable.RunAt", "Backoff": "Durable.Backoff", "TTL": "Durable.TTL", "Retention": "Durable.Retention", "FailedRetention": "Durable.FailedRetention",
 		"OnFinish": "Durable.OnFinish", "Manual": "Durable.Manual", "After": "", "Delay": "", "ExpireAt": "",
+		"Unique": "Durable.Unique", "UniqueUntilStart": "Durable.UniqueUntilStart",
 	}))
 
 	info, err := c.Get(t.Context(), sent.ID, client.WithPayload())

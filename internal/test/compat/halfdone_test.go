@@ -221,7 +221,11 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 	t.Parallel()
 	for _, path := range fixtures(t, "runs-*") {
 		commit := strings.TrimSuffix(path[strings.LastIndex(path, "-")+1:], ".zip")
-		for name := range kinds {
+		stores := []string{"file", "postgres", "archive"}
+		if !slices.Contains(lastOf(releases(t)), commit) {
+			stores = testkit.Scale(stores[:1], stores)
+		}
+		for _, name := range stores {
 			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				dir := filepath.Join(unpack(t, path), name)

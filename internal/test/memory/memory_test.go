@@ -63,7 +63,8 @@ var things = []thing{
 
 func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
 	testkit.Long(t)
-	for _, thing := range things {
+	for i := 0; i < len(things); i += testkit.Scale(4, 1) {
+		thing := things[i]
 		t.Run(thing.name, func(t *testing.T) {
 			b := start(t)
 			idle := b.live()

@@ -122,7 +122,7 @@ func failedStep(r *runs.Row) []*runs.Row {
 // timelineRow returns the texts of a row.
 func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 	n := r.Node
-	row := timelineRow{Class: string(r.Kind), States: []stateData{p.runState(r.State)}}
+	row := timelineRow{Class: string(r.Kind), States: []stateData{p.rowState(r)}}
 	if !r.Start.IsZero() {
 		row.Took = p.duration(r.Length(p.now()))
 	}

@@ -119,6 +119,8 @@ var runWords = map[string]text{
 	"ShortenedWait":  {"long wait, shortened", "espera larga, acortada"},
 	"PartOfRun":      {"%s from %s", "%s desde %s"},
 	"AfterFailedTry": {"pause after failed try %d", "pausa tras el intento fallido %d"},
+	"NoSignal":       {"no signal", "sin señal"},
+	"RowEnded":       {"ended", "terminó"},
 	"StepRow":        {"step", "paso"},
 	"CheckpointRow":  {"checkpoint", "punto de control"},
 	"SleepRow":       {"sleep", "pausa"},

@@ -66,6 +66,8 @@ type Row struct {
 	Try *pb.StepTry
 	// Caught is set for a FailedStepRow.
 	Caught *pb.FailedStep
+	// HasFailedTries says that a StepsRow includes pauses after failed tries.
+	HasFailedTries bool
 	Period
 	Spans []Span
 	Rows  []*Row
@@ -243,10 +245,14 @@ func (o *outliner) steps(n *Node, t *pb.Task) (rows []*Row) {
 		switch {
 		case i >= len(steps)-shown:
 			rows = append(rows, row)
+			continue
 		case i == 0:
 			rows = append(rows, &Row{Kind: StepsRow, Node: n, Number: len(steps) - shown, State: Succeeded, Fold: fold, Period: row.Period})
 		default:
 			rows[0].End = latest(rows[0].End, row.End)
+		}
+		if step, _ := row.FailedTry(); step != "" {
+			rows[0].HasFailedTries = true
 		}
 	}
 	if len(steps) > shown {

@@ -56,6 +56,11 @@ func (w waits) complete(row *Row) {
 	}
 }
 
+// IsTimeout reports whether the row is the sleep that limits a wait.
+func (r *Row) IsTimeout() bool {
+	return r.Kind == SleepRow && addedSleep.MatchString(r.Name) && !retrySleep.MatchString(r.Name)
+}
+
 // failedTry returns the error after which a step has begun the backoff of a row, in this attempt. It returns nil for
 // any other row, and if the error is not known.
 func (w waits) failedTry(row *Row, attempt int32) *pb.Failure {

@@ -3036,8 +3036,10 @@ type GetServerInfoResponse struct {
 	// With `cluster`: the balancers whose tasks no other one has the memory to adopt now, each with the
 	// bytes that are missing. Empty if the caller may not observe.
 	MissingForAdoption map[string]int64 `protobuf:"bytes,31,rep,name=missing_for_adoption,json=missingForAdoption,proto3" json:"missing_for_adoption,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The dangers in this balancer's auth file. Empty if the caller may not observe.
+	AuthWarnings  []*AuthWarning `protobuf:"bytes,40,rep,name=auth_warnings,json=authWarnings,proto3" json:"auth_warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -3224,6 +3226,76 @@ func (x *GetServerInfoResponse) GetMissingForAdoption() map[string]int64 {
 	return nil
 }
 
+func (x *GetServerInfoResponse) GetAuthWarnings() []*AuthWarning {
+	if x != nil {
+		return x.AuthWarnings
+	}
+	return nil
+}
+
+// AuthWarning is a danger in an auth file that is valid.
+type AuthWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the principal that it concerns.
+	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
+	// What is wrong, and what to do, for people.
+	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuthWarning) Reset() {
+	*x = AuthWarning{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuthWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuthWarning) ProtoMessage() {}
+
+func (x *AuthWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuthWarning.ProtoReflect.Descriptor instead.
+func (*AuthWarning) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *AuthWarning) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *AuthWarning) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *AuthWarning) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3244,7 +3316,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3328,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3341,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Stall) GetKind() string {
@@ -3341,7 +3413,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3425,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3438,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -3461,7 +3533,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3545,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3558,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 type GetSettingsResponse struct {
@@ -3501,7 +3573,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3585,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3598,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -3558,7 +3630,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3642,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3655,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Setting) GetName() string {
@@ -3634,7 +3706,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3718,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3731,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Principal) GetName() string {
@@ -3740,7 +3812,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3752,7 +3824,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3765,7 +3837,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type ListNodesResponse struct {
@@ -3780,7 +3852,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3792,7 +3864,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3805,7 +3877,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3850,7 +3922,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +3934,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +3947,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Node) GetName() string {
@@ -3968,7 +4040,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3980,7 +4052,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3993,7 +4065,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -4071,7 +4143,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4083,7 +4155,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4096,7 +4168,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -4353,7 +4425,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\x97\a\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xd5\a\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -4379,10 +4451,15 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\x12)\n" +
 	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\x12\x12\n" +
 	"\x04node\x18\x1e \x01(\tR\x04node\x12k\n" +
-	"\x14missing_for_adoption\x18\x1f \x03(\v29.reparto.v1.GetServerInfoResponse.MissingForAdoptionEntryR\x12missingForAdoption\x1aE\n" +
+	"\x14missing_for_adoption\x18\x1f \x03(\v29.reparto.v1.GetServerInfoResponse.MissingForAdoptionEntryR\x12missingForAdoption\x12<\n" +
+	"\rauth_warnings\x18( \x03(\v2\x17.reparto.v1.AuthWarningR\fauthWarnings\x1aE\n" +
 	"\x17MissingForAdoptionEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb9\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"]\n" +
+	"\vAuthWarning\x12\x1c\n" +
+	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\xb9\x01\n" +
 	"\x05Stall\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +
@@ -4520,7 +4597,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: reparto.v1.Scope
 	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
@@ -4564,43 +4641,44 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*ReportTextPeersResponse)(nil),    // 39: reparto.v1.ReportTextPeersResponse
 	(*GetServerInfoRequest)(nil),       // 40: reparto.v1.GetServerInfoRequest
 	(*GetServerInfoResponse)(nil),      // 41: reparto.v1.GetServerInfoResponse
-	(*Stall)(nil),                      // 42: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 43: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 44: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 45: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 46: reparto.v1.Setting
-	(*Principal)(nil),                  // 47: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 48: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 49: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 50: reparto.v1.Node
-	(*NodeLink)(nil),                   // 51: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 52: reparto.v1.Journal
-	nil,                                // 53: reparto.v1.Worker.LabelsEntry
-	nil,                                // 54: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 55: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 56: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 57: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 58: google.protobuf.MethodOptions
+	(*AuthWarning)(nil),                // 42: reparto.v1.AuthWarning
+	(*Stall)(nil),                      // 43: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 44: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 45: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 46: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 47: reparto.v1.Setting
+	(*Principal)(nil),                  // 48: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 49: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 50: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 51: reparto.v1.Node
+	(*NodeLink)(nil),                   // 52: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 53: reparto.v1.Journal
+	nil,                                // 54: reparto.v1.Worker.LabelsEntry
+	nil,                                // 55: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 56: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 59: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	9,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	8,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	5,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	56, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	53, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	56, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	56, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	57, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	54, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	57, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	57, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	56, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
-	56, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	57, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	57, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
 	13, // 10: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
 	5,  // 11: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	56, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	57, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
 	14, // 13: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
 	14, // 14: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
 	19, // 15: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	56, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	56, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	57, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	57, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
 	22, // 18: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
 	22, // 19: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
 	23, // 20: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
@@ -4608,82 +4686,83 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	3,  // 22: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
 	0,  // 23: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
 	1,  // 24: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	56, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	57, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	20, // 26: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	21, // 27: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	56, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	56, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	56, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	57, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	57, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	57, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
 	22, // 31: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	56, // 32: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	57, // 32: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
 	19, // 33: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
 	19, // 34: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
 	30, // 35: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
 	5,  // 36: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	56, // 37: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	56, // 38: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	57, // 37: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	57, // 38: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
 	5,  // 39: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
 	37, // 40: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
 	5,  // 41: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
 	4,  // 42: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	56, // 43: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	56, // 44: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	57, // 43: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	57, // 44: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
 	37, // 45: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	56, // 46: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	43, // 47: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	57, // 48: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	47, // 49: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	57, // 46: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	44, // 47: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	58, // 48: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	48, // 49: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
 	5,  // 50: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	42, // 51: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	54, // 52: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	56, // 53: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	56, // 54: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	56, // 55: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	56, // 56: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	56, // 57: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	46, // 58: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	47, // 59: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	50, // 60: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	56, // 61: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	52, // 62: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	51, // 63: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	55, // 64: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	56, // 65: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	56, // 66: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	58, // 67: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 68: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 69: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 70: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 71: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 72: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 73: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 74: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 75: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 76: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 77: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	48, // 78: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	44, // 79: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 80: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 81: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 82: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 83: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 84: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 85: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 86: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 87: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 88: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 89: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 90: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 91: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	49, // 92: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	45, // 93: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 94: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 95: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	82, // [82:96] is the sub-list for method output_type
-	68, // [68:82] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	67, // [67:68] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	43, // 51: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	55, // 52: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	42, // 53: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
+	57, // 54: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	57, // 55: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	57, // 56: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	57, // 57: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	57, // 58: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	47, // 59: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	48, // 60: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	51, // 61: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	57, // 62: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	53, // 63: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	52, // 64: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	56, // 65: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	57, // 66: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	57, // 67: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	59, // 68: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 69: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 70: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 71: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 72: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 73: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 74: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 75: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 76: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 77: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 78: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	49, // 79: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	45, // 80: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 81: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 82: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 83: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 84: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 85: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 86: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 87: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 88: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 89: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 90: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 91: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 92: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	50, // 93: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	46, // 94: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 95: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 96: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	83, // [83:97] is the sub-list for method output_type
+	69, // [69:83] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	68, // [68:69] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4697,7 +4776,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

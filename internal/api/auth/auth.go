@@ -136,6 +136,7 @@ func Open(path string, o Options) (*Directory, error) {
 		smallfile.CheckTrusted(o.Log, file)
 	}
 	d.state.Store(newState(r))
+	d.logWarnings()
 	return d, nil
 }
 

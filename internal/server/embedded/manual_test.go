@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,22 @@ import (
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
+
+// buildLikeTheTest returns the command that builds program.go, with the race detector if the test has it.
+func buildLikeTheTest(program string) *exec.Cmd {
+	build := exec.Command("go", "build", "-ldflags=-s", "-o", program)
+	info, _ := debug.ReadBuildInfo()
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "-race", "-tags":
+			build.Args = append(build.Args, s.Key+"="+s.Value)
+		case "CGO_ENABLED":
+			build.Env = append(os.Environ(), s.Key+"="+s.Value)
+		}
+	}
+	build.Args = append(build.Args, program+".go")
+	return build
+}
 
 func TestGuide_Application_DoesWhatThePageSays(t *testing.T) {
 	testkit.Long(t)
@@ -25,12 +42,13 @@ func TestGuide_Application_DoesWhatThePageSays(t *testing.T) {
 	source := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(string(page))[1]
 	program, address := filepath.Join(t.TempDir(), "shop"), testkit.FreePort(t)
 	check(t, os.WriteFile(program+".go", []byte(strings.ReplaceAll(source, "localhost:8000", address)), 0o600))
-	out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, program+".go").CombinedOutput()
+	out, err := buildLikeTheTest(program).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	cmd := exec.Command(program)
 	cmd.Env = []string{"DATABASE_URL=" + servers.SharedPostgres(t).Database(t), "ADMIN_PASSWORD=sesame"}
+	cmd.Env = append(cmd.Env, "GORACE="+os.Getenv("GORACE"))
 	p := testkit.Start(t, cmd)
 	status := func(answer *http.Response, err error) int {
 		if err != nil {

@@ -4,7 +4,7 @@
 // finishes the tasks of the other.
 //
 // Building it needs Go 1.26 or later. The first "go run ./cmd/demo" downloads and compiles
-// the dependencies, which takes a minute or two; later runs use Go's build cache.
+// the dependencies, which takes a few minutes; later runs use Go's build cache.
 package main
 
 import (
@@ -42,7 +42,7 @@ With --cluster it starts PostgreSQL, which must be installed, and two balancers 
 it, kills one of them, and shows that the other one finishes all tasks.
 
 Building it needs Go 1.26 or later. The first "go run ./cmd/demo" downloads and
-compiles the dependencies, which takes a minute or two; later runs use Go's
+compiles the dependencies, which takes a few minutes; later runs use Go's
 build cache.`
 
 func newCommand() *cobra.Command {

@@ -37,6 +37,7 @@ var releasedOutboxSteps = []string{
 	"993e1c6142ce92c54699a757a217532dafadcf388baed59bfa23e69bccf1a40b",
 	"bdd733bcdf8099ff00522ca94a2c4a2b5183b01e2ec722b26e85d7c857c0944c",
 	"24f45dbd57b865231d8ebd2062542f33be99e08a0c9f6cb35863e58929389139",
+	"ca87d2ba68820e7d3fa9bbd0f823230ccde61532ceeaa2bb681c0606ffb62c85",
 }
 
 func TestOutboxSteps_Released_NeverChange(t *testing.T) {

@@ -1,0 +1,139 @@
+//go:build unix
+
+package compat
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"reparto/internal/test/testkit"
+)
+
+// firstEmbedded is the release 0.7.0.
+const firstEmbedded = "9c8046e6"
+
+var embeddedStores = []string{"file", "postgres"}
+
+// application is the path of the program "application" in testdata/halfdone, which embeds a balancer.
+type application string
+
+// buildApplication builds the application against the source of one version.
+func buildApplication(t *testing.T, source string) application {
+	t.Helper()
+	path, program := filepath.Join(t.TempDir(), "application"), must(filepath.Abs("testdata/halfdone/application.go"))(t)
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-ldflags=-s -w", "-o", path, program)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", build, err, out)
+	}
+	return application(path)
+}
+
+// run runs a phase that ends by itself.
+func (a application) run(t *testing.T, phase, location, address string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), string(a), phase, location, address).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", phase, err, out)
+	}
+}
+
+// start starts a phase that embeds a balancer.
+func (a application) start(t *testing.T, phase, location string) *balancer {
+	t.Helper()
+	b := &balancer{t: t, address: testkit.FreePort(t)}
+	b.Process = testkit.Start(t, exec.CommandContext(t.Context(), string(a), phase, location, b.address))
+	b.WaitLine("^works")
+	b.conn = must(grpc.NewClient(b.address, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	t.Cleanup(func() { b.conn.Close() })
+	return b
+}
+
+// With -fixture.by, the test adds a fixture instead: the stores of an application that was killed at work.
+func TestFixtures_EachReleaseThatEmbeds_HasReplicas(t *testing.T) {
+	t.Run("embedded", func(t *testing.T) {
+		if *fixtureBy != "" {
+			writeEmbedded(t, programs(*fixtureBy), buildApplication(t, *fixtureSource))
+			return
+		}
+		all := releases(t)
+		for _, commit := range all[slices.Index(all, firstEmbedded):] {
+			if len(fixtures(t, "embedded-*-"+commit)) == 0 {
+				t.Errorf("a fixture is missing: run .ci/fixture %s embedded", commit)
+			}
+		}
+	})
+}
+
+func writeEmbedded(t *testing.T, by programs, app application) {
+	t.Helper()
+	all, versions := t.TempDir(), map[string]int{}
+	for _, name := range embeddedStores {
+		dir := filepath.Join(all, name)
+		check(t, os.Mkdir(dir, 0o700))
+		location := kinds[name].create(t, dir)
+
+		// An embedded balancer accepts a job for at most a year, and fixtures must not age.
+		b := by.openForRuns(t, location, t.TempDir())
+		app.run(t, "enqueue", location, b.address)
+		stop(t, b.Process)
+
+		b = app.start(t, "begin", location)
+		b.await("done", succeeded)
+		for _, halt := range []string{"signal", "crash"} {
+			b.awaitHalt(b.Process, halt, halt)
+			if end := b.get(halt).GetExpireTime().AsTime(); time.Until(end) < lifetime/2 {
+				t.Fatalf("%s would expire at %v", halt, end)
+			}
+		}
+		b.Kill()
+		if name == "postgres" {
+			app.run(t, "commit", location, "")
+		}
+		versions[name] = kinds[name].save(t, by, location, dir)
+	}
+	pack(t, "embedded", versions["file"], by, all)
+}
+
+func TestRuns_LeftByAnEmbeddedReplica_FinishWithoutRepeats(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	app := buildApplication(t, todaysSource(t))
+	for _, path := range fixtures(t, "embedded-*") {
+		for _, name := range embeddedStores {
+			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				b := app.start(t, "finish", kinds[name].restore(t, filepath.Join(unpack(t, path), name)))
+				effects := map[string]string{"signal": "ship", "crash": "ship", "hashed": "books", "valued": "films"}
+				if name == "postgres" {
+					effects["committed"] = "games"
+				}
+				b.finishApplication(effects)
+			})
+		}
+	}
+}
+
+// finishApplication checks that the jobs with these IDs succeed with one effect each, and that no other job has one.
+func (b *balancer) finishApplication(effects map[string]string) {
+	b.t.Helper()
+	b.endHalt("signal", "signal")
+	for id, effect := range effects {
+		b.WaitLine("^effect " + id + " " + effect)
+		b.await(id, succeeded)
+	}
+	b.await("done", succeeded)
+	if task := b.schedule("report").GetTask(); string(task.GetPayload()) != `"sales"` {
+		b.t.Errorf("the schedule has the task %v", task)
+	}
+	b.Kill()
+	if strings.Count(b.Stdout(), "effect ") != len(effects) {
+		b.t.Errorf("want only the effects %v:\n%s", effects, b.Stdout())
+	}
+}

@@ -2,6 +2,7 @@
 // .ci/surface drives it.
 //
 //	surface programs BINARIES SOURCE SCENARIO...    prints the surface of a version's programs
+//	surface exposed SOURCE PACKAGE...               prints the internal Go types that these packages expose
 //	surface missing OLD NEW                         prints how the surface NEW breaks OLD
 //	surface judge CONTRADICTIONS PART... < BREAKS   fails unless the file lists exactly the breaks
 //
@@ -39,6 +40,8 @@ func run(ctx context.Context, args []string, stdin io.Reader) ([]string, error) 
 	switch {
 	case len(args) > 3 && args[0] == "programs":
 		return programFacts(ctx, args[1], args[2], args[3:])
+	case len(args) > 2 && args[0] == "exposed":
+		return exposedTypes(ctx, args[1], args[2:])
 	case len(args) == 3 && args[0] == "missing":
 		old, err1 := os.ReadFile(args[1])
 		now, err2 := os.ReadFile(args[2])

@@ -22,7 +22,7 @@ func writable(field reflect.Value) reflect.Value {
 var secretNames = []string{
 	"header", "headers", "hdrs", "httpheaders", "rawheaders", "requestheaders", "responseheaders",
 	"initialmetadata", "trailingmetadata", "cookie", "cookies", "setcookie",
-	"password", "passwd", "secret", "clientsecret", "credentials", "auth", "authorization",
+	"password", "passwd", "secret", "clientsecret", "credentials", "authorization",
 	"apikey", "accesstoken", "refreshtoken", "privatekey", "dsn", "connstring", "connectionstring",
 	"requestbody", "requestbodyvalues", "requestdata", "requestpayload",
 	"request", "req",

@@ -30,3 +30,19 @@ func TestFieldsOf_NamesThatResembleSecrets_AreKept(t *testing.T) {
 		t.Errorf("the copy has %v, and partial is %t; want %v and true", got, partial, want)
 	}
 }
+
+type authError[T any] struct{ Auth T }
+
+func (authError[T]) Error() string { return "declined" }
+
+func TestFieldsOf_Auth_IsKeptWithoutItsSecrets(t *testing.T) {
+	type login struct{ User, Password string }
+	for want, err := range map[string]error{
+		"Auth":      authError[string]{"A-17"},
+		"Auth.User": authError[login]{login{"ann", "hush"}},
+	} {
+		if fields, _ := fieldsOf(err); len(fields) != 1 || fields[want] == nil {
+			t.Errorf("the copy has %s; want only %s", fields, want)
+		}
+	}
+}

@@ -63,3 +63,17 @@ func TestRelay_KeepFirst_DropsTheLaterRow(t *testing.T) {
 		t.Errorf("got the tasks %q", ids)
 	}
 }
+
+func TestRelay_UniqueValuesUnderKeepFirst_DropsOnlyTheDuplicate(t *testing.T) {
+	t.Parallel()
+	s := newShop(t).startBalancer()
+	must(0, admin.New(s.client).EnsureKeepFirst(t.Context(), "f"))(t)
+	for _, value := range []string{"a", "b", "a", "c"} {
+		s.enqueue("f", `{"unique":"`+value+`"}`)
+	}
+	s.relay()
+	s.leaves("")
+	if ids := s.tasks(); len(ids) != 3 {
+		t.Errorf("got the tasks %q; want 3", ids)
+	}
+}

@@ -47,6 +47,11 @@ func (u uniqueJobs) enqueue(n int, options ...typed.Options) string {
 	return id
 }
 
+func (u uniqueJobs) keepFirst() {
+	u.Helper()
+	u.check(nil, admin.New(u.c).EnsureKeepFirst(u.Context(), "f"))
+}
+
 func (u uniqueJobs) wantTasks(want ...int) {
 	u.Helper()
 	if got := repartotest.Enqueued(u.Context(), u.b, u.job); !slices.Equal(got, want) {
@@ -115,6 +120,62 @@ func TestUnique_RetryByHand_HoldsNoValue(t *testing.T) {
 	if got := u.enqueue(1); got != second || first == second {
 		t.Errorf("got %s after %s and %s", got, first, second)
 	}
+}
+
+// docs/operate/upgrading.md advises this limit for jobs that are retried by hand.
+func TestUnique_RetryByHandUnderKeepFirst_TakesTurnsAndBlocksDuplicates(t *testing.T) {
+	u := startUniqueJobs(t)
+	u.keepFirst()
+	first := u.enqueue(1)
+	u.check(u.c.CancelTask(t.Context(), first))
+	second := u.enqueue(1)
+	u.check(u.c.CancelTask(t.Context(), second))
+	u.check(u.c.RetryTask(t.Context(), first))
+	u.check(u.c.RetryTask(t.Context(), second))
+	if info, err := u.c.Get(t.Context(), second); info.State != client.Scheduled {
+		t.Errorf("the second job does not wait for the first: %v, %v", info.State, err)
+	}
+	if got := u.enqueue(1); got != first {
+		t.Errorf("the duplicate gets %s; want %s", got, first)
+	}
+}
+
+func TestUnique_UntilStartUnderKeepFirst_KeepsAJobThatArrivesDuringTheRun(t *testing.T) {
+	for _, value := range []string{"", "v"} {
+		u, o := startUniqueJobs(t), typed.Options{Unique: value, UniqueUntilStart: true}
+		u.keepFirst()
+		started, proceed := make(chan struct{}, 3), make(chan struct{})
+		first := u.enqueue(1, o)
+		u.b.Work(u.job.Handlers(func(context.Context, worker.Task, int) error {
+			started <- struct{}{}
+			<-proceed
+			return nil
+		}), worker.Options{Slots: 2})
+		<-started
+		second, third := u.enqueue(1, o), u.enqueue(1, o)
+		close(proceed)
+		if second == first || third != second {
+			t.Errorf("with the value %q, the IDs are %s, %s and %s", value, first, second, third)
+		}
+		u.check(nil, u.job.Wait(t.Context(), u.c, second))
+	}
+}
+
+func TestUnique_OtherValuesUnderKeepFirst_KeepTicksAndChildren(t *testing.T) {
+	u := startUniqueJobs(t)
+	u.keepFirst()
+	u.enqueue(1, typed.Options{Unique: "first"})
+	rarely := typed.Schedule{Cron: []string{"0 0 29 2 *"}, Task: schedules.Task{Unique: "tick"}}
+	u.check(nil, u.job.Schedule(t.Context(), u.c, 2, rarely))
+	u.check(schedules.New(u.c).Trigger(t.Context(), "f", ""))
+	u.b.Work(worker.Handlers{"parent": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		if _, err := u.job.Start(ctx, "child", 3, worker.ChildTask{Unique: "child", Detach: true}); err != nil {
+			t.Error(err)
+		}
+		return nil, nil
+	}}, worker.Options{})
+	u.check(u.c.Run(t.Context(), typed.Options{Function: "parent"}))
+	u.wantTasks(1, 2, 3)
 }
 
 func TestUnique_JobWithDependencies_IsNeverDropped(t *testing.T) {

@@ -15,6 +15,22 @@ func TestEnqueue_Unique_PrintsTheFirstID(t *testing.T) {
 	b.want(t, 0, `.*\nunique +acme\nunique until +start\n.*`, "get", "a")
 }
 
+func TestEnqueue_UniqueValuesUnderKeepFirst_TakeTurnsUntilTheLimitIsRemoved(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t, nil)
+	b.want(t, 0, `.*`, "functions", "limits", "export", "--on-limit", "keep-first")
+	for _, value := range []string{"a", "b", "c"} {
+		b.want(t, 0, value+`\n`, "enqueue", "--id", value, "--unique", value, "export", "1")
+	}
+	b.want(t, 0, `b\n.*existed already.*`, "enqueue", "--unique", "b", "export", "2")
+	b.want(t, 0, `a\n.*existed already.*`, "enqueue", "export", "3")
+	b.want(t, 0, `.*\nstate +SCHEDULED.*`, "get", "c")
+	const advice = "functions limits export --on-limit wait"
+	b.want(t, 0, `.*`+advice+`.*`, "doctor", "--json", "--largest", "1000")
+	b.want(t, 0, `.*`, strings.Fields(advice)...)
+	b.want(t, 0, `.*\nstate +QUEUED.*`, "get", "c")
+}
+
 func TestDoctor_UniqueJobsUnderKeepFirst_AdvisesACommandThatWorks(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t, nil)

@@ -31,7 +31,7 @@ func (e *examination) uniqueJobs(ctx context.Context) {
 	}
 	var names []string
 	for _, f := range functions.GetFunctions() {
-		if f.GetLimits().GetOnLimit() == pb.OnLimit_ON_LIMIT_KEEP_FIRST && e.hasOnlyHashedKeys(ctx, f.GetName()) {
+		if f.GetLimits().GetOnLimit() == pb.OnLimit_ON_LIMIT_KEEP_FIRST && e.hasOnlyUniqueJobs(ctx, f.GetName()) {
 			names = append(names, f.GetName())
 		}
 	}
@@ -47,10 +47,10 @@ func (e *examination) uniqueJobs(ctx context.Context) {
 	})
 }
 
-// hasOnlyHashedKeys looks at a sample of a function's tasks. It returns false if it finds none.
-func (e *examination) hasOnlyHashedKeys(ctx context.Context, function string) bool {
+// hasOnlyUniqueJobs looks at a sample of a function's tasks. It returns false if it finds none.
+func (e *examination) hasOnlyUniqueJobs(ctx context.Context, function string) bool {
 	sample := &pb.ListTasksRequest{Filter: &pb.TaskFilter{Function: function}, PageSize: 20}
 	page, err := pb.NewTaskServiceClient(e.conn).ListTasks(ctx, sample)
-	isPlain := func(t *pb.Task) bool { return !hashedKey.MatchString(t.GetKey()) }
+	isPlain := func(t *pb.Task) bool { return t.GetUnique() == "" && !hashedKey.MatchString(t.GetKey()) }
 	return err == nil && len(page.GetTasks()) > 0 && !slices.ContainsFunc(page.GetTasks(), isPlain)
 }

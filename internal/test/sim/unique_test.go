@@ -125,12 +125,17 @@ func uniquePlan(seed uint64, handle worker.Handler) *plan {
 		p.Limits[pick(d, untilEnd, untilStart)] = pick(d,
 			admin.FunctionLimits{KeyOrder: admin.StrictOrder}, admin.FunctionLimits{MaxRunning: 3, Scope: admin.ScopeCluster})
 	}
+	if seed%4 == 2 { // as a client of 0.6.0 leaves them
+		p.enoughWorkers()
+		p.Limits[untilEnd] = admin.FunctionLimits{OnLimit: admin.KeepFirst}
+		p.Limits[untilStart] = p.Limits[untilEnd]
+	}
 	return p
 }
 
 func TestUniqueTasks_WithFaults_HaveOneHolderThatRuns(t *testing.T) {
 	var total uniqueCases
-	for seed := range max(*uniqueSeeds, testkit.Scale[uint64](2, 12)) {
+	for seed := range max(*uniqueSeeds, testkit.Scale[uint64](3, 16)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {

@@ -2330,6 +2330,7 @@ export enum OnLimit {
    * for the outcome of the first. Enqueue answers with its id and `existed`, or with KEY_IN_USE if
    * the new task has an id. Callbacks and tasks with `after` wait instead. It implies SCOPE_CLUSTER,
    * excludes `key_order` and `key_debounce`, and needs the feature `keep-first`.
+   * A task with `unique` is dropped only for one that holds the same value, and otherwise waits too.
    *
    * @generated from enum value: ON_LIMIT_KEEP_FIRST = 4;
    */

@@ -2,6 +2,7 @@ package typed_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"testing"
@@ -31,6 +32,43 @@ func TestJob_MiddlewareFails_IsRetriedLikeTheHandler(t *testing.T) {
 		"no job":            {worker.Handlers{"f": fails(nil)(nil)}.With(fails(io.EOF)), false},
 	} {
 		_, err := c.handlers["f"](t.Context(), worker.Task{})
+		if got := worker.VerdictOf(err); err == nil || got.Retry != c.retried {
+			t.Errorf("%s: got %+v for %v", name, got, err)
+		}
+	}
+}
+
+// docs/operate/upgrading.md advises Fatal and %w.
+func TestJob_MiddlewareReplacesAFinalError_IsRetriedUnlessItKeepsFatal(t *testing.T) {
+	job := typed.DefineJob[bool]("f").Handlers(func(_ context.Context, _ worker.Task, panics bool) error {
+		if panics {
+			panic(io.EOF)
+		}
+		return worker.Fatal(io.EOF)
+	})
+	quotes := func(cause any) error { return fmt.Errorf("job: %v", cause) }
+	for name, c := range map[string]struct {
+		panics  bool
+		replace func(cause any) error
+		retried bool
+	}{
+		"a panic as a plain error": {true, quotes, true},
+		"a panic as Fatal":         {true, func(cause any) error { return worker.Fatal(quotes(cause)) }, false},
+		"Fatal with %v":            {false, quotes, true},
+		"Fatal with %w":            {false, func(cause any) error { return fmt.Errorf("job: %w", cause.(error)) }, false},
+	} {
+		handlers := job.With(func(next worker.Handler) worker.Handler {
+			return func(ctx context.Context, task worker.Task) (_ []byte, err error) {
+				defer func() {
+					if value := recover(); value != nil {
+						err = c.replace(value)
+					}
+				}()
+				_, err = next(ctx, task)
+				return nil, c.replace(err)
+			}
+		})
+		_, err := handlers["f"](t.Context(), worker.Task{Payload: fmt.Append(nil, c.panics)})
 		if got := worker.VerdictOf(err); err == nil || got.Retry != c.retried {
 			t.Errorf("%s: got %+v for %v", name, got, err)
 		}

@@ -29,6 +29,7 @@ func TestQuery_ParameterLikeOneOfOurs_IsRefused(t *testing.T) {
 	p := open(t, api.Options{}, Options{})
 	for _, request := range []string{
 		"POST /v1/functions/sum?dealy=1h", "POST /v1/functions/sum?ttl=1h", "POST /v1/functions/sum?maxAttempts=2", "POST /v1/functions/sum?wait=5",
+		"POST /v1/functions/sum?unique=1",
 		"GET /v1/tasks?State=failed", "GET /v1/tasks?pagesize=1", "GET /v1/tasks?t=1;state=failed", "GET /v1/tasks/a?wiat=5",
 	} {
 		method, path, _ := strings.Cut(request, " ")

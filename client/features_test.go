@@ -249,6 +249,7 @@ func TestSubmit_NextStreamIsOfAnOlderBalancer_RefusesTheOption(t *testing.T) {
 var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.run_id":  "it only protects a session",
 	"reparto.v1.Register.attempt": "it only protects a session",
+	"reparto.v1.Heartbeat.probe":  "without an answer, the worker waits for a later frame",
 
 	"reparto.v1.Register.no_prefetch":        "it only serves a diagnosis",
 	"reparto.v1.Register.stops_elsewhere":    "it only announces what the worker knows",

@@ -3300,7 +3300,8 @@ func (x *AuthWarning) GetRemedy() string {
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives" or "link".
+	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives", "link",
+	// "isolation" or "restarts".
 	// Later versions may add others.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The only function that it concerns; empty: any.

@@ -179,6 +179,8 @@ type Report struct {
 	QuietMs uint32 `protobuf:"varint,7,opt,name=quiet_ms,json=quietMs,proto3" json:"quiet_ms,omitempty"`
 	// Its workers run in its own process, so a task may have caused its death.
 	SharedFate bool `protobuf:"varint,8,opt,name=shared_fate,json=sharedFate,proto3" json:"shared_fate,omitempty"`
+	// One of those workers is draining, so the balancer's death counts against no task.
+	WorkerDraining bool `protobuf:"varint,9,opt,name=worker_draining,json=workerDraining,proto3" json:"worker_draining,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -267,6 +269,13 @@ func (x *Report) GetQuietMs() uint32 {
 func (x *Report) GetSharedFate() bool {
 	if x != nil {
 		return x.SharedFate
+	}
+	return false
+}
+
+func (x *Report) GetWorkerDraining() bool {
+	if x != nil {
+		return x.WorkerDraining
 	}
 	return false
 }
@@ -3064,7 +3073,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\x97\x02\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xc0\x02\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
@@ -3075,7 +3084,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\x1f\n" +
 	"\vshared_fate\x18\b \x01(\bR\n" +
-	"sharedFate\x12\"\n" +
+	"sharedFate\x12'\n" +
+	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\x97\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +

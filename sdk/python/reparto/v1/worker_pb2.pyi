@@ -143,8 +143,10 @@ class Drain(_message.Message):
     def __init__(self, reconnect_after_ms: _Optional[int] = ..., leave: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["probe"]
+    PROBE_FIELD_NUMBER: _ClassVar[int]
+    probe: int
+    def __init__(self, probe: _Optional[int] = ...) -> None: ...
 
 class Output(_message.Message):
     __slots__ = ["items", "token"]

@@ -1717,7 +1717,8 @@ export const AuthWarningSchema: GenMessage<AuthWarning> = /*@__PURE__*/
  */
 export type Stall = Message<"reparto.v1.Stall"> & {
   /**
-   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives" or "link".
+   * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives", "link",
+   * "isolation" or "restarts".
    * Later versions may add others.
    *
    * @generated from field: string kind = 1;

@@ -109,5 +109,8 @@ func (s *State) run(e *entry, a *assignment) {
 		s.counts.runningDurables++
 	}
 	a.entry = e
+	if e.storesLifetime() {
+		s.Process.extendLifetime(a.started(), e)
+	}
 	s.setTimer(e)
 }

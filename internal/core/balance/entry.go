@@ -34,7 +34,7 @@ type entry struct {
 	task           task.Task
 
 	accepted time.Time
-	due      time.Time // when its timed waits end; without any, since when it may run
+	due      time.Time // when its timed waits end; without any, since when it may run; see also lifetime.go
 	rank     int64
 	seq      uint64 // the order of acceptance
 	attemptCounts
@@ -114,7 +114,7 @@ type pastAttempt struct {
 	company     lostCompany
 	began       time.Time // when it was assigned
 	lastHeard   time.Time // when its worker was last heard; zero if the attempt was restored from the store
-	lossNoticed time.Time // when its loss was noticed
+	lossNoticed time.Time // when its loss was noticed; for a restored one, see endOfRestored
 }
 
 // completion holds the outcome of a finished task. It is separate from the entry

@@ -164,6 +164,7 @@ func (ho *Handovers) Return(now time.Time, ses *Session, tokens []uint64) {
 			var pause time.Duration
 			if ses.SharedFate && e.suspect() {
 				pause = refusedSuspectPause
+				ses.refusedSuspect = refusedSuspect{e.fn.name, now}
 			}
 			ho.core.requeueUnassigned(now, e, pause)
 			ho.core.assignWaiting(now, e.fn)

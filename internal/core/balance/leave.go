@@ -84,10 +84,11 @@ func (s *State) remove(now time.Time, l Leaving) {
 			s.refundTokens(now, e)
 			back = append(back, e)
 		case ses.remote() && !s.draining && !e.task.AtMostOnce:
-			s.Handovers.losePeer(now, e, p, ses.Node)
 			if endedPeer {
+				s.Handovers.losePeer(p.endAtSilentPeer(), e, p, ses.Node)
 				s.Process.blame(now, e, e.findPast(p.token, p.attempt))
 			} else {
+				s.Handovers.losePeer(now, e, p, ses.Node)
 				back = append(back, e)
 			}
 		default:
@@ -220,15 +221,17 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	f := &task.Failure{
 		Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true,
 	}
+	ended := now
 	if restarted {
+		ended = p.endOfRestored(now)
 		f.Message = "the balancer was restarted or replaced, and worker " + p.worker + " did not come back for it"
 	}
-	e.ended(s.Clock.At(now), p.token, f)
+	e.ended(s.Clock.At(ended), p.token, f)
 	e.keepsPlace = true
 	if restarted {
 		s.Orphans.addUnclaimed(now, e, p)
 		s.Writes.touch(e)
-		if s.opt.SharedFate {
+		if s.opt.SharedFate && !p.notBlamed {
 			s.Process.blame(now, e, p)
 		} else {
 			s.endWait(now, e, task.WaitWorker)

@@ -21,6 +21,7 @@ type Session struct {
 	pendingResults []*assignment          // finished before the session joined; their results follow
 	adopted        map[uint64]*assignment // held under a token of an earlier session
 	draining       bool
+	peerDraining   bool        // see Process.SetPeerDraining
 	urgent         urgentTurn  // between its functions
 	available      bool        // the rings have it as free
 	group          *offerGroup // nil for a remote session
@@ -28,7 +29,8 @@ type Session struct {
 	done           int64
 	storeWait      time.Duration // see SessionInfo
 
-	origin *Origin // of the last task that was handed over
+	origin         *Origin // of the last task that was handed over
+	refusedSuspect refusedSuspect
 }
 
 // offer is the session's position in the ring of a function.
@@ -217,6 +219,7 @@ func (s *State) Drain(ses *Session) {
 		return
 	}
 	ses.draining = true
+	s.Process.storeExcuses(ses)
 	ses.setAvailable(false)
 	for i := range ses.offers {
 		f := ses.offers[i].fn

@@ -9,16 +9,19 @@ import (
 )
 
 // A handler that runs in a balancer's process can end that balancer too; see Options.SharedFate. Suspects then work
-// as in suspects.go, with three differences:
+// as in suspects.go, with these differences:
 //
-//   - The loss of a balancer counts against the tasks that its workers ran.
+//   - The loss of a balancer counts against the tasks that its workers ran, unless they were draining.
 //   - No State lives to see who was lost together, so all follows from the task's record. Every loss counts, and a
-//     task that outlives its trial gets back the losses that made it a suspect.
+//     task that outlives its trial gets two losses back. See also lifetime.go.
 //   - The whole process has one trial at a time, whichever worker runs the task and whichever balancer owns it.
+//   - Processes are killed more often than workers, so isolation begins later, and gently; see isolation.go.
 
 const (
 	// lossesOfASuspect is after how many losses entry.suspect is true.
 	lossesOfASuspect = 2
+	// crashesOfASuspect is the same for lost processes.
+	crashesOfASuspect = 3
 	// peerTrialMargin extends a trial at a peer, whose death its owner notices only after a silence.
 	peerTrialMargin = 30 * time.Second
 	// refusedSuspectPause keeps a suspect that a peer has returned from blocking its queue.
@@ -35,6 +38,34 @@ type Process struct {
 
 // OnTrial reports whether a worker of this process has a suspect on trial.
 func (pr *Process) OnTrial() bool { return pr.trials > 0 }
+
+// Draining reports whether a worker of this process is draining. The process may then be killed at any moment.
+func (pr *Process) Draining() bool {
+	return slices.ContainsFunc(pr.sessions, func(ses *Session) bool { return ses.draining })
+}
+
+// SetPeerDraining records the latest Draining of the balancer that a remote session stands for.
+func (pr *Process) SetPeerDraining(ses *Session, draining bool) {
+	if ses.peerDraining != draining {
+		ses.peerDraining = draining
+		pr.storeExcuses(ses)
+	}
+}
+
+// excusesTasks reports whether the loss of the session's process would count against none of its tasks.
+func (ses *Session) excusesTasks() bool { return ses.SharedFate && (ses.draining || ses.peerDraining) }
+
+// storeExcuses writes the tasks of a session again after excusesTasks has changed; see entry.storedDue.
+func (pr *Process) storeExcuses(ses *Session) {
+	if !ses.SharedFate {
+		return
+	}
+	for _, a := range ses.assignments {
+		if a.entry != nil && a.entry.current == a {
+			pr.core.Writes.touch(a.entry)
+		}
+	}
+}
 
 // join adds a session that is in no ring yet, if its worker shares the process.
 func (pr *Process) join(ses *Session) {
@@ -97,6 +128,14 @@ func (pr *Process) SubmitSuspect(now time.Time, t *task.Task, from Bidder, trial
 
 // trialTime returns for how long a suspect is on trial at the session.
 func (ses *Session) trialTime(e *entry) time.Duration {
+	if e.history.brief {
+		return min(ses.fullTrialTime(e), briefIsolation)
+	}
+	return ses.fullTrialTime(e)
+}
+
+// fullTrialTime returns for how long a suspect must run at the session to be acquitted.
+func (ses *Session) fullTrialTime(e *entry) time.Duration {
 	if ses.isSharedPeer() {
 		return e.history.trialTime + peerTrialMargin
 	}
@@ -110,7 +149,7 @@ func (ses *Session) isSharedPeer() bool { return ses.SharedFate && ses.remote() 
 // a suspect before it starts it. Without that, the peer was dead already, or had another one on trial.
 func (a *assignment) mayHaveEndedPeer() bool {
 	confirmed := a.extra != nil && a.extra.progress.WorkerID != ""
-	return a.session.isSharedPeer() && (!a.trial || confirmed)
+	return a.session.isSharedPeer() && !a.session.peerDraining && (!a.trial || confirmed)
 }
 
 // blame counts the loss of the process that ran an attempt, which has been ended. The task fails at its limit, and
@@ -118,13 +157,13 @@ func (a *assignment) mayHaveEndedPeer() bool {
 func (pr *Process) blame(now time.Time, e *entry, p *pastAttempt) {
 	s := pr.core
 	e.lost++
-	e.lossesSinceFailure, e.keepsPlace = e.lost, true
+	e.keepsPlace = true
 	p.counted, p.blamed = true, true
 	lived := e.lastLifetime()
 	if !p.began.IsZero() {
-		lived = now.Sub(p.began)
+		lived = p.endAtSilentPeer().Sub(p.began)
 	}
-	e.history.suspicion, e.history.trialTime = suspicion{}, trialAfter(lived)
+	pr.suspect(now, e, lived)
 	s.Writes.touch(e)
 	if int(e.lost) < s.maxLost(e) {
 		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(int(e.lost))))
@@ -139,43 +178,43 @@ func (pr *Process) blame(now time.Time, e *entry, p *pastAttempt) {
 	}, task.CancelSuperseded)
 }
 
+// suspect derives the suspicion of a task from its count, and from how long its last attempt has lived.
+func (pr *Process) suspect(now time.Time, e *entry, lived time.Duration) {
+	e.lossesSinceFailure = e.suspiciousCrashes()
+	h := e.ensureHistory()
+	h.suspicion = suspicion{brief: 2*int(e.lost) < pr.core.maxLost(e)}
+	h.trialTime, h.lossSeen = trialAfter(lived), now
+}
+
+// suspiciousCrashes returns lossesSinceFailure for a task whose losses were those of processes.
+func (e *entry) suspiciousCrashes() int32 {
+	if e.lost < crashesOfASuspect {
+		return min(e.lost, lossesOfASuspect-1)
+	}
+	return e.lost
+}
+
 // acquit is for a running suspect that has outlived its trial. Its count does not begin again, or a task whose time
 // to a crash varies would never reach its limit.
 func (pr *Process) acquit(e *entry) {
-	if !e.current.session.SharedFate {
+	ses := e.current.session
+	cutShort := ses.trialTime(e) < ses.fullTrialTime(e)
+	if !ses.SharedFate || cutShort {
 		return
 	}
 	e.lost = max(0, e.lost-lossesOfASuspect)
-	e.lossesSinceFailure = min(e.lossesSinceFailure, e.lost)
+	e.lossesSinceFailure = min(e.lossesSinceFailure, e.suspiciousCrashes())
 	pr.core.Writes.touch(e)
 }
 
 // restore makes a stored task a suspect again, unless a worker has answered for it since its losses. Call it before
 // the task enters a queue.
-func (pr *Process) restore(e *entry) {
+func (pr *Process) restore(now time.Time, e *entry) {
 	if !pr.core.opt.SharedFate || e.lost == 0 {
 		return
 	}
 	f := e.lastEnded().Failure
 	if f != nil && (f.Reason == task.ReasonWorkerLost || f.Reason == task.ReasonPeerLost) {
-		e.lossesSinceFailure, e.ensureHistory().trialTime = e.lost, trialAfter(e.lastLifetime())
+		pr.suspect(now, e, e.lastLifetime())
 	}
-}
-
-// lastEnded returns the latest stored attempt that has ended; zero if there is none.
-func (e *entry) lastEnded() task.Attempt {
-	if e.d != nil {
-		for _, a := range slices.Backward(e.d.attempts) {
-			if !a.Ended.IsZero() {
-				return a
-			}
-		}
-	}
-	return task.Attempt{}
-}
-
-// lastLifetime returns the time from the start of lastEnded until its loss was noticed.
-func (e *entry) lastLifetime() time.Duration {
-	a := e.lastEnded()
-	return max(0, a.Ended.Sub(a.Started))
 }

@@ -23,10 +23,11 @@ func TestSharedPeer_IsLost_CountsOnlyIfTheTaskMayBeTheCause(t *testing.T) {
 		{name: "only the link has failed", shared: true},
 		{name: "the first death", shared: true, silent: true, lost: 1},
 		{name: "the second death", shared: true, silent: true, lost: 2},
-		{name: "the peer has not confirmed the suspect", shared: true, silent: true, lost: 2},
-		{name: "the peer has confirmed it", shared: true, silent: true, confirmed: true, lost: 3},
+		{name: "the third death", shared: true, silent: true, lost: 3},
+		{name: "the peer has not confirmed the suspect", shared: true, silent: true, lost: 3},
+		{name: "the peer has confirmed it", shared: true, silent: true, confirmed: true, lost: 4},
 	} {
-		now = now.Add(time.Minute)
+		now = now.Add(briefIsolation / 2)
 		s.Tick(now)
 		peer := Registration{WorkerID: "b:1", Node: "b", Functions: []string{"f"}, Slots: 1, SharedFate: c.shared}
 		ses := s.Join(now, peer)

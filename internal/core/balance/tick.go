@@ -46,8 +46,15 @@ func (s *State) Tick(now time.Time) {
 			s.timeOut(now, e)
 		case s.Orphans.needsMark(e) && !e.markAt().After(now):
 			s.Orphans.markRunning(now, e)
-		case e.state == task.Running:
+		case e.storesLifetime() && !e.due.After(now):
+			s.Process.extendLifetime(now, e)
+			s.setTimer(e)
+		case e.state == task.Running && e.trialEnds(now):
 			s.endTrial(e)
+		case e.state == task.Running: // the cause of its timer is gone
+			s.setTimer(e)
+		case e.isolationIsOver(now):
+			s.Process.endIsolation(now, e)
 		default:
 			s.dueWhileQueued(now, e)
 		}
@@ -76,6 +83,12 @@ func (e *entry) attemptEnds(now time.Time) bool {
 	return e.task.AttemptTimeout > 0 && !e.current.started().Add(e.task.AttemptTimeout).After(now)
 }
 
+// trialEnds reports whether the running attempt has outlived its trial.
+func (e *entry) trialEnds(now time.Time) bool {
+	a := e.current
+	return a.trial && !a.started().Add(a.session.trialTime(e)).After(now)
+}
+
 // setTimer computes when Tick must next handle e.
 func (s *State) setTimer(e *entry) {
 	wake := e.task.Deadline
@@ -94,6 +107,12 @@ func (s *State) setTimer(e *entry) {
 		}
 	case e.tooLarge() && e.failsAt().Before(wake):
 		wake = e.failsAt()
+	}
+	if e.storesLifetime() && !e.unsent() {
+		wake = clock.Sooner(wake, e.due)
+	}
+	if e.suspect() && e.state == task.Queued {
+		wake = clock.Sooner(wake, e.isolationEnd())
 	}
 	if s.Orphans.needsMark(e) && e.markAt().Before(wake) {
 		wake = e.markAt()

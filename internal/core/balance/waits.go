@@ -178,10 +178,12 @@ func (e *entry) unassigned() bool {
 	return e.state == task.Queued || e.state == task.Scheduled && !e.waitsFor.Has(task.WaitWorker)
 }
 
-// storedDue returns task.Record.Due, from which task.Record.Waits infers the waits again.
+// storedDue returns task.Record.Due, from which task.Record.Waits infers the waits again. For a running task, see
+// lifetime.go.
 func (e *entry) storedDue() time.Time {
 	untimed := e.waitsFor.Has(task.WaitAnswer|task.HandlerWaits) && !e.waitsFor.Has(task.TimedWaits)
-	if untimed || e.waitsFor.Has(task.WaitDependencies) {
+	excused := e.current != nil && e.current.session.excusesTasks()
+	if untimed || excused || e.waitsFor.Has(task.WaitDependencies) {
 		return e.task.Deadline
 	}
 	return e.due

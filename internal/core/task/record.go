@@ -25,7 +25,8 @@ type Record struct {
 	// Damage is why parts of the task could not be read; nil if it is whole. It is not stored. An
 	// unfinished task with Damage must fail.
 	Damage error
-	// Due is when a SCHEDULED task may run, or since when a QUEUED task has been waiting.
+	// Due is when a SCHEDULED task may run, or since when a QUEUED task has been waiting. For a RUNNING one, see
+	// lifetime.go in package balance.
 	Due time.Time
 	// FailedAttempts count against MaxAttempts. LostAttempts are all attempts that were
 	// lost with their worker; CountedLost is how many of them count against the

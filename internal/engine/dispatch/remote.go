@@ -23,6 +23,14 @@ func (s *session) SetSlots(slots int) {
 	s.d.settle()
 }
 
+func (s *session) PeerReported(workerDraining bool) {
+	s.Heard()
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.d.state.Process.SetPeerDraining(s.core, workerDraining)
+	s.d.settle()
+}
+
 func (s *session) Return(tokens []uint64) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()

@@ -74,6 +74,9 @@ type Session interface {
 	// Lost reports that the other balancer has lost the workers of these assignments. It is
 	// treated like the loss of a worker here. Neither Return nor Lost is acknowledged.
 	Lost(losses []Loss)
+	// PeerReported must be called for each report of a balancer with Registration.SharedFate, with its
+	// Info.WorkerDraining.
+	PeerReported(workerDraining bool)
 	// Bids describes the tasks that such a session would get, and Free returns its free slots.
 	Bids() []Bid
 	Free() int

@@ -126,9 +126,10 @@ func (l *Link) sendReport(to string) {
 		return
 	}
 	l.readOffers()
+	info := l.backend.Info()
 	l.send(to, &linkpb.Message{Report: &linkpb.Report{
-		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs,
+		Name: l.opt.Name, Offers: l.offers.now, Draining: info.Draining, Blobs: l.opt.Blobs,
 		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true, Descriptions: l.descriptorsVersion(),
-		SharedFate: l.opt.SharedFate,
+		SharedFate: l.opt.SharedFate, WorkerDraining: info.WorkerDraining,
 	}})
 }

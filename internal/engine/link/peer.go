@@ -70,6 +70,11 @@ func (l *Link) heardReport(from string, r *linkpb.Report) {
 		l.log.Info("found another balancer", "node", p.name, "address", from)
 	}
 	p.sharedFate = r.SharedFate
+	if p.sharedFate {
+		for _, remote := range p.sessions {
+			remote.ses.PeerReported(r.WorkerDraining)
+		}
+	}
 	p.quiet = min(time.Duration(r.QuietMs)*time.Millisecond, maxQuiet)
 	p.offers, p.draining, p.blobs, p.bidding.accepted = r.Offers, r.Draining, r.Blobs, r.TakesBids
 	switch {

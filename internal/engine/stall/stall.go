@@ -29,13 +29,14 @@ const (
 	Runs         Kind = "runs"         // there is no room for the children of runs
 	Relatives    Kind = "relatives"    // dormant tasks can't be alerted to the ends of their relatives
 	Link         Kind = "link"         // a balancer shares the store, and is not on its link
+	Isolation    Kind = "isolation"    // tasks that may have caused crashes start one at a time
 )
 
 // RepairStore is the remedy for a read that fails.
 const RepairStore = "repair the store; the balancer tries again by itself"
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives, Link}
+var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives, Link, Isolation}
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
 type Stall struct {

@@ -20,7 +20,8 @@ var replicaSeeds = flag.Int("sim.replicas", 0, "how many seeds try balancers tha
 // A replica is an application that embeds a balancer, and has a worker for each of its functions.
 type replica struct {
 	functions []string
-	program   bool // it stands for reparto-balancer beside the others
+	program   bool               // it stands for reparto-balancer beside the others
+	drain     context.CancelFunc // of its workers
 	*member
 }
 
@@ -32,7 +33,12 @@ func (r *replica) start(s *scene, number int) {
 	r.member = m
 	alive, die := context.WithCancel(m.ctx)
 	s.Cleanup(die)
+	working, drain := context.WithCancel(alive)
+	r.drain = drain
 	handle := func(ctx context.Context, t worker.Task) ([]byte, error) {
+		s.mu.Lock()
+		s.runs[t.ID]++
+		s.mu.Unlock()
 		takes, err := time.ParseDuration(string(t.Payload))
 		if !sleep(alive, takes) || m.isDead() {
 			return nil, errKilled
@@ -48,7 +54,7 @@ func (r *replica) start(s *scene, number int) {
 		o := worker.Options{Slots: 8, DrainTimeout: time.Second, Log: m.log.Logger(0)}
 		s.launch(m.life, func() error {
 			defer conn.Close()
-			return worker.Run(alive, conn, worker.Handlers{f: handle}, o)
+			return worker.Run(working, conn, worker.Handlers{f: handle}, o)
 		})
 	}
 }

@@ -102,8 +102,9 @@ func (s *Server) openLink(ctx context.Context) error {
 		return err
 	}
 	var journals func() []task.Journal
+	var storeDown func() bool
 	if s.cluster != nil {
-		journals = s.cluster.Journals
+		journals, storeDown = s.cluster.Journals, s.cluster.OutOfContact
 	}
 	blobs := ""
 	if s.blobs != nil {
@@ -114,7 +115,7 @@ func (s *Server) openLink(ctx context.Context) error {
 	s.o.RPC.Descriptors = descriptors.NewRegistry(cmp.Or(s.o.RPC.MaxDescriptorBytes, grpcport.DefaultOptions().MaxDescriptorBytes))
 	s.link = &exchange{transport: t, Link: link.New(s.dispatch, t, link.Options{
 		Name: c.Node, Grace: s.o.Link.Grace, Silence: s.o.Link.Silence, Journals: journals, Blobs: blobs, Descriptors: s.o.RPC.Descriptors, Log: s.o.Log,
-		Saves: s.services, SharedFate: s.o.Dispatch.Balance.SharedFate,
+		Saves: s.services, SharedFate: s.o.Dispatch.Balance.SharedFate, StoreDown: storeDown,
 	})}
 	if s.metrics != nil {
 		s.metrics.WatchLink(s.link.state)

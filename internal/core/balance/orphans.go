@@ -223,6 +223,8 @@ func (ot *Orphans) expire(now time.Time) {
 			case o.assignment != nil || o.asked != nil || ot.core.draining:
 			case o.until.After(now):
 				ot.await(o, o.until)
+			case o.durable && ot.core.Outage.until.After(now):
+				ot.await(o, ot.core.Outage.until)
 			default:
 				ot.end(o)
 			}

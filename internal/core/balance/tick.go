@@ -42,7 +42,7 @@ func (s *State) Tick(now time.Time) {
 			}
 		case e.state == task.Scheduled:
 			s.waitIsUp(now, e)
-		case e.state == task.Running && e.attemptEnds(now):
+		case e.state == task.Running && e.attemptEnds(now, &s.Outage):
 			s.timeOut(now, e)
 		case s.Orphans.needsMark(e) && !e.markAt().After(now):
 			s.Orphans.markRunning(now, e)
@@ -79,8 +79,8 @@ func (s *State) Tick(now time.Time) {
 }
 
 // attemptEnds reports whether the running attempt has timed out.
-func (e *entry) attemptEnds(now time.Time) bool {
-	return e.task.AttemptTimeout > 0 && !e.current.started().Add(e.task.AttemptTimeout).After(now)
+func (e *entry) attemptEnds(now time.Time, o *Outage) bool {
+	return e.task.AttemptTimeout > 0 && !o.attemptEnd(e).After(now)
 }
 
 // trialEnds reports whether the running attempt has outlived its trial.
@@ -97,7 +97,7 @@ func (s *State) setTimer(e *entry) {
 		wake = e.due
 	case e.state == task.Running && (e.task.AttemptTimeout > 0 || e.current.trial) && !e.unsent():
 		began := e.current.started()
-		if end := began.Add(e.task.AttemptTimeout); e.task.AttemptTimeout > 0 && end.Before(wake) {
+		if end := s.Outage.attemptEnd(e); e.task.AttemptTimeout > 0 && end.Before(wake) {
 			wake = end
 		}
 		if e.current.trial {

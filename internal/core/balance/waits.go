@@ -166,10 +166,13 @@ func (s *State) endWait(now time.Time, e *entry, over task.Waits) {
 
 // waitIsUp handles a SCHEDULED task when its due time has come.
 func (s *State) waitIsUp(now time.Time, e *entry) {
-	if e.waitsFor.Has(task.WaitWorker) {
-		s.loseAwaited(now, e)
-	} else {
+	switch {
+	case !e.waitsFor.Has(task.WaitWorker):
 		s.endWait(now, e, task.TimedWaits)
+	case s.Outage.prolongs(now, e):
+		s.Outage.prolong(e)
+	default:
+		s.loseAwaited(now, e)
 	}
 }
 

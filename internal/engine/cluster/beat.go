@@ -71,6 +71,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	defer cancel()
 	began := time.Now()
 	journals, err := c.store.Beat(limited)
+	c.contact.beaten(err)
 	c.mu.Lock()
 	if err != nil {
 		c.rule.interrupted()

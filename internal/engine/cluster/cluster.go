@@ -78,6 +78,7 @@ type Options struct {
 type Cluster struct {
 	witnesses witnesses // has its own lock
 	company   company   // likewise
+	contact   contact   // likewise
 
 	opt     Options
 	store   Store

@@ -25,6 +25,9 @@ type Peers interface {
 	// RunningSince returns since when other balancers had been running at the start of this one; zero
 	// if none was. It must neither block nor call the Dispatcher.
 	RunningSince() time.Time
+	// OutOfContact reports whether the store does not confirm the lease of this balancer, as in an outage. It must
+	// neither block nor call the Dispatcher.
+	OutOfContact() bool
 	// Tasks returns the tasks of all balancers. It may block until Open has returned.
 	Tasks() Tasks
 	// AlertTasks calls Alerts.Alert at the other balancer that holds a journal.

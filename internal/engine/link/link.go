@@ -57,6 +57,7 @@ type Link struct {
 	mu      sync.Mutex
 	up      time.Time // since when others can be heard; zero: there is no connection
 	ticked  time.Time
+	outage  time.Time // when the store was last seen down; zero: never
 	stopped bool
 	reports reports
 	offers  offers
@@ -173,6 +174,9 @@ func (l *Link) tick() {
 		l.up = now // this process stood still, and has yet to read what the others sent
 	}
 	l.ticked = now
+	if l.opt.StoreDown() {
+		l.outage = now
+	}
 	l.checkDescriptions()
 	l.reportIfDue(now)
 	l.checkJournals()
@@ -184,6 +188,11 @@ func (l *Link) tick() {
 	for _, o := range l.owners {
 		o.check(now)
 	}
+}
+
+// graceUsed returns how much has passed of a grace that began at the given time; see Options.StoreDown.
+func (l *Link) graceUsed(now, began time.Time) time.Duration {
+	return min(now.Sub(began), now.Sub(l.outage))
 }
 
 // leave ends all conversations.

@@ -22,6 +22,9 @@ type Options struct {
 	// balancers share. The first one must be its own, for new tasks. It must not block.
 	// Default: none.
 	Journals func() []task.Journal
+	// StoreDown reports whether that store can't be reached. No grace runs out meanwhile, and each begins again
+	// afterwards. It must not block. Default: false.
+	StoreDown func() bool
 	// Blobs identifies the blob store. Balancers that share one need not copy its objects to
 	// each other. Default: there is none.
 	Blobs string
@@ -47,6 +50,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Journals == nil {
 		o.Journals = func() []task.Journal { return nil }
+	}
+	if o.StoreDown == nil {
+		o.StoreDown = func() bool { return false }
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -158,9 +158,10 @@ func (o *owner) check(now time.Time) {
 	if len(o.tasks) == 0 {
 		grace += l.peers[o.address].allowance()
 	}
-	gone := now.Sub(o.heard) >= grace && (l.up.IsZero() || now.Sub(l.up) >= l.opt.Silence)
+	unheard := l.graceUsed(now, o.heard)
+	gone := unheard >= grace && (l.up.IsZero() || now.Sub(l.up) >= l.opt.Silence)
 	switch {
-	case gone && now.Sub(o.heard) >= keepDurable:
+	case gone && unheard >= keepDurable:
 		o.forget(func(*foreign) bool { return true })
 	case gone:
 		o.forget(func(f *foreign) bool { return f.journal == 0 })

@@ -164,7 +164,7 @@ func (p *peer) check(now time.Time) {
 		l.log.Warn("another balancer is silent; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.heard))
 		delete(l.peers, p.address)
 		p.detach("it is silent", dispatch.ErrSilent)
-	case !p.open && now.Sub(p.closed) >= l.opt.Grace && len(p.sessions) > 0:
+	case !p.open && l.graceUsed(now, p.closed) >= l.opt.Grace && len(p.sessions) > 0:
 		l.log.Warn("another balancer can't be reached; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.closed))
 		p.leave("it can't be reached")
 	case p.open && (!p.idle() || now.Sub(p.pingSent) >= pingInterval*max(1, p.quiet/reportInterval)):

@@ -16,8 +16,10 @@ type contact struct {
 	interval time.Duration // of heartbeats
 	heard    time.Time     // when the last frame was read
 	// doubtUntil is set by a frame that ends a gap. It and those behind it may be from before the
-	// balancer gave up the session, so only a frame after this time shows that the session exists.
+	// balancer gave up the session, so only a frame after this time shows that the session exists, or one that
+	// returns the latest probe.
 	doubtUntil time.Time
+	probe      uint64 // the number of gaps
 }
 
 // gap reports whether the balancer may have given up the session since the last frame. The
@@ -48,15 +50,28 @@ func (p *pool) beginContact(interval time.Duration, registered time.Time) {
 	p.contact = contact{interval: interval, heard: registered}
 }
 
-// frameRead is called before each frame is handled.
-func (p *pool) frameRead(now time.Time) {
+// frameRead is called before each frame is handled. After a gap it returns the probe to send, and otherwise 0.
+func (p *pool) frameRead(now time.Time) (probe uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.contact.gap(now) {
 		p.epoch++
+		p.contact.probe++
+		probe = p.contact.probe
 	}
 	p.contact.read(now)
 	p.wake()
+	return probe
+}
+
+// probeReturned is called after the cancellations of a frame with a probe are handled.
+func (p *pool) probeReturned(probe uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if probe == p.contact.probe {
+		p.contact.doubtUntil = time.Time{}
+		p.wake()
+	}
 }
 
 // endContact gives back the jobs that have not begun when their session ends. A claim would not

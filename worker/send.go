@@ -58,7 +58,9 @@ var (
 // anything. If sending fails, the answers return to the pool.
 func (s *session) sendFrame(f *frame) (sent bool, err error) {
 	f.reset()
-	if s.stopped.take(f, s.limits); f.empty() {
+	if probe := s.probe.Swap(0); probe != 0 { // alone, since a full frame has no room for it
+		f.pb.Heartbeat = &pb.Heartbeat{Probe: probe}
+	} else if s.stopped.take(f, s.limits); f.empty() {
 		s.pool.take(f, s.limits)
 	}
 	if s.heartbeat.Swap(false) && f.empty() {

@@ -38,6 +38,8 @@ type session struct {
 
 	// These ask the writer for a heartbeat or a Drain.
 	heartbeat, drain atomic.Bool
+	// probe asks it for a heartbeat with this number, unless that is 0.
+	probe atomic.Uint64
 	// noMoreTasks is set when the balancer assigns no more tasks. The writer then closes
 	// this side of the stream once the pool is empty.
 	noMoreTasks atomic.Bool
@@ -235,7 +237,10 @@ func (s *session) cause(err error) error {
 func (s *session) receive(frame *pb.WorkResponse) error {
 	for {
 		s.handling.Store(true)
-		s.pool.frameRead(time.Now())
+		if probe := s.pool.frameRead(time.Now()); probe != 0 {
+			s.probe.Store(probe)
+			s.pool.signal()
+		}
 		err := s.handle(frame)
 		s.lastReceived.Store(int64(time.Since(s.started)))
 		s.handling.Store(false)
@@ -351,6 +356,9 @@ func (s *session) handle(f *pb.WorkResponse) error {
 		} else {
 			s.pool.cancel(c.GetToken(), c.GetReason())
 		}
+	}
+	if probe := f.GetHeartbeat().GetProbe(); probe != 0 {
+		s.pool.probeReturned(probe)
 	}
 	if d := f.GetDrain(); d != nil {
 		s.reconnectAfter = milliseconds(d.GetReconnectAfterMs())

@@ -193,6 +193,9 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 		ses.Results(results)
 		clear(results)
 		clearResults(frame)
+		if probe := frame.GetHeartbeat().GetProbe(); probe != 0 {
+			ses.Probe(probe)
+		}
 		if frame.GetDrain() != nil {
 			ses.Drain()
 		}
@@ -304,7 +307,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 	w.frame.OutputAcks = outputAcksToWire(out.OutputAcks)
 	w.frame.Saved = api.SavedToWire(out.Saved)
 	if out.Heartbeat {
-		w.frame.Heartbeat = &pb.Heartbeat{}
+		w.frame.Heartbeat = &pb.Heartbeat{Probe: out.Probe}
 	}
 	if out.Drain {
 		w.frame.Drain = &pb.Drain{ReconnectAfterMs: out.ReconnectAfter.Milliseconds(), Leave: out.Leave}

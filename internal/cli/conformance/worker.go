@@ -102,6 +102,7 @@ type session struct {
 	saves        []*pb.Save                  // that the row has not taken yet
 	runningSteps map[uint64]*pb.RunningStep  // the last report, by token
 	heartbeats   int
+	lastProbe    uint64 // of the heartbeats
 	draining     bool
 	lastFrame    time.Time
 }
@@ -146,6 +147,7 @@ func (s *session) record(f *pb.WorkRequest) {
 	s.draining = s.draining || f.Drain != nil
 	if f.Heartbeat != nil {
 		s.heartbeats++
+		s.lastProbe = cmp.Or(f.Heartbeat.GetProbe(), s.lastProbe)
 	}
 }
 

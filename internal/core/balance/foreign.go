@@ -3,6 +3,7 @@ package balance
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -17,6 +18,11 @@ import (
 var ErrNoFreeSlot = errors.New("no worker here has a free slot for the task")
 
 func (e *entry) foreign() bool { return e.task.Foreign > 0 }
+
+// HoldsForeign reports whether the session has an assignment of a foreign task.
+func (ses *Session) HoldsForeign() bool {
+	return slices.ContainsFunc(ses.assignments, func(a *assignment) bool { return a.entry != nil && a.entry.foreign() })
+}
 
 // Stop asks the worker of a foreign task to stop, or does so when that reconnects. The task ends with
 // the worker's answer or loss. Until then its owner may accept a late result, and keeps its place in

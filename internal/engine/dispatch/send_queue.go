@@ -24,6 +24,8 @@ type Frame struct {
 	Assign    []Assignment
 	Cancel    []Cancel
 	Heartbeat bool
+	// Probe answers Session.Probe, beside Heartbeat and after all earlier cancels; otherwise it is 0.
+	Probe uint64
 	// Drain means that no more tasks will be assigned. ReconnectAfter is 0 if the worker
 	// asked for the drain.
 	Drain          bool
@@ -61,6 +63,7 @@ type sendQueue struct {
 	largeDue                 bool // the next frame must have a large one
 	cancels                  []deferredCancel
 	heartbeat                bool
+	probe                    uint64 // see Frame.Probe
 	drain                    bool
 	reconnectAfter           time.Duration
 	reserved                 int // assignments that will be added once they are on disk
@@ -304,6 +307,9 @@ func (o *sendQueue) takeLocked(f *Frame) bool {
 		o.signal()
 	}
 	f.Heartbeat, o.heartbeat = o.heartbeat, false
+	if o.probe != 0 && len(o.cancels) == 0 {
+		f.Heartbeat, f.Probe, o.probe = true, o.probe, 0
+	}
 	o.sending, o.since = true, o.clock.now()
 	return true
 }

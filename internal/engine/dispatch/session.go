@@ -43,6 +43,8 @@ type Session interface {
 
 	// Heard must be called for each message of the worker, of whatever kind.
 	Heard()
+	// Probe asks for a Frame.Probe with this number, which is not 0. It shows the worker that its session exists.
+	Probe(number uint64)
 	// Results accepts the worker's answers in one step. A later frame acknowledges each;
 	// for a durable task only after the result is on disk. An output over the payload
 	// limit becomes a failure. In failures, messages and stacks are cut to 8 KiB and
@@ -123,6 +125,7 @@ type session struct {
 	pendingAckBytes int           // the size of the results in pendingAcks
 	inToSignal      bool          // it is in delivery.toSignal; guarded by d.mu
 	drainRequested  bool          // DrainWorker asked the worker to leave; guarded by d.mu
+	heldProbe       uint64        // yet to be answered, or 0; guarded by d.mu
 	settled         []uint64      // see Settled; set before Attach returns
 	ended           chan struct{} // closed after err is set
 	err             error

@@ -31,9 +31,23 @@ type delivery struct {
 
 // A stream is what a worker has read in one session. The history's mutex guards it.
 type stream struct {
-	opened moment
-	frames []moment
-	ended  moment // or never
+	opened     moment
+	frames     []moment
+	probesSent map[uint64]moment
+	// answers has, by the index of a frame, when the probe was sent that it returns.
+	answers map[int]moment
+	ended   moment // or never
+}
+
+func newStream(opened moment) *stream {
+	return &stream{opened: opened, ended: never, probesSent: map[uint64]moment{}, answers: map[int]moment{}}
+}
+
+func (s *stream) read(now moment, frame *pb.WorkResponse) {
+	if sent, answers := s.probesSent[frame.GetHeartbeat().GetProbe()]; answers {
+		s.answers[len(s.frames)] = sent
+	}
+	s.frames = append(s.frames, now)
 }
 
 // attemptKey names an attempt at a worker.
@@ -68,7 +82,7 @@ func (w *world) tapStreams(worker *process, l *life) grpc.StreamClientIntercepto
 	) (grpc.ClientStream, error) {
 		s, err := open(ctx, desc, cc, method, o...)
 		t := &tap{ClientStream: s, w: w, worker: worker, life: l, saving: map[uint64]string{}}
-		w.history.locked(func() { t.stream = &stream{opened: w.history.now(), ended: never} })
+		w.history.locked(func() { t.stream = newStream(w.history.now()) })
 		return t, err
 	}
 }
@@ -84,7 +98,7 @@ func (t *tap) RecvMsg(m any) error {
 		h.locked(func() { t.stream.ended = h.now() })
 		return err
 	}
-	h.locked(func() { t.stream.frames = append(t.stream.frames, h.now()) })
+	h.locked(func() { t.stream.read(h.now(), frame) })
 	b := t.receive(frame)
 	switch {
 	case len(frame.GetCancelTasks()) > 0:
@@ -145,6 +159,9 @@ func (t *tap) SendMsg(m any) error {
 	frame, is := m.(*pb.WorkRequest)
 	if !is {
 		return t.ClientStream.SendMsg(m)
+	}
+	if probe := frame.GetHeartbeat().GetProbe(); probe != 0 {
+		t.w.history.locked(func() { t.stream.probesSent[probe] = t.w.history.now() })
 	}
 	t.mu.Lock()
 	b, ended := t.balancer, t.ended

@@ -225,16 +225,19 @@ func (f *findings) checkNoStaleStart(s *story) {
 }
 
 // allowsStart applies STARTING of worker.proto: no task starts after two intervals without a frame, until a frame
-// arrives an interval after that gap.
+// arrives an interval after that gap, or returns a probe that was sent after it.
 func (s *stream) allowsStart(at moment, interval time.Duration) bool {
 	const atOnce = time.Millisecond // the worker decides just before the handler begins
-	heard, doubtUntil := s.opened, moment(0)
-	for _, frame := range s.frames {
+	heard, gapEnded, doubtUntil := s.opened, moment(0), moment(0)
+	for i, frame := range s.frames {
 		if frame > at {
 			break
 		}
 		if frame-heard > 2*interval+atOnce && heard != s.opened {
-			doubtUntil = frame + interval - atOnce
+			gapEnded, doubtUntil = frame, frame+interval-atOnce
+		}
+		if sent, answers := s.answers[i]; answers && sent >= gapEnded {
+			doubtUntil = 0
 		}
 		heard = frame
 	}

@@ -22,7 +22,7 @@ import reparto
 Op = dict[str, Any]
 
 FEATURES = ["steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names"]
-FEATURES += ["pages", "clean-up", "signals", "questions", "replay"]
+FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe"]
 
 releases: dict[str, Callable[[], object]] = {}
 

@@ -292,7 +292,7 @@ const operations = {
 };
 
 const features =
-  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay";
+  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

@@ -28,7 +28,7 @@ import (
 // features are the announced groups of rows.
 var features = []string{
 	"steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
-	"questions", "replay",
+	"questions", "replay", "probe",
 }
 
 type driver struct {

@@ -16,22 +16,33 @@ class Standing:
 
     It may do so two heartbeat intervals after the worker's last read. The frames that waited
     during such a gap prove nothing, but the end of the stream is then right behind them.
+    So the doubt ends when the balancer returns a probe, or with a frame one interval later.
     """
 
     def __init__(self, registering: Moment) -> None:
         self.interval = 5.0
         self._heard = registering
         self._doubt_until: float | None = None
+        self._probe = 0  # the number of gaps
         self._changed = asyncio.Event()
 
-    def heard(self, read: Moment) -> None:
-        """Record when a frame was read, before it is handled."""
-        if self._is_long_ago(read):
+    def heard(self, read: Moment) -> int:
+        """Record when a frame was read, before it is handled. Return a probe to send, or 0."""
+        gap = self._is_long_ago(read)
+        if gap:
+            self._probe += 1
             self._doubt_until = read[0] + self.interval
         elif self._doubt_until is not None and read[0] >= self._doubt_until:
             self._doubt_until = None
         self._heard = read
         self._changed.set()
+        return self._probe if gap else 0
+
+    def returned(self, probe: int) -> None:
+        """Record the probe of a frame, after its cancellations are handled."""
+        if probe == self._probe:
+            self._doubt_until = None
+            self._changed.set()
 
     def sure(self) -> bool:
         """Any thread may call it."""

@@ -114,7 +114,9 @@ class Session:
             if not frame.HasField("ack"):
                 raise ValueError("the first frame has no ack")
             self._begin(frame.ack)
-        self._standing.heard(self.stream.read_at)
+        if probe := self._standing.heard(self.stream.read_at):
+            heartbeat = pb.Heartbeat(probe=probe)
+            self.stream.send(pb.WorkRequest(heartbeat=heartbeat).SerializeToString())
         if tasks := frame.assign_tasks:
             self._pool.add(tasks, standing=self._standing)
         for cancel in frame.cancel_tasks:
@@ -122,6 +124,8 @@ class Session:
                 self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
             elif not self.closed_at:
                 self._elsewhere.cancel(cancel)
+        if frame.HasField("heartbeat"):
+            self._standing.returned(frame.heartbeat.probe)
         self._pool.outputs.heard(self._standing)
         if frame.HasField("drain"):
             self.drain = frame.drain

@@ -54,6 +54,7 @@ export class Session {
   #ack?: Ack;
   #ackedAt = Infinity;
   #drainDue = false;
+  #probeDue?: bigint;
   #balancerDrain?: Drain;
   #sentAt = 0;
   #ticksSinceReceived = 0;
@@ -109,7 +110,7 @@ export class Session {
     this.pool.acknowledge(frame.ackedTokens);
     this.pool.acknowledgeOutput(frame.outputAcks);
     if (this.#phase !== "working") this.#begin(frame.ack);
-    this.#contact.note(heartbeatMs(this.#ack!), lagMs);
+    this.#probeDue = this.#contact.note(heartbeatMs(this.#ack!), lagMs) ?? this.#probeDue;
     this.pool.add(frame.assignTasks);
     for (const cancel of frame.cancelTasks) {
       if (cancel.elsewhere) void this.#cancelElsewhere(cancel);
@@ -118,7 +119,8 @@ export class Session {
     for (const saved of frame.saved) this.pool.saves.answer(saved);
     this.#balancerDrain = frame.drain ?? this.#balancerDrain;
     if (frame.drain?.leave) this.hooks.onLeave();
-    if (this.#balancerDrain) this.#outbox.wake();
+    if (frame.heartbeat) this.#contact.returned(frame.heartbeat.probe);
+    if (this.#balancerDrain || this.#probeDue) this.#outbox.wake();
     this.pool.start();
   }
 
@@ -163,6 +165,11 @@ export class Session {
 
   /** Reports whether there is anything to send. */
   #fill(frame: WorkRequest): boolean {
+    if (this.#probeDue) {
+      frame.heartbeat = create(HeartbeatSchema, { probe: this.#probeDue });
+      this.#probeDue = undefined;
+      return true;
+    }
     const stopped = this.#stoppedElsewhere.pop();
     if (stopped) frame.taskResults.push(stopped);
     else this.pool.fill(frame);

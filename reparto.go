@@ -35,7 +35,8 @@ type Options struct {
 	// process, or "memory:", which loses them at Close. EnqueueTx needs PostgreSQL.
 	Store string
 	// Name tells this replica from the others on its database. After a crash, a replica with the same name continues
-	// its jobs at once. Default: the host's name, with a number if a running replica has that name.
+	// its jobs at once, unless it keeps crashing. Default: the host's name, with a number if a running replica has that
+	// name.
 	Name string
 	// Memory is the size in bytes from which the limits of the balancer's queues and buffers are derived. It is not
 	// reserved, and your own data does not count. A larger backlog waits in the store. Default: 256 MiB.

@@ -374,6 +374,9 @@ func (s *Server) serve(ctx context.Context) (err error) {
 		serving.Go(func() { s.services.Run(outlive) })
 	}
 	serving.Go(func() { s.watchFunctions(outlive) })
+	if s.postgres != nil {
+		serving.Go(func() { s.passProbation(outlive) })
+	}
 	if s.o.Heap != nil {
 		serving.Go(func() { s.dispatch.Account().Audit(outlive, *s.o.Heap) })
 	}

@@ -146,6 +146,9 @@ func (e *entry) pastIndex(p *pastAttempt) int32 {
 
 // resume makes a lost attempt the current one again, after its worker has reclaimed it.
 func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
+	if e.awaitedAttempt > 0 && p.lastHeard.IsZero() {
+		s.sessions.unclaimed--
+	}
 	if e.state == task.Queued {
 		s.assignBehind(now, e)
 	}

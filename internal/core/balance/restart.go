@@ -47,6 +47,9 @@ func noWorker() task.Outcome {
 	}
 }
 
+// Unclaimed returns how many tasks were ever restored as running, without those that their workers claimed in time.
+func (s *State) Unclaimed() int { return s.sessions.unclaimed }
+
 // Reconnects reports whether the session's worker keeps its assignments when the balancer
 // restarts, and claims them afterwards.
 func (ses *Session) Reconnects() bool { return !ses.remote() && !ses.InProcess }

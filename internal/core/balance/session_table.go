@@ -17,6 +17,7 @@ type sessionTable struct {
 	offers       offers
 	disconnected disconnectedWorkers
 	expected     expectedWorkers
+	unclaimed    int        // see State.Unclaimed
 	trialsEnded  []*Session // sessions that may take another suspect; used by Tick
 }
 

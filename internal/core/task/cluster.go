@@ -27,7 +27,7 @@ type JournalInfo struct {
 	Journal
 	// Name is the name of the balancer that created the journal.
 	Name string
-	// Beat rises while a balancer holds the journal. Only changes of it have a meaning.
+	// Beat changes while a balancer holds the journal. Only changes of it have a meaning.
 	Beat uint64
 	// Holder identifies the process that holds the journal, and differs after each start.
 	// It is empty if no process holds it. HolderName, Address and Build describe the holder,

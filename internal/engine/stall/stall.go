@@ -30,13 +30,16 @@ const (
 	Relatives    Kind = "relatives"    // dormant tasks can't be alerted to the ends of their relatives
 	Link         Kind = "link"         // a balancer shares the store, and is not on its link
 	Isolation    Kind = "isolation"    // tasks that may have caused crashes start one at a time
+	Restarts     Kind = "restarts"     // the balancer keeps restarting before its claim window ends
 )
 
 // RepairStore is the remedy for a read that fails.
 const RepairStore = "repair the store; the balancer tries again by itself"
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives, Link, Isolation}
+var Kinds = []Kind{
+	Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives, Link, Isolation, Restarts,
+}
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
 type Stall struct {

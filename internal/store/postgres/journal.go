@@ -156,9 +156,9 @@ func (s *Store) Adopt(ctx context.Context, seen task.JournalInfo) (bool, error) 
 			return err
 		}
 		err := tx.QueryRow(ctx, `UPDATE reparto.journal
-SET epoch = epoch + 1, beat = beat + 1, holder = $4, holder_name = $5, address = $6, build = $7, since = now()
+SET epoch = epoch + 1, beat = beat % $8 + 1, holder = $4, holder_name = $5, address = $6, build = $7, since = now()
 WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
-			seen.ID, seen.Epoch, seen.Beat, s.holder, s.o.Node, s.o.Address, s.o.Build).Scan(&epoch)
+			seen.ID, seen.Epoch, seen.Beat, s.holder, s.o.Node, s.o.Address, s.o.Build, probationMark).Scan(&epoch)
 		if err == pgx.ErrNoRows {
 			return nil
 		}
@@ -202,7 +202,7 @@ AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 }
 
 // takeJournal takes a journal for new tasks, and those that a process of the same name held
-// when it was killed.
+// when it was killed; but see probation.go.
 func (s *Store) takeJournal(ctx context.Context) error {
 	all, err := s.Beat(ctx)
 	if err != nil {
@@ -211,6 +211,7 @@ func (s *Store) takeJournal(ctx context.Context) error {
 	if i := slices.IndexFunc(all, func(j task.JournalInfo) bool { return j.HolderName == s.o.Node && j.Connected }); i >= 0 {
 		s.o.Log.Warn("another process has the name of this balancer; each needs its own", "node", s.o.Node, "address", all[i].Address, "since", all[i].Since)
 	}
+	seen := slices.Clone(all)
 	// A balancer that has adopted the journal of this name may only have lost its connection.
 	all = slices.DeleteFunc(all, func(j task.JournalInfo) bool { return j.Connected || j.HolderName != s.o.Node && j.Holder != "" })
 	slices.SortStableFunc(all, func(a, b task.JournalInfo) int { // that of the same name first
@@ -220,16 +221,26 @@ func (s *Store) takeJournal(ctx context.Context) error {
 		if s.own != 0 && j.Holder == "" {
 			continue // others may take it
 		}
+		crashed := j.Holder != ""
+		if betterLeft(j, seen) {
+			if crashed {
+				s.o.Log.Warn("this balancer keeps restarting, so it leaves its tasks to the others", "journal", j.ID)
+			}
+			continue
+		}
 		adopted, err := s.Adopt(ctx, j)
 		if err != nil {
 			return err
+		}
+		if adopted && crashed && onProbation(j) {
+			s.failedProbation = true
 		}
 		if adopted && s.own == 0 {
 			s.own = j.ID
 		}
 	}
 	if s.own != 0 {
-		return nil
+		return s.beginProbation(ctx)
 	}
 	var id uint32
 	err = s.reads.QueryRow(ctx, `INSERT INTO reparto.journal (name, epoch, beat, holder, holder_name, address, build, since)

@@ -75,7 +75,7 @@ func (b *Balancer) Conn() grpc.ClientConnInterface { return b.running.Conn }
 
 // Work runs a worker, like worker.Serve. When ctx ends or Close is called, it lets the running handlers finish within
 // o.DrainTimeout, and returns. After Close it returns nil at once. Call it once for each set of handlers that needs
-// slots of its own.
+// slots of its own. Set o.Slots: hundreds of handlers that compute starve the Balancer, and their jobs may run twice.
 //
 // Work also returns nil when an operator drains the worker. It logs that, and any error that it returns, so you may
 // start it with a plain go statement.

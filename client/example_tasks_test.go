@@ -25,7 +25,7 @@ func ExampleClient_Run() {
 	defer stop()
 	ctx, c := context.Background(), b.Client()
 
-	b.Work(worker.Handlers{"shout": shout}, worker.Options{})
+	b.Work(worker.Handlers{"shout": shout}, worker.Options{Slots: 16})
 	out, err := c.Run(ctx, client.DurableTask{Function: "shout", Payload: []byte("hola")})
 	fmt.Println(string(out.Result), err)
 	// Output:
@@ -74,7 +74,7 @@ func ExampleClient_SendJSON() {
 	b.Work(worker.Handlers{"order": func(ctx context.Context, t worker.Task) ([]byte, error) {
 		method, err := worker.ReceiveJSON[string](ctx, "payment", "paid")
 		return []byte("paid by " + method), err
-	}}, worker.Options{})
+	}}, worker.Options{Slots: 16})
 
 	id, err := c.Enqueue(ctx, client.DurableTask{Function: "order"})
 	if err != nil {

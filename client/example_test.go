@@ -95,7 +95,7 @@ func startReparto() (address string, stop func()) {
 			return nil, errors.New("nothing to do")
 		}
 		return []byte(strings.ToUpper(string(t.Payload))), nil
-	}}, worker.Options{})
+	}}, worker.Options{Slots: 16})
 	return b.Address(), t.run
 }
 

@@ -25,7 +25,7 @@ func ExampleEmit() {
 		}
 		worker.ReportProgress(ctx, 100, "done")
 		return nil, nil
-	}}, worker.Options{})
+	}}, worker.Options{Slots: 16})
 
 	ctx, c := context.Background(), b.Client()
 	id, err := c.Enqueue(ctx, client.DurableTask{Function: "words", Payload: []byte("hola mundo")})

@@ -377,6 +377,9 @@ func (s *Server) serve(ctx context.Context) (err error) {
 	if s.postgres != nil {
 		serving.Go(func() { s.passProbation(outlive) })
 	}
+	if s.o.embedded() {
+		serving.Go(func() { s.newStarvation().watch(outlive) })
+	}
 	if s.o.Heap != nil {
 		serving.Go(func() { s.dispatch.Account().Audit(outlive, *s.o.Heap) })
 	}

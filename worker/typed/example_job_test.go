@@ -36,7 +36,7 @@ func ExampleDefineJob() {
 	ctx, c := context.Background(), b.Client()
 
 	send := typed.DefineJob[User]("mail.send", typed.Options{MaxAttempts: 10})
-	b.Work(send.Handlers(welcome), worker.Options{}) // in a program: worker.Serve
+	b.Work(send.Handlers(welcome), worker.Options{Slots: 16}) // in a program: worker.Serve
 
 	id, err := send.Enqueue(ctx, c, User{Name: "Ada"})
 	if err != nil {
@@ -60,7 +60,7 @@ func ExampleJob_Handlers() {
 			return errors.New("the mail server is down")
 		}
 		return worker.Fatal(errors.New("no such mailbox"))
-	}), worker.Options{})
+	}), worker.Options{Slots: 16})
 
 	id, err := Welcome.Enqueue(ctx, c, User{Name: "Ada"})
 	if err != nil {
@@ -125,7 +125,8 @@ func ExampleJob_Schedule() {
 	ctx, c := context.Background(), b.Client()
 
 	sweep := typed.DefineJob[typed.None]("sweep")
-	b.Work(sweep.Handlers(func(context.Context, worker.Task, typed.None) error { return nil }), worker.Options{})
+	handlers := sweep.Handlers(func(context.Context, worker.Task, typed.None) error { return nil })
+	b.Work(handlers, worker.Options{Slots: 16})
 
 	err := sweep.Schedule(ctx, c, typed.None{}, typed.Schedule{Cron: []string{"30 2 * * *"}})
 	if err != nil {
@@ -199,7 +200,7 @@ func ExampleFunction_Run() {
 	defer stop()
 	ctx, c := context.Background(), b.Client()
 
-	b.Work(Resize.Handlers(resize), worker.Options{})
+	b.Work(Resize.Handlers(resize), worker.Options{Slots: 16})
 	fmt.Println(Resize.Run(ctx, c, Image{Width: 100, Height: 50}, typed.Options{}))
 	// Output:
 	// {50} <nil>

@@ -44,6 +44,14 @@ func (pr *Process) Draining() bool {
 	return slices.ContainsFunc(pr.sessions, func(ses *Session) bool { return ses.draining })
 }
 
+// Handlers returns how many assignments the workers of this process hold.
+func (pr *Process) Handlers() (n int) {
+	for _, ses := range pr.sessions {
+		n += ses.Occupied()
+	}
+	return n
+}
+
 // SetPeerDraining records the latest Draining of the balancer that a remote session stands for.
 func (pr *Process) SetPeerDraining(ses *Session, draining bool) {
 	if ses.peerDraining != draining {

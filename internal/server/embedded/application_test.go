@@ -23,7 +23,7 @@ import (
 	"reparto/worker/typed"
 )
 
-// With these variables, the test's binary is an application: a "web" replica, a "worker" replica, or "crashing".
+// With these variables, the test's binary is an application: a "web" or "worker" replica, "crashing" or "computing".
 const roleVariable, storeVariable = "REPARTO_TEST_ROLE", "REPARTO_TEST_STORE"
 
 // The application records each job that was accepted in the table promised, and each run of a handler in effect.
@@ -56,6 +56,9 @@ func runApplication(role, store string) (err error) {
 	defer func() { err = errors.Join(err, b.Close()) }()
 	if role == "crashing" {
 		return runPoison(ctx, b)
+	}
+	if role == "computing" {
+		return runComputing(ctx, b)
 	}
 	db, err := pgxpool.New(context.Background(), store)
 	if err != nil {

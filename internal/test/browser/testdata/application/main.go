@@ -41,7 +41,7 @@ func main() {
 	ctx := context.Background()
 	b, err := reparto.Start(ctx, reparto.Options{Store: "memory:"})
 	check(err)
-	go b.Work(ctx, worker.Merge(order.Handlers(placeOrder), worker.Handlers{"pack": pack}), worker.Options{})
+	go b.Work(ctx, worker.Merge(order.Handlers(placeOrder), worker.Handlers{"pack": pack}), worker.Options{Slots: 16})
 	check(order.Schedule(ctx, b.Client(), 1, typed.Schedule{Every: 24 * time.Hour}))
 	for id, amount := range map[string]int{"good": 1, "bad": -1} {
 		_, err := order.Enqueue(ctx, b.Client(), amount, client.DurableTask{ID: id, Key: "acme"})

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/blob/transfer"
 	"reparto/internal/wire/convert"
 	"reparto/internal/wire/dial"
+	"reparto/internal/wire/remedy"
 )
 
 // Output is the result of a task that succeeded, of any size. Read it to the end: only io.EOF
@@ -149,7 +150,8 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 	if most := limits.GetMaxPayloadBytes(); least == 0 && content.Size() > most {
 		return in, nil, &Error{
 			Code: codes.InvalidArgument, Reason: string(reason.PayloadTooLarge), TaskID: t.ID,
-			Message: fmt.Sprintf("the payload has %d bytes, and the balancer accepts at most %d; with --blobs it accepts more", content.Size(), most),
+			Message: fmt.Sprintf("the payload has %d bytes, and the balancer accepts at most %d; %s",
+				content.Size(), most, remedy.Fit("with --blobs it accepts more")),
 		}
 	}
 	in.bytes, err = io.ReadAll(io.NewSectionReader(content, 0, content.Size()))

@@ -11,6 +11,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/remedy"
 )
 
 // taskFields are the fields that SubmitRequest, StreamTask and EnqueueTask share.
@@ -137,9 +138,13 @@ func failureToWire(f *task.Failure) *pb.Failure {
 	if f == nil {
 		return nil
 	}
+	message := f.Message
+	if f.Reason == string(reason.NotesTooLarge) { // the balancer has written it
+		message = remedy.Fit(message)
+	}
 	return &pb.Failure{
 		Reason:       Cut(f.Reason, task.MaxFailureReason),
-		Message:      Cut(f.Message, task.MaxFailureMessage),
+		Message:      Cut(message, task.MaxFailureMessage),
 		Retry:        f.Retry,
 		RetryAfterMs: f.RetryAfter.Milliseconds(),
 		ErrorType:    f.ErrorType,

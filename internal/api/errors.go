@@ -25,6 +25,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/scheduler"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/remedy"
 )
 
 // domain is the ErrorInfo domain of all errors of the balancer.
@@ -48,20 +49,20 @@ type refusal struct {
 	framed     *pb.Error // cached by frame
 }
 
-func (r *refusal) Error() string { return r.message }
+func (r *refusal) Error() string { return remedy.Fit(r.message) }
 
 // GRPCStatus implements the interface by which grpc converts a handler's error.
 func (r *refusal) GRPCStatus() *status.Status {
 	details := []protoadapt.MessageV1{&errdetails.ErrorInfo{Domain: domain, Reason: r.reason, Metadata: r.metadata}}
 	if r.field != "" {
 		details = append(details, &errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{
-			{Field: r.field, Description: r.message, Reason: r.reason},
+			{Field: r.field, Description: r.Error(), Reason: r.reason},
 		}})
 	}
 	if r.retryAfter > 0 {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(r.retryAfter)})
 	}
-	st := status.New(r.code, r.message)
+	st := status.New(r.code, r.Error())
 	if with, err := st.WithDetails(details...); err == nil {
 		return with
 	}
@@ -73,7 +74,7 @@ func (r *refusal) GRPCStatus() *status.Status {
 func (r *refusal) frame() *pb.Error {
 	if r.framed == nil {
 		r.framed = &pb.Error{
-			Code: int32(r.code), Reason: r.reason, Message: r.message,
+			Code: int32(r.code), Reason: r.reason, Message: r.Error(),
 			RetryAfterMs: r.retryAfter.Milliseconds(), Metadata: maps.Clone(r.metadata),
 		}
 	}

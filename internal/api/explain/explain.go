@@ -14,6 +14,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/convert"
+	"reparto/internal/wire/remedy"
 )
 
 // Backend reads tasks; see dispatch.Dispatcher.
@@ -71,7 +72,8 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 	}
 	explainSchedule(resp)
 	if x.Record.Blob != nil && !s.HasBlobs && !x.Record.State.Terminal() {
-		resp.Explanation += " Its payload is in a blob store, and this balancer was started without one: start it with --blobs."
+		resp.Explanation += remedy.Fit(
+			" Its payload is in a blob store, and this balancer was started without one: start it with --blobs.")
 	}
 	return resp, nil
 }

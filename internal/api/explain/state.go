@@ -8,6 +8,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/remedy"
 )
 
 // State describes why a task is in its current state. why is passed to End.
@@ -45,9 +46,9 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 		say("It waits for a worker; %s.", before(x.Position))
 	}
 	if x.Overflow {
-		say("It is in the overflow on disk, because the balancer's memory has no room for the tasks of all keys. " +
-			"Tasks leave the overflow by priority and arrival, or earlier if the keys before them " +
-			"are at their limits. With a larger --memory, more keys take turns.")
+		say("It is in the overflow on disk, because the balancer's memory has no room for the tasks of all keys. "+
+			"Tasks leave the overflow by priority and arrival, or earlier if the keys before them "+
+			"are at their limits. With a larger %s, more keys take turns.", remedy.Fit("--memory"))
 	}
 	if x.Line.Debounced {
 		say("Until it starts, a newer task of its key replaces it.")

@@ -16,6 +16,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"reparto/internal/wire/remedy"
 )
 
 // Kind says what memory is used for.
@@ -75,7 +77,8 @@ type FullError struct {
 }
 
 func (e *FullError) Error() string {
-	return fmt.Sprintf("the balancer has no memory for more %v: its account of %d bytes is full; try again later, or raise --memory", e.Kind, e.Limit)
+	return fmt.Sprintf("the balancer has no memory for more %v: its account of %d bytes is full; %s",
+		e.Kind, e.Limit, remedy.Fit("try again later, or raise --memory"))
 }
 
 // Account counts memory. Its methods may be called concurrently, and only Audit blocks. The zero value

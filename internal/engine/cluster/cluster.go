@@ -27,6 +27,7 @@ import (
 	"reparto/internal/engine/watch"
 	"reparto/internal/wire/feature"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/remedy"
 )
 
 // Journals records which balancer holds which tasks.
@@ -217,7 +218,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 		c.mu.Lock()
 		c.counts.Fenced = true
 		c.mu.Unlock()
-		c.log.Error("this balancer was silent for too long, and another one has adopted its durable tasks; it ends now, and must be started again")
+		c.log.Error("this balancer was silent for too long, and another one has adopted its durable tasks; " +
+			remedy.Fit("it ends now, and must be started again"))
 		return err
 	}
 	return nil

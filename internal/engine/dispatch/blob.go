@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
+	"reparto/internal/wire/remedy"
 )
 
 // Some payloads are in the blob store. The worker downloads such a payload by itself: the
@@ -170,7 +171,8 @@ func (d *Dispatcher) completeBlob(f *fetch, err error) {
 		d.failBlob(f, err)
 		return
 	case errors.Is(err, errNoBlobs):
-		d.log.Error("a task can't be assigned; it waits", "task_id", f.a.TaskID, "error", err, "for", noBlobsPause)
+		d.log.Error("a task can't be assigned; it waits",
+			"task_id", f.a.TaskID, "error", remedy.Fit(err.Error()), "for", noBlobsPause)
 		d.retryFetch(f, err, noBlobsPause)
 		return
 	case err != nil:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/remedy"
 )
 
 // Defaults returns the defaults of a function that are in force. A nil Defaults has none.
@@ -74,7 +75,8 @@ func (d *Dispatcher) applyDefaults(function string, given task.FunctionDefaults)
 	allowed := given
 	allowed.Retention = min(given.Retention, d.opt.MaxRetention)
 	if allowed != given && allowed != d.limits.defaults.find(function).FunctionDefaults {
-		d.log.Warn("the default retention of a function exceeds --max-retention, which applies instead", "function", function, "retention", given.Retention)
+		d.log.Warn(remedy.Fit("the default retention of a function exceeds --max-retention, which applies instead"),
+			"function", function, "retention", given.Retention)
 	}
 	d.limits.defaults.set(function, allowed)
 	return allowed

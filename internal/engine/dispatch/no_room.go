@@ -7,6 +7,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/stall"
+	"reparto/internal/wire/remedy"
 )
 
 // noRoomMemory is how long a refusal counts as a stall, unless its task goes on before. It outlasts a backoff.
@@ -57,7 +58,7 @@ func (r *runs) memoryStalls() (stalls []stall.Stall) {
 		stalls = append(stalls, stall.Stall{
 			Kind: stall.Memory, Function: function, For: r.d.now().Sub(since),
 			Problem: "tasks of function " + function + " wait, because the steps of its running ones fill the memory",
-			Remedy:  "raise --memory, or wait until these have ended",
+			Remedy:  remedy.Fit("raise --memory, or wait until these have ended"),
 		})
 	}
 	return stalls

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"reparto/internal/wire/remedy"
 )
 
 // Kind is what is stalled. The values are part of the contract, and labels of a metric.
@@ -140,6 +142,7 @@ func (b *Board) List() (all []Stall) {
 	for _, kind := range Kinds {
 		for _, s := range b.byKind[kind] {
 			if s.For = time.Since(s.since); s.shows() {
+				s.Problem, s.Remedy = remedy.Fit(s.Problem), remedy.Fit(s.Remedy)
 				all = append(all, s.Stall)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"reparto/client"
 	"reparto/internal/host/inmemory"
 	"reparto/internal/server"
+	"reparto/internal/wire/remedy"
 	"reparto/worker"
 )
 
@@ -36,6 +37,7 @@ type Balancer struct {
 
 // Start returns once the balancer is ready. After an error, nothing is left open.
 func Start(ctx context.Context, o Options) (*Balancer, error) {
+	remedy.InApplication()
 	if err := o.complete(ctx); err != nil {
 		return nil, err
 	}

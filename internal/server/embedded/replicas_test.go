@@ -105,6 +105,7 @@ func TestReplicas_DeployKillFreezeAndOutage_LoseAndStrandNoJob(t *testing.T) {
 	})
 	f.catchUp("a freeze")
 	f.replicas["b"].Signal(syscall.SIGCONT)
+	f.replicas["b"].WaitLine("it rejoins by itself")
 	f.replicas["b"].WaitLine("has read its tasks from the store again")
 	f.awaitWork("b")
 

@@ -12,6 +12,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/record"
+	"reparto/internal/wire/remedy"
 )
 
 const (
@@ -53,11 +54,11 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 	}
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
-		if remedy, known := remedies[pg.Code]; known {
+		if advice, known := remedies[pg.Code]; known {
 			if pg.Code == "3D000" || pg.Code == "42501" {
-				remedy = fmt.Sprintf(remedy, v.Database)
+				advice = fmt.Sprintf(advice, v.Database)
 			}
-			return fmt.Errorf("%s: %w: %s", attempt, err, remedy)
+			return fmt.Errorf("%s: %w: %s", attempt, err, remedy.Fit(advice))
 		}
 	}
 	if errors.Is(err, pgconn.ErrReadOnlyConnection) {

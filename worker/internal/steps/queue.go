@@ -11,6 +11,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
+	"reparto/internal/wire/remedy"
 	"reparto/worker/internal/output"
 )
 
@@ -111,7 +112,9 @@ func (r *request) tooLarge(maxMessage int) *pb.Error {
 	if len(r.save.GetChildren()) > 0 || r.save.GetBeginAgain() != nil {
 		why = reason.PayloadTooLarge
 	}
-	return &pb.Error{Reason: string(why), Message: fmt.Sprintf("it has %d bytes, which is above the balancer's --max-payload: store the data elsewhere, and pass a reference", r.size)}
+	message := fmt.Sprintf("it has %d bytes, which is above %s: store the data elsewhere, and pass a reference",
+		r.size, remedy.Fit("the balancer's --max-payload"))
+	return &pb.Error{Reason: string(why), Message: message}
 }
 
 // Answer passes an answer to its caller, if that still waits.

@@ -1,0 +1,54 @@
+package remedy
+
+import (
+	"go/scanner"
+	"go/token"
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// balancerFlag matches the flags of the balancer, but not those of features that no application has, such as quotas.
+var balancerFlag = regexp.MustCompile(
+	`--(max-|memory|blobs|lease|link|migrate|pg-|cluster|store|claim-|heartbeat|drain-|node|failed-retention)`)
+
+func TestFit_EachMessageThatNamesAFlag_HasAFormForApplications(t *testing.T) {
+	root, found := os.DirFS("../../.."), 0
+	check := func(path string, _ fs.DirEntry, err error) error {
+		if path == "internal/engine/link/rabbit" { // no application links it
+			return fs.SkipDir
+		}
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := fs.ReadFile(root, path)
+		for _, text := range literals(source) {
+			found += len(balancerFlag.FindAllString(text, 1))
+			if balancerFlag.MatchString(forApplication.Replace(text)) {
+				t.Errorf("%s: add the advice in %s to forApplication, and see that it passes Fit", path, text)
+			}
+		}
+		return err
+	}
+	for _, dir := range strings.Fields("client worker internal/core internal/engine internal/api internal/store") {
+		if err := fs.WalkDir(root, dir, check); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if found == 0 {
+		t.Error("the search has found no message")
+	}
+}
+
+func literals(source []byte) (all []string) {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), source, nil, 0)
+	for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {
+		if kind == token.STRING {
+			all = append(all, text)
+		}
+	}
+	return all
+}

@@ -34,10 +34,11 @@ const (
 )
 
 // matrix is several balancers on one PostgreSQL, with their workers and clients. They may
-// also exchange tasks through RabbitMQ.
+// also exchange tasks through RabbitMQ or PostgreSQL.
 type matrix struct {
 	t        *testing.T
 	rng      *rand.Rand
+	linkKind linkKind
 	postgres *servers.Postgres
 	rabbitMQ *servers.RabbitMQ // nil: none
 	url      string            // of the database
@@ -54,6 +55,15 @@ type matrix struct {
 	availability *availability
 }
 
+// linkKind is how the balancers of a matrix exchange tasks.
+type linkKind int
+
+const (
+	noLink linkKind = iota
+	brokerLink
+	storeLink
+)
+
 // node is a balancer that a supervisor restarts.
 type node struct {
 	*supervised
@@ -67,10 +77,11 @@ type node struct {
 	mayBeFenced atomic.Bool
 }
 
-func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string, keys int) *matrix {
-	m := &matrix{t: t, rng: rng, postgres: servers.NewPostgres(t), journals: t.TempDir(), blobs: blobs}
+func startMatrix(t *testing.T, rng *rand.Rand, link linkKind, blobs string, keys int) *matrix {
+	m := &matrix{t: t, rng: rng, linkKind: link, postgres: servers.NewPostgres(t), journals: t.TempDir(), blobs: blobs}
 	m.url = m.postgres.Database(t)
-	if linked {
+	linked := link != noLink
+	if link == brokerLink {
 		m.rabbitMQ = servers.NewRabbitMQ(t)
 	}
 	var addresses []string
@@ -118,6 +129,9 @@ func (m *matrix) startNode(name string) *node {
 	if m.rabbitMQ != nil {
 		n.link = servers.NewRelay(t, "127.0.0.1:"+m.rabbitMQ.Port)
 		more = append(more, "--link", "amqp://guest:guest@"+n.link.Address, "--link-grace", linkGrace.String())
+	}
+	if m.linkKind == storeLink {
+		more = append(more, "--link", "store", "--link-grace", linkGrace.String())
 	}
 	var last *testkit.Process
 	n.supervised = supervise(t, name, func(generation int) *testkit.Process {

@@ -47,7 +47,7 @@ func (m *matrix) round(number int, c cell) {
 	switch {
 	case c.whom == holder && c.how != stop, c.whom == aWorker, c.whom == broker:
 		r.losses++
-	case c.whom == another && c.how != stop && m.rabbitMQ != nil: // it may run the tasks for the holder
+	case c.whom == another && c.how != stop && m.linkKind != noLink: // it may run the tasks for the holder
 		r.losses++
 	}
 	began := time.Now()

@@ -136,14 +136,16 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(0, 36)), *matrixGroups
-	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)
+	t.Logf("again: go test ./internal/test/e2e -run KillMatrix_Several -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)
 	// Most of the time of a round is waiting, so several groups share the machine.
 	var running sync.WaitGroup
 	var measured availability
 	all := 0
 	for g := range groups {
 		linked, name := isLinked(g), fmt.Sprint("group ", g)
+		link := noLink
 		if linked {
+			link = brokerLink
 			name += " with RabbitMQ"
 		}
 		onS3 := g%4 >= 2
@@ -164,14 +166,9 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 				if onS3 {
 					blobs = servers.SharedS3(t).Bucket(t)
 				}
-				m := startMatrix(t, rng, linked, blobs, 1000)
+				m := startMatrix(t, rng, link, blobs, 1000)
 				m.availability = &measured
-				for i, c := range rounds {
-					began := time.Now()
-					m.round(i, c)
-					t.Logf("round %d, %s: %.1f s", i, c, time.Since(began).Seconds())
-				}
-				m.check()
+				m.play(rounds)
 			})
 		})
 	}
@@ -180,4 +177,34 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		t.Error("no cell matches")
 	}
 	fmt.Print(measured.table())
+}
+
+// With this link, each fault of the database is one of the link too, and must still repeat no task.
+func TestKillMatrix_LinkThroughPostgreSQL_KeepsThePromises(t *testing.T) {
+	testkit.Long(t)
+	seed := cmp.Or(*matrixSeed, rand.Uint64())
+	t.Logf("-matrix.seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	rounds := []cell{
+		{cut, database, whileRunning},
+		{kill, database, resultInFlight},
+		{kill, holder, whileRunning},
+		{stop, another, whileRunning},
+	}
+	if n := cmp.Or(*matrixRounds, testkit.Scale(0, 9)); n > 0 {
+		rounds = drawCells(rng, false, n)
+	}
+	m := startMatrix(t, rng, storeLink, "file:"+t.TempDir(), 1000)
+	m.availability = &availability{}
+	m.play(rounds)
+}
+
+// play tests the cells, and then checks all promises.
+func (m *matrix) play(rounds []cell) {
+	for i, c := range rounds {
+		began := time.Now()
+		m.round(i, c)
+		m.t.Logf("round %d, %s: %.1f s", i, c, time.Since(began).Seconds())
+	}
+	m.check()
 }

@@ -8,6 +8,7 @@
 package remedy
 
 import (
+	"regexp"
 	"strings"
 	"sync/atomic"
 )
@@ -22,7 +23,24 @@ func Fit(message string) string {
 	if !inApplication.Load() {
 		return message
 	}
-	return forApplication.Replace(message)
+	return rewrite(message)
+}
+
+// usersText matches the parts of a message that look like flags only by chance: a quoted value or command, and the
+// hyphens inside a name such as dump--memory.
+var usersText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[^\s("]--+`)
+
+// rewrite applies forApplication to all of a message but its usersText.
+func rewrite(message string) string {
+	var out strings.Builder
+	done := 0
+	for _, span := range usersText.FindAllStringIndex(message, -1) {
+		out.WriteString(forApplication.Replace(message[done:span[0]]))
+		out.WriteString(message[span[0]:span[1]])
+		done = span[1]
+	}
+	out.WriteString(forApplication.Replace(message[done:]))
+	return out.String()
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -26,7 +27,7 @@ func TestFit_EachMessageThatNamesAFlag_HasAFormForApplications(t *testing.T) {
 		source, err := fs.ReadFile(root, path)
 		for _, text := range literals(source) {
 			found += len(balancerFlag.FindAllString(text, 1))
-			if balancerFlag.MatchString(forApplication.Replace(text)) {
+			if balancerFlag.MatchString(rewrite(text)) {
 				t.Errorf("%s: add the advice in %s to forApplication, and see that it passes Fit", path, text)
 			}
 		}
@@ -42,12 +43,20 @@ func TestFit_EachMessageThatNamesAFlag_HasAFormForApplications(t *testing.T) {
 	}
 }
 
+func TestFit_NamesThatLookLikeFlags_StayAsTheyAre(t *testing.T) {
+	const names = `task dump--memory has no step "use \" --memory": `
+	if got := rewrite(names + "raise --memory"); got != names+"raise Options.Memory" {
+		t.Errorf("got %s", got)
+	}
+}
+
 func literals(source []byte) (all []string) {
 	var s scanner.Scanner
 	s.Init(token.NewFileSet().AddFile("", -1, len(source)), source, nil, 0)
 	for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {
 		if kind == token.STRING {
-			all = append(all, text)
+			value, _ := strconv.Unquote(text) // the scanner has checked it
+			all = append(all, value)
 		}
 	}
 	return all

@@ -58,6 +58,8 @@ type history struct {
 	// shortages are the times in which a balancer has said that a journal does not fit into its
 	// memory. The empty name stands for all functions.
 	shortages map[string]spans
+	// earlyLanes has the moments at which a laneWriter has stored each task, without the store's latency.
+	earlyLanes map[string][]moment
 }
 
 // An exit is the end of a worker's Run, which gives up the handlers that have outlasted its drain timeout.
@@ -163,7 +165,7 @@ func newHistory() *history {
 	return &history{
 		start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never,
 		stored: map[string]*storedTask{}, deliveries: map[attemptKey]delivery{}, pauses: map[string]spans{},
-		shortages: map[string]spans{}, movedBatches: map[string]bool{},
+		shortages: map[string]spans{}, movedBatches: map[string]bool{}, earlyLanes: map[string][]moment{},
 	}
 }
 

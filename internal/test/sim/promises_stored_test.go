@@ -22,7 +22,9 @@ var (
 // storedBy reports whether the store may have had a version of a task that is accepted, by a moment.
 func (f *findings) storedBy(s *story, by moment, accept func(*version) bool) bool {
 	return slices.ContainsFunc(f.history.versionsOf(s.id), func(v *version) bool {
-		return v.from+f.plan.StoreLatency/2 <= by && accept(v)
+		hasArrived := v.from+f.plan.StoreLatency/2 <= by
+		wasEarly := slices.ContainsFunc(f.history.earlyLanes[s.id], span{v.from, min(v.to, by)}.has)
+		return (hasArrived || wasEarly) && accept(v)
 	})
 }
 

@@ -35,10 +35,11 @@ func (w *laneWriter) write(ctx context.Context, s *sharedStore, changes []task.C
 		part.changes, part.places = append(part.changes, changes[i]), append(part.places, i)
 	}
 	verdicts := make([]task.Verdict, len(changes))
+	world := w.b.w
+	world.history.storesEarly(early.changes)
 	if err := early.write(ctx, s.Store.Write, verdicts); err != nil {
 		return nil, err
 	}
-	world := w.b.w
 	world.aims.pass(betweenLanes, w.b, nil)
 	if w.dice.chance(50) && !s.life.isDead() {
 		world.aims.pass(kindOfWrite(changes).after, w.b, nil)
@@ -51,6 +52,17 @@ func (w *laneWriter) write(ctx context.Context, s *sharedStore, changes []task.C
 		return nil, nil
 	}
 	return verdicts, nil
+}
+
+// storesEarly records that these changes reach the store now.
+func (h *history) storesEarly(changes []task.Change) {
+	h.locked(func() {
+		for i := range changes {
+			if r := changes[i].Record; r != nil {
+				h.earlyLanes[r.ID] = append(h.earlyLanes[r.ID], h.now())
+			}
+		}
+	})
 }
 
 // A writePart is some changes of a write, with their places in it.

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/charmbracelet/x/ansi"
+
+	"reparto/internal/core/shell"
 )
 
 // Column describes a column of a table.
@@ -116,10 +118,19 @@ func writeRow(to *strings.Builder, cells []string, widths []int) {
 }
 
 // Wrap breaks a text that begins after indent columns, so that it fits a terminal of this
-// width; 0: there is no terminal. Further lines begin below the first.
+// width; 0: there is no terminal. Further lines begin below the first. An advised command gets a line of its own,
+// however long that is.
 func Wrap(text string, width, indent int) string {
 	if width <= indent {
 		return text
 	}
-	return strings.ReplaceAll(ansi.Wrap(text, width-indent, ""), "\n", "\n"+strings.Repeat(" ", indent))
+	var lines []string
+	for text != "" {
+		before, command, after := shell.CutCommand(text)
+		punctuation, rest, _ := strings.Cut(after, " ")
+		lines = append(lines, ansi.Wrap(strings.TrimSuffix(before, " "), width-indent, ""), command+punctuation)
+		text = rest
+	}
+	lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" })
+	return strings.ReplaceAll(strings.Join(lines, "\n"), "\n", "\n"+strings.Repeat(" ", indent))
 }

@@ -6,11 +6,27 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
+
+	"reparto/internal/core/shell"
 )
 
 // Clean makes untrusted text safe for a terminal: it escapes non-printing characters as
-// in a Go string.
+// in a Go string. An advised command without such characters stays as it is.
 func Clean(s string) string {
+	var b strings.Builder
+	for s != "" {
+		before, command, after := shell.CutCommand(s)
+		if !utf8.ValidString(command) || strings.ContainsFunc(command, func(r rune) bool { return !strconv.IsPrint(r) }) {
+			command = escape(command)
+		}
+		b.WriteString(escape(before) + command)
+		s = after
+	}
+	return b.String()
+}
+
+func escape(s string) string {
 	quoted := strconv.Quote(s)
 	quoted = quoted[1 : len(quoted)-1]
 	return strings.ReplaceAll(quoted, `\"`, `"`)
@@ -22,7 +38,9 @@ func Short(s string, most int) string {
 	if len(r) <= most {
 		return string(r)
 	}
-	return string(r[:most-1]) + "…"
+	// A part of a command, or one without its warnings, would be wrong advice.
+	before, _, _ := shell.CutCommand(string(r))
+	return string(r[:min(most-1, utf8.RuneCountInString(before))]) + "…"
 }
 
 func Count(n int, one, many string) string {

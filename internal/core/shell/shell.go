@@ -1,0 +1,63 @@
+// Package shell writes the commands that messages advise, so that a reader can paste them into a POSIX shell.
+package shell
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+var (
+	plainWord = regexp.MustCompile(`^[\w./:,@-][\w./:,@~-]*$`)
+	command   = regexp.MustCompile(`"reparto (?:[\w ./:,@~-]|'[^']*'|\\'|"\$\(printf '[\\0-7]+'\)")+"`)
+)
+
+// Command returns a command of reparto within double quotes. flags has their names and values.
+func Command(name string, arguments []string, flags ...string) string {
+	words := slices.Concat(arguments, flags)
+	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
+		words = slices.Concat(flags, []string{"--"}, arguments)
+	}
+	for i := range words {
+		words[i] = Word(words[i])
+	}
+	return `"reparto ` + name + " " + strings.Join(words, " ") + `"`
+}
+
+// Word quotes a text if a shell would change it. The result has only printable characters, and no two spaces in a
+// row, which a browser would show as one.
+func Word(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	var b strings.Builder
+	for i, r := range text {
+		switch {
+		case r == '\'':
+			b.WriteString(`'\''`)
+		case r == ' ' && strings.HasSuffix(text[:i], " "):
+			b.WriteString(`'' `)
+		case strconv.IsPrint(r):
+			b.WriteRune(r)
+		default:
+			b.WriteString(`'"$(printf '`)
+			for _, c := range []byte(string(r)) {
+				fmt.Fprintf(&b, `\%03o`, c)
+			}
+			b.WriteString(`')"'`)
+		}
+	}
+	return "'" + b.String() + "'"
+}
+
+// CutCommand finds the first result of Command in a message. Whoever prints that part must not escape, wrap or
+// shorten it. Without one, before is the whole message.
+func CutCommand(message string) (before, found, after string) {
+	at := command.FindStringIndex(message)
+	if at == nil {
+		return message, "", ""
+	}
+	return message[:at[0]], message[at[0]:at[1]], message[at[1]:]
+}

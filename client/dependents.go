@@ -20,6 +20,11 @@ type RetryOptions struct {
 	// Repeat selects failed steps that the handler calls again, although it has dealt with their errors. With nil,
 	// those that are FailedStep.Kept give it the same errors again.
 	Repeat *Repeat
+	// KeepFailures keeps the handled failures before From. Without it, a retry from a fallback also repeats the step
+	// or the child whose failure has led there.
+	KeepFailures bool
+	// DryRun changes nothing. The call returns the task as it is with TaskInfo.Plan, or the refusal of the retry.
+	DryRun bool
 }
 
 // Dependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of retried ones.
@@ -39,12 +44,23 @@ func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (
 	if o.Repeat != nil {
 		req.RepeatFailed, req.RepeatSteps = o.Repeat.All, o.Repeat.Steps
 	}
-	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, req)
+	resp, err := c.sendRetry(ctx, req, o)
 	info := infoOf(resp.GetTask())
+	info.Plan = planOf(resp.GetPlan())
 	info.MaybeUndone = resp.GetMaybeUndone()
 	info.NewKeys, info.KeptChildren = resp.GetNewKeys(), resp.GetKeptChildren()
 	info.RetriedAncestors = resp.GetRetriedAncestors()
 	return info, addDependents(nil, resp.GetDependents()), err
+}
+
+// sendRetry uses RepairTask only for the options that need it, since an older balancer lacks that call.
+func (c *Client) sendRetry(ctx context.Context, q *pb.RetryTaskRequest, o RetryOptions) (*pb.RetryTaskResponse, error) {
+	if !o.DryRun && !o.KeepFailures {
+		return callWithRetry(ctx, c, q.GetTaskId(), c.tasks.RetryTask, q)
+	}
+	repair := &pb.RepairTaskRequest{Retry: q, DryRun: o.DryRun, KeepFailures: o.KeepFailures}
+	resp, err := callWithRetry(ctx, c, q.GetTaskId(), c.tasks.RepairTask, repair)
+	return resp.GetRetry(), err
 }
 
 // addDependents adds the counts of a response to sum, which may be nil.

@@ -90,6 +90,8 @@ type TaskInfo struct {
 	NewKeys          []string `json:"new_keys,omitempty"`
 	KeptChildren     []string `json:"kept_children,omitempty"`
 	RetriedAncestors []string `json:"retried_ancestors,omitempty"`
+	// Plan is what RetryTaskWith has done to a run, or would do. It is never nil after a dry run.
+	Plan *RetryPlan `json:"plan,omitempty"`
 	// StepBackoff says that a step waits for its next try. The last of Attempts has that step and its error.
 	StepBackoff bool `json:"step_backoff,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and

@@ -22,7 +22,7 @@ type retrier struct {
 	backend TaskBackend
 	// bulk leaves out tasks whose dependencies stand in lines, since it takes them in any order.
 	bulk bool
-	// include also retries the dependents; dry only counts them.
+	// include also retries the dependents; dry changes nothing.
 	include, dry bool
 	// keepsCancelled is set while the dependents are retried. mayRetry then refuses a dependency that
 	// was cancelled by hand.
@@ -38,6 +38,8 @@ type retrier struct {
 	selection *selection
 	// ancestors has the IDs of those that a childRepair has retried, the parent first.
 	ancestors []string
+	// deletedRelatives has the task.RetryPlan.DeletedChildren of the highest of them.
+	deletedRelatives []string
 }
 
 func newRetrier(backend TaskBackend, include bool) *retrier {
@@ -92,6 +94,9 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ 
 		return false, err
 	}
 	if err := t.CheckPlainRetry(); err != nil && task.RetryableStates.Has(t.State) {
+		return false, err
+	}
+	if err := r.checkLimits(ctx, t); err != nil {
 		return false, err
 	}
 	if r.keepsCancelled && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
@@ -152,11 +157,16 @@ func (r *retrier) one(ctx context.Context, id string) error {
 	if r.did(id) {
 		return nil
 	}
-	t, err := r.backend.RetryTask(ctx, id, dispatch.RetryOptions{UnlessOutdated: true})
+	t, err := r.backend.RetryTask(ctx, id, r.implied(ctx))
 	if err == nil {
 		r.note(t)
 	}
 	return err
+}
+
+// implied returns the options for a task that the caller has not named.
+func (r *retrier) implied(ctx context.Context) dispatch.RetryOptions {
+	return dispatch.RetryOptions{UnlessOutdated: true, DryRun: r.dry, Limits: admission.From(ctx).RetryLimits()}
 }
 
 func (r *retrier) note(t *task.Record) { r.done.Store(t.ID, t.Owner) }
@@ -186,7 +196,7 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	if err == nil {
 		err = r.one(ctx, t.ID)
 	}
-	if _, damaged := errors.AsType[*dispatch.RefusedError](err); damaged {
+	if _, damaged := errors.AsType[*dispatch.RefusedError](err); damaged || exceedsLimits(err) {
 		r.refused.Add(1)
 		return false, nil
 	}

@@ -108,6 +108,7 @@ type Details interface {
 	LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error)
 	StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error)
 	StoredValues(ctx context.Context, q task.NoteQuery) (task.Values, error)
+	History(ctx context.Context, r *task.Record, limits task.RetryLimits) (*task.History, error)
 	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 }
 

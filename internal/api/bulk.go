@@ -91,7 +91,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 			ordered++
 		}
 		retries := !lined && unread == nil
-		if retries && graph.mayRetryChild(ctx, r) != nil {
+		if retries && (graph.mayRetryChild(ctx, r) != nil || graph.checkLimits(ctx, r) != nil) {
 			denied++
 			return false
 		}

@@ -31,7 +31,7 @@ type childRepair struct {
 
 // planRepair returns nil unless a retry must include the ancestors of its task. It changes nothing.
 func (r *retrier) planRepair(ctx context.Context, t *task.Record, opt dispatch.RetryOptions) (*childRepair, error) {
-	parentCanRetry := opt.From == "" && opt.Repeat.IsZero() && t.CheckPlainRetry() == nil
+	parentCanRetry := opt.IsPlain() && t.CheckPlainRetry() == nil
 	if parentCanRetry || !task.RetryableStates.Has(t.State) {
 		return nil, nil
 	}
@@ -56,8 +56,40 @@ func (r *retrier) planRepair(ctx context.Context, t *task.Record, opt dispatch.R
 		return nil, nil
 	}
 	opt.DryRun = true
-	_, err := r.backend.RetryTask(ctx, t.ID, opt)
-	return c, err
+	if _, err := r.backend.RetryTask(ctx, t.ID, opt); err != nil {
+		return nil, err
+	}
+	return c, c.planAncestors(ctx)
+}
+
+// planAncestors notes what the plain retry of the highest ancestor starts anew.
+func (c *childRepair) planAncestors(ctx context.Context) error {
+	top := c.ancestors[len(c.ancestors)-1]
+	h, err := c.graph.backend.History(ctx, top, admission.From(ctx).RetryLimits())
+	if errors.Is(err, dispatch.ErrDamaged) { // the repair of a sibling has retried it, and it has saved more
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	p, err := h.Plan(task.Retry{})
+	if err != nil {
+		return err
+	}
+	for _, name := range p.DeletedChildren {
+		c.graph.deletedRelatives = append(c.graph.deletedRelatives, top.ID+task.Inside+name)
+	}
+	return nil
+}
+
+// refuseUntilRetried refuses the repair, and advises the retry of an ancestor.
+func (c *childRepair) refuseUntilRetried(ctx context.Context, a *task.Record, problem string) error {
+	h, err := c.graph.backend.History(ctx, a, admission.From(ctx).RetryLimits())
+	if err != nil {
+		return err
+	}
+	purpose := "task " + c.child.ID + " can't run again, since its ancestor " + a.ID + " " + problem + " first use"
+	return NewRefusal(codes.FailedPrecondition, reason.ParentFinished, h.AdviseResumption(purpose))
 }
 
 // add checks that an ancestor still needs its child with this ID. If the ancestor has ended, the caller must be able
@@ -73,7 +105,7 @@ func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) e
 	case !a.State.Terminal():
 		return nil
 	case a.Reason() == task.ReasonTaskCancelled:
-		return c.refuse("its ancestor %s was cancelled by hand: first use %s", a.ID, task.RetryCommand(a.ID))
+		return c.refuseUntilRetried(ctx, a, "was cancelled by hand:")
 	}
 	if who := admission.From(ctx); who.MayChange("") != nil {
 		if err := cmp.Or(who.MayChange(a.Owner), mayCause(who, &a.Task)); err != nil {
@@ -82,17 +114,16 @@ func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) e
 	}
 	_, err = backend.RetryTask(ctx, a.ID, dispatch.RetryOptions{DryRun: true, UnlessOutdated: true})
 	c.ancestors = append(c.ancestors, a)
-	return c.ancestorError(a.ID, err)
+	return c.ancestorError(ctx, a, err)
 }
 
 // ancestorError converts the error of an ancestor's retry, which may be nil.
-func (c *childRepair) ancestorError(id string, err error) error {
+func (c *childRepair) ancestorError(ctx context.Context, a *task.Record, err error) error {
 	switch {
 	case errors.Is(err, dispatch.ErrNotFinished): // the repair of a sibling has retried it
 		return nil
 	case errors.Is(err, dispatch.ErrOutdated):
-		return c.refuse("its ancestor %s would run after newer tasks of its key: if it should, first use %s",
-			id, task.RetryCommand(id))
+		return c.refuseUntilRetried(ctx, a, "would run after newer tasks of its key: if it should,")
 	}
 	return err
 }
@@ -107,9 +138,11 @@ func (c *childRepair) run(ctx context.Context, opt dispatch.RetryOptions) (*task
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ancestorDelay) // a caller may leave halfway
 	defer cancel()
 	backend := c.graph.backend
+	delayed := c.graph.implied(ctx)
+	delayed.Delay = ancestorDelay
 	for _, a := range slices.Backward(c.ancestors) {
-		_, err := backend.RetryTask(ctx, a.ID, dispatch.RetryOptions{UnlessOutdated: true, Delay: ancestorDelay})
-		if refusal := c.ancestorError(a.ID, err); refusal != nil {
+		_, err := backend.RetryTask(ctx, a.ID, delayed)
+		if refusal := c.ancestorError(ctx, a, err); refusal != nil {
 			return nil, refusal
 		}
 		if err == nil {
@@ -118,6 +151,9 @@ func (c *childRepair) run(ctx context.Context, opt dispatch.RetryOptions) (*task
 		}
 	}
 	child, err := backend.RetryTask(ctx, c.child.ID, opt)
+	if opt.DryRun {
+		return child, err
+	}
 	for _, id := range c.graph.ancestors {
 		_, _ = backend.RescheduleTask(ctx, id, task.NewTime{WakeHandler: true}) // otherwise it continues after its delay
 	}

@@ -39,7 +39,7 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 	if !r.State.Terminal() {
 		return dispatch.ErrNotFinished
 	}
-	needs, err := s.backend.Needs(ctx, []task.Record{*r}, nil)
+	needs, err := s.needs(ctx, []task.Record{*r}, nil)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	q.Among = task.FinishedStates
 	b, needed := &bulk{}, 0
 	b.next, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
-		needs, err := s.backend.Needs(ctx, found, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
+		needs, err := s.needs(ctx, found, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
 		needed += len(needs)
 		found = slices.DeleteFunc(found, func(r task.Record) bool { return needs[r.ID] != nil })
 		if b.matched += int64(len(found)); err != nil || req.GetDryRun() {

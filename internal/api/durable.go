@@ -110,22 +110,29 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 // at the time of the call, not only when the task was enqueued; an administrator may
 // retry any task.
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
-	opt := dispatch.RetryOptions{
+	return s.retryTask(ctx, &pb.RepairTaskRequest{Retry: req})
+}
+
+func (s *Tasks) retryTask(ctx context.Context, repair *pb.RepairTaskRequest) (*pb.RetryTaskResponse, error) {
+	req := repair.GetRetry()
+	opt := dispatch.RetryOptions{DryRun: repair.GetDryRun(), Limits: admission.From(ctx).RetryLimits()}
+	opt.Retry = task.Retry{
 		From: req.GetFromName(), Repeat: task.Repeat{All: req.GetRepeatFailed(), Steps: req.GetRepeatSteps()},
-		DropSignal: req.GetDropSignal(),
+		DropSignal: req.GetDropSignal(), KeepFailures: repair.GetKeepFailures(),
 	}
-	if err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat), s.checkDropSignal(opt)); err != nil {
+	err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat), s.checkDropSignal(opt), s.checkKeepFailures(opt))
+	if err != nil {
 		return nil, err
 	}
 	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
+	if opt.DryRun {
+		graph.dry, resp.Plan = true, &pb.RetryPlan{}
+	}
 	var failedSteps []*pb.FailedStep
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
 		ctx, cancel := graph.outlasting(ctx)
 		defer cancel()
-		if err := s.describeRetry(ctx, resp, id, opt.From); err != nil {
-			return nil, err
-		}
-		r, err := s.retry(ctx, graph, id, opt)
+		r, err := s.retry(ctx, graph, id, opt, resp)
 		if err == nil {
 			graph.note(r)
 			resp.RetriedAncestors = graph.ancestors
@@ -151,7 +158,9 @@ func (s *Tasks) checkFromName(name string) error {
 	return s.needFeature(feature.RetryFrom)
 }
 
-func (s *Tasks) retry(ctx context.Context, graph *retrier, id string, opt dispatch.RetryOptions) (*task.Record, error) {
+func (s *Tasks) retry(
+	ctx context.Context, graph *retrier, id string, opt dispatch.RetryOptions, resp *pb.RetryTaskResponse,
+) (*task.Record, error) {
 	r, err := seen(ctx, s.backend, id)
 	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
@@ -169,6 +178,9 @@ func (s *Tasks) retry(ctx context.Context, graph *retrier, id string, opt dispat
 		return nil, err
 	}
 	repair, err := graph.planRepair(ctx, r, opt)
+	if err == nil {
+		err = graph.describe(ctx, resp, r, opt.Retry)
+	}
 	if err != nil {
 		return nil, err
 	}

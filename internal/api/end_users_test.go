@@ -43,11 +43,18 @@ principals:
     submit: [f, ask]
     answer: [ask]
     per_subject: {tasks_in_flight: 2, tasks_per_second: 0.001, burst: 4}
-  - {name: approver, subjects: [approver], answer: [f]}
-  - {name: shop, subjects: [shop], submit: ["*"], answer: [ask]}
-  - {name: staff, subjects: [staff], submit: ["*"], work: ["*"], answer: ["*"], administer: true}
+  - name: trusting
+    subjects: [{issuer: https://trusting.example.com, any: true}]
+    submit: [f, ask]
+    answer: [ask]
+    repeat_successes: true
+  - {name: approver, subjects: [{issuer: https://id.example.com, subject: approver}], answer: [f]}
+  - {name: shop, subjects: [{issuer: https://id.example.com, subject: shop}], submit: ["*"], answer: [ask]}
+  - {name: staff, subjects: [{issuer: https://id.example.com, subject: staff}],
+     submit: ["*"], work: ["*"], answer: ["*"], administer: true}
 issuers:
   - {issuer: https://id.example.com, audience: reparto, jwks_file: keys.json}
+  - {issuer: https://trusting.example.com, audience: reparto, jwks_file: keys.json}
 `} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -62,8 +69,13 @@ issuers:
 		t.Fatal(err)
 	}
 	return d, func(ctx context.Context, name string) context.Context {
+		issuer := "https://id.example.com"
+		if name == trustedUser {
+			issuer = "https://trusting.example.com"
+		}
 		token, err := jwt.Signed(signer).Claims(jwt.Claims{
-			Issuer: "https://id.example.com", Audience: jwt.Audience{"reparto"}, Subject: name, Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
+			Issuer: issuer, Audience: jwt.Audience{"reparto"}, Subject: name,
+			Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
 		}).Serialize()
 		if err != nil {
 			t.Fatal(err)
@@ -141,3 +153,6 @@ func TestWatchTasks_Observer_GetsNoResults(t *testing.T) {
 		}
 	}
 }
+
+// trustedUser is an end user whose retries may repeat successes.
+const trustedUser = "tina"

@@ -35,8 +35,8 @@ func (s *Tasks) explainer(ctx context.Context) *explain.Explainer {
 	e := &explain.Explainer{
 		Backend: s.backend, HasBlobs: s.opt.Payloads != nil,
 		SeesAll: who.SeesAll(), Sees: func(r *task.Record) bool { return seesTask(who, r) },
-		SeesStepErrors: !who.IsEndUser(),
-		WhyNot:         whyNot, Awaited: s.awaited, AwaitedSignals: s.awaitedSignals, Offering: s.admin.offering,
+		SeesStepErrors: !who.IsEndUser(), RetryLimits: who.RetryLimits(),
+		WhyNot: whyNot, Awaited: s.awaited, AwaitedSignals: s.awaitedSignals, Offering: s.admin.offering,
 		Failed: func(err error) error { return failed(ctx, s.log.log, err) },
 	}
 	if s.opt.Cluster != nil {

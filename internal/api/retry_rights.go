@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/grpc/codes"
@@ -13,29 +14,79 @@ import (
 )
 
 // checkOwnersRetry refuses the options of a retry that would give a task's owner, who is no administrator, a power
-// that the owner lacks otherwise.
+// that the owner lacks otherwise. The dispatcher checks the task.RetryLimits.
 func (s *Tasks) checkOwnersRetry(ctx context.Context, r *task.Record, opt dispatch.RetryOptions) error {
 	who := admission.From(ctx)
 	if who.IsEndUser() && !opt.Repeat.IsZero() {
 		return needsAdministrator("an end user may not repeat a step whose failure the handler has dealt with")
 	}
-	checksUndone := who.IsEndUser() && opt.From != ""
-	if !checksUndone && !opt.DropSignal {
+	if !opt.DropSignal {
 		return nil
 	}
 	saves, err := s.backend.StoredSaves(ctx, task.SaveNotes(r.ID), 0)
 	if err != nil {
 		return err
 	}
-	undone := saves.MaybeUndone(opt.From)
-	if checksUndone && len(undone) > 0 {
-		const text = "an end user must retry from %q or earlier, since a clean-up may have undone that step"
-		return needsAdministrator(fmt.Sprintf(text, undone[0]))
+	return mayDropSignal(who, saves, opt.From)
+}
+
+// checkLimits returns the refusal that the caller's task.RetryLimits give the plain retry of a task, so that a call
+// for many tasks can count it before it changes any.
+func (r *retrier) checkLimits(ctx context.Context, t *task.Record) error {
+	limits := admission.From(ctx).RetryLimits()
+	if !limits.NoRepeats || !t.HasSaves {
+		return nil
 	}
-	if opt.DropSignal {
-		return mayDropSignal(who, saves, opt.From)
+	_, err := r.backend.RetryTask(ctx, t.ID, dispatch.RetryOptions{DryRun: true, Limits: limits})
+	if exceedsLimits(err) {
+		return err
 	}
-	return nil
+	return nil // the retry itself reports any other error
+}
+
+func exceedsLimits(err error) bool {
+	refused, is := errors.AsType[*task.StepError](err)
+	return is && refused.Reason == reason.MayNotAdminister
+}
+
+// needs is Graphs.Needs for the caller. An end user may not delete the steps of a child while its run can go on,
+// since that run would start the child anew. deleted may be nil, and accepts the tasks that the call deletes too.
+func (s *Tasks) needs(
+	ctx context.Context, tasks []task.Record, deleted func(*task.Record) bool,
+) (map[string]*task.Record, error) {
+	needs, err := s.backend.Needs(ctx, tasks, deleted)
+	if err != nil || !admission.From(ctx).RetryLimits().NoRepeats {
+		return needs, err
+	}
+	for i := range tasks {
+		keeper, err := s.keeperOfSteps(ctx, &tasks[i], deleted)
+		if err != nil {
+			return nil, err
+		}
+		if keeper != nil {
+			needs[tasks[i].ID] = keeper
+		}
+	}
+	return needs, nil
+}
+
+// keeperOfSteps returns an ancestor that needs the steps of a task, or nil.
+func (s *Tasks) keeperOfSteps(
+	ctx context.Context, t *task.Record, deleted func(*task.Record) bool,
+) (*task.Record, error) {
+	for t.HasSaves && t.Parent() != nil && task.RetryableStates.Has(t.State) {
+		parent, err := s.backend.Task(ctx, t.ParentID())
+		switch {
+		case errors.Is(err, dispatch.ErrTaskNotFound):
+			return nil, nil
+		case err != nil || !parent.KeepsChild(t):
+			return nil, err
+		case deleted == nil || !deleted(parent):
+			return parent, nil
+		}
+		t = parent
+	}
+	return nil, nil
 }
 
 // mayDropSignal refuses to delete the signal that a receive has taken, unless the caller has sent that signal.

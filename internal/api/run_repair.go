@@ -2,13 +2,26 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/explain"
+	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/feature"
 )
+
+// maxPlanList is the size in bytes up to which a response has each list of a plan.
+const maxPlanList = 128 << 10
+
+// RepairTask implements TaskService.
+func (s *Tasks) RepairTask(ctx context.Context, req *pb.RepairTaskRequest) (*pb.RepairTaskResponse, error) {
+	resp, err := s.retryTask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.RepairTaskResponse{Retry: resp}, nil
+}
 
 func (s *Tasks) checkDropSignal(opt dispatch.RetryOptions) error {
 	switch {
@@ -20,20 +33,60 @@ func (s *Tasks) checkDropSignal(opt dispatch.RetryOptions) error {
 	return s.needFeature(feature.DropSignal)
 }
 
-// describeRetry says in resp what a retry from a name, which may be empty, keeps and repeats. Call it before the retry,
-// after which the handler saves more.
-func (s *Tasks) describeRetry(ctx context.Context, resp *pb.RetryTaskResponse, id, from string) error {
-	r, err := seen(ctx, s.backend, id)
-	if err != nil || !task.RetryableStates.Has(r.State) {
-		return err
+func (s *Tasks) checkKeepFailures(opt dispatch.RetryOptions) error {
+	switch {
+	case !opt.KeepFailures:
+		return nil
+	case opt.From == "":
+		return Invalid("from_name", "is missing beside keep_failures; a retry without a name keeps the failures anyway")
 	}
-	saves, failedSteps, err := explain.ReadSteps(ctx, s.backend, r)
+	return s.needFeature(feature.Repair)
+}
+
+// describe puts the plan of a retry into resp, or returns why the retry is refused. Call it before the retry, after
+// which the handler saves more.
+func (r *retrier) describe(ctx context.Context, resp *pb.RetryTaskResponse, t *task.Record, o task.Retry) error {
+	isPlainJob := t.Run() == task.Run{} && o.IsPlain()
+	if isPlainJob || !task.RetryableStates.Has(t.State) {
+		return nil
+	}
+	who := admission.From(ctx)
+	h, err := r.backend.History(ctx, t, who.RetryLimits())
+	if errors.Is(err, dispatch.ErrDamaged) && !r.dry { // the retry itself decides
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	resp.KeptChildren = saves.KeptChildren(from)
-	if from != "" {
-		resp.MaybeUndone, resp.NewKeys = saves.MaybeUndone(from), r.NewKeys(saves, failedSteps, from)
+	p, err := h.Plan(o)
+	if err != nil {
+		return err
+	}
+	p.DeletedChildren = append(p.DeletedChildren, r.deletedRelatives...)
+	resp.Plan = planToWire(p)
+	resp.KeptChildren, resp.MaybeUndone, resp.NewKeys = p.KeptChildren, p.MaybeUndone, p.NewKeys
+	if o.IsPlain() && !who.IsEndUser() {
+		resp.Plan.Advice = h.Advice()
 	}
 	return nil
+}
+
+func planToWire(p *task.RetryPlan) *pb.RetryPlan {
+	to := &pb.RetryPlan{Interrupted: p.Interrupted, Incomplete: p.Incomplete}
+	bounded := func(names []string) []string {
+		room := maxPlanList
+		for i, name := range names {
+			room -= len(name)
+			if room < 0 {
+				to.Incomplete = true
+				return names[:i]
+			}
+		}
+		return names
+	}
+	to.Repeated, to.NewKeys = bounded(p.Repeated), bounded(p.NewKeys)
+	to.ForgottenFailures, to.MaybeUndone = bounded(p.ForgottenFailures), bounded(p.MaybeUndone)
+	to.KeptFailures, to.KeptChildren = bounded(p.KeptFailures), bounded(p.KeptChildren)
+	to.BlockedChildren, to.DeletedChildren = bounded(p.BlockedChildren), bounded(p.DeletedChildren)
+	return to
 }

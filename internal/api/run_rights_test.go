@@ -136,13 +136,15 @@ func TestRetry_Options_GiveTheOwnerNoNewPower(t *testing.T) {
 		request               *pb.RetryTaskRequest
 		want                  codes.Code
 	}{
-		"user drops the staff's signal":    {"alice", "staff", "alice", drop, codes.PermissionDenied},
+		"user drops the staff's signal":    {trustedUser, "staff", trustedUser, drop, codes.PermissionDenied},
 		"service drops the staff's signal": {"shop", "staff", "shop", drop, codes.PermissionDenied},
-		"user drops its own signal":        {"alice", "alice", "alice", drop, codes.OK},
+		"user drops its own signal":        {trustedUser, trustedUser, trustedUser, drop, codes.OK},
 		"staff drop a user's signal":       {"alice", "alice", "staff", drop, codes.OK},
-		"user repeats failures":            {"alice", "staff", "alice", repeat, codes.PermissionDenied},
+		"user repeats failures":            {trustedUser, "staff", trustedUser, repeat, codes.PermissionDenied},
 		"service repeats failures":         {"shop", "staff", "shop", repeat, codes.OK},
-		"user pays again":                  {"alice", "staff", "alice", payAgain, codes.OK},
+		"user pays again":                  {"alice", "staff", "alice", payAgain, codes.PermissionDenied},
+		"trusted user pays again":          {trustedUser, "staff", trustedUser, payAgain, codes.OK},
+		"trusted user skips the payment":   {trustedUser, "staff", trustedUser, skipPayment, codes.PermissionDenied},
 		"user skips the payment":           {"alice", "staff", "alice", skipPayment, codes.PermissionDenied},
 		"service skips the payment":        {"shop", "staff", "shop", skipPayment, codes.OK},
 	} {

@@ -121,7 +121,7 @@ func TestChild_OfWhichAFailedParentHasNoCopy_StaysAsLongAsThat(t *testing.T) {
 		for _, c := range []struct {
 			after time.Duration
 			kept  []string
-		}{{30 * time.Second, []string{"b", "c"}}, {2 * time.Minute, nil}} {
+		}{{30 * time.Second, []string{"b", "c", "d"}}, {2 * time.Minute, nil}} {
 			time.Sleep(c.after)
 			page, _, err := store.List(t.Context(), task.Query{Parent: "p", Limit: 10})
 			var kept []string

@@ -317,6 +317,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.SendSignal(ctx, &pb.SendSignalRequest{TaskId: w.listener(), Name: "paid"})
 			return err
 		}},
+		{"TaskService.RepairTask", func(ctx context.Context) error {
+			_, err := tasks.RepairTask(ctx, &pb.RepairTaskRequest{Retry: &pb.RetryTaskRequest{TaskId: theirs}, DryRun: true})
+			return err
+		}},
 		{"TaskService.RetryTask", func(ctx context.Context) error {
 			_, err := tasks.RetryTask(ctx, &pb.RetryTaskRequest{TaskId: theirs})
 			return err
@@ -356,6 +360,9 @@ func (w *town) calls(theirs string) []row {
 		}},
 		{"POST /v1/tasks/ID/signals/NAME", func(ctx context.Context) error {
 			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+w.listener()+"/signals/paid")
+		}},
+		{"POST /v1/tasks/ID/repair", func(ctx context.Context) error {
+			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/repair")
 		}},
 		{"POST /v1/tasks/ID/retry", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/retry") }},
 		{"POST /v1/tasks/ID/run-now", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/run-now") }},

@@ -81,7 +81,13 @@ func (l *ledger) reopen() error {
 // next Call repeats these steps, starts new children, takes these signals again and registers its clean-ups anew.
 // The name may also be that of the call whose error has ended the last Call. Otherwise the error is a
 // *worker.StepError with the reason STEP_NOT_FOUND.
-func (r *Run) RetryFrom(name string) error {
+func (r *Run) RetryFrom(name string) error { return r.rewind(name, false) }
+
+// RetryFromKeepingFailures is RetryFrom, and keeps the failures of the steps before the name, as
+// client.RetryOptions.KeepFailures does.
+func (r *Run) RetryFromKeepingFailures(name string) error { return r.rewind(name, true) }
+
+func (r *Run) rewind(name string, keepFailures bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := &r.ledger
@@ -90,9 +96,15 @@ func (r *Run) RetryFrom(name string) error {
 		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "the task has no such name"}
 	}
 	removed := map[string]bool{name: true}
+	var anchors []*pb.Step
+	if keepFailures {
+		anchors = append(anchors, &pb.Step{Name: name})
+	}
 	for i, other := range l.names {
-		c := l.children[other]
-		removed[other] = from >= 0 && i >= from || c != nil && c.cleanUp
+		removed[other] = from >= 0 && i >= from
+		if c := l.children[other]; c != nil && c.cleanUp && !removed[other] {
+			removed[other], anchors = true, append(anchors, &pb.Step{Name: other})
+		}
 	}
 	for sleep := range l.sleeps {
 		for other := range removed {
@@ -101,7 +113,7 @@ func (r *Run) RetryFrom(name string) error {
 			}
 		}
 	}
-	l.remove(removed)
+	l.remove(removed, anchors...)
 	l.finished, l.cleanedUp, l.keySeed = false, false, nil
 	return nil
 }
@@ -132,8 +144,8 @@ func (r *Run) RepeatFailed(names ...string) {
 	r.ledger.finishAttempt(steps.Revise(r.ledger.State, revision).End(steps.Exit{}))
 }
 
-// remove takes names out of the ledger, and cuts its journal.
-func (l *ledger) remove(removed map[string]bool) {
+// remove takes names out of the ledger, and cuts its journal. The failures before the anchors stay.
+func (l *ledger) remove(removed map[string]bool, anchors ...*pb.Step) {
 	for name := range removed {
 		if removed[name] {
 			l.bytes -= l.sizes[name]
@@ -154,7 +166,9 @@ func (l *ledger) remove(removed map[string]bool) {
 	if removed[l.inbox.closedBy] {
 		l.inbox.closedBy = ""
 	}
-	l.finishAttempt(steps.Revise(l.State, steps.Revision{Outdated: true}).End(steps.Exit{}))
+	state := l.State
+	state.Steps = slices.Concat(state.Steps, anchors)
+	l.finishAttempt(steps.Revise(state, steps.Revision{Outdated: true}).End(steps.Exit{}))
 }
 
 // without returns a copy of a list that lacks the entries with removed names.

@@ -48,3 +48,25 @@ func TestKeepFailures_AnyEnding_RepeatsNoStepBesideItsFallback(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryFrom_AFallback_RepeatsTheFirstStepUnlessFailuresAreKept(t *testing.T) {
+	for want, retry := range map[int]func(*workertest.Run, string) error{
+		1: (*workertest.Run).RetryFromKeepingFailures, 2: (*workertest.Run).RetryFrom,
+	} {
+		calls, down := 0, errors.New("down")
+		handler := func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			_ = worker.Do(ctx, "first", func(context.Context) error {
+				calls++
+				return down
+			})
+			return nil, worker.Do(ctx, "second", func(context.Context) error { return errors.New("no reply") })
+		}
+		run := &workertest.Run{KeepFailures: true}
+		_, _ = run.Call(t.Context(), handler, worker.Task{})
+		err := retry(run, "second")
+		_, _ = run.Call(t.Context(), handler, worker.Task{})
+		if err != nil || calls != want {
+			t.Errorf("got %d calls and %v, want %d", calls, err, want)
+		}
+	}
+}

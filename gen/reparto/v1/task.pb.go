@@ -4579,8 +4579,10 @@ type RetryTaskResponse struct {
 	KeptChildren []string `protobuf:"bytes,5,rep,name=kept_children,json=keptChildren,proto3" json:"kept_children,omitempty"`
 	// The IDs of the ancestors that were retried with a child, its parent first.
 	RetriedAncestors []string `protobuf:"bytes,6,rep,name=retried_ancestors,json=retriedAncestors,proto3" json:"retried_ancestors,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Set for a task of a run, and in each dry run.
+	Plan          *RetryPlan `protobuf:"bytes,7,opt,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryTaskResponse) Reset() {
@@ -4655,6 +4657,259 @@ func (x *RetryTaskResponse) GetRetriedAncestors() []string {
 	return nil
 }
 
+func (x *RetryTaskResponse) GetPlan() *RetryPlan {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+// RepairTaskRequest is a retry with further options.
+type RepairTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Retry *RetryTaskRequest      `protobuf:"bytes,1,opt,name=retry,proto3" json:"retry,omitempty"`
+	// Change nothing. The response has the plan and the task as it is, or the call is refused as the retry would be.
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Keep the handled failures of the steps and children before `from_name`. Without it, the task forgets a failure
+	// that only this name and later ones have followed, and so may run both a step and its fallback.
+	KeepFailures  bool `protobuf:"varint,3,opt,name=keep_failures,json=keepFailures,proto3" json:"keep_failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairTaskRequest) Reset() {
+	*x = RepairTaskRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairTaskRequest) ProtoMessage() {}
+
+func (x *RepairTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairTaskRequest.ProtoReflect.Descriptor instead.
+func (*RepairTaskRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *RepairTaskRequest) GetRetry() *RetryTaskRequest {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+func (x *RepairTaskRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *RepairTaskRequest) GetKeepFailures() bool {
+	if x != nil {
+		return x.KeepFailures
+	}
+	return false
+}
+
+// RepairTaskResponse says what the retry has done, or would do.
+type RepairTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Retry         *RetryTaskResponse     `protobuf:"bytes,1,opt,name=retry,proto3" json:"retry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairTaskResponse) Reset() {
+	*x = RepairTaskResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairTaskResponse) ProtoMessage() {}
+
+func (x *RepairTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairTaskResponse.ProtoReflect.Descriptor instead.
+func (*RepairTaskResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *RepairTaskResponse) GetRetry() *RetryTaskResponse {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+// RetryPlan is what a retry does, if the handler comes to the same calls again. A name inside a child follows that of
+// the child, as in "item > charge". Each list has at most 128 KiB.
+type RetryPlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The steps and children that have succeeded, and run again. A child whose steps are not known counts as a whole.
+	Repeated []string `protobuf:"bytes,1,rep,name=repeated,proto3" json:"repeated,omitempty"`
+	// The steps and children that have run, with or without success, and get new idempotency keys.
+	NewKeys []string `protobuf:"bytes,2,rep,name=new_keys,json=newKeys,proto3" json:"new_keys,omitempty"`
+	// The steps and children that run again, although the handler has gone on after their failures.
+	ForgottenFailures []string `protobuf:"bytes,3,rep,name=forgotten_failures,json=forgottenFailures,proto3" json:"forgotten_failures,omitempty"`
+	// As in RetryTaskResponse.
+	MaybeUndone []string `protobuf:"bytes,4,rep,name=maybe_undone,json=maybeUndone,proto3" json:"maybe_undone,omitempty"`
+	// The steps of the task that stay failed.
+	KeptFailures []string `protobuf:"bytes,5,rep,name=kept_failures,json=keptFailures,proto3" json:"kept_failures,omitempty"`
+	// The children of the task that stay failed.
+	KeptChildren []string `protobuf:"bytes,6,rep,name=kept_children,json=keptChildren,proto3" json:"kept_children,omitempty"`
+	// The children that can't continue, because they have clean-ups. Each needs a retry from a name.
+	BlockedChildren []string `protobuf:"bytes,7,rep,name=blocked_children,json=blockedChildren,proto3" json:"blocked_children,omitempty"`
+	// The children that were deleted without success. They start anew, and repeat all their steps.
+	DeletedChildren []string `protobuf:"bytes,8,rep,name=deleted_children,json=deletedChildren,proto3" json:"deleted_children,omitempty"`
+	// A cancellation or an expiry may have interrupted a step. It gets a new key, but is not known by name.
+	Interrupted bool `protobuf:"varint,9,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	// The lists may lack names: the run is too large, a child has not ended, or a worker has not reported its failures.
+	Incomplete bool `protobuf:"varint,10,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// For people, and only for a plain retry: the commands that get past the kept failures and blocked children.
+	Advice        []string `protobuf:"bytes,11,rep,name=advice,proto3" json:"advice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryPlan) Reset() {
+	*x = RetryPlan{}
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryPlan) ProtoMessage() {}
+
+func (x *RetryPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryPlan.ProtoReflect.Descriptor instead.
+func (*RetryPlan) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *RetryPlan) GetRepeated() []string {
+	if x != nil {
+		return x.Repeated
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetNewKeys() []string {
+	if x != nil {
+		return x.NewKeys
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetForgottenFailures() []string {
+	if x != nil {
+		return x.ForgottenFailures
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetMaybeUndone() []string {
+	if x != nil {
+		return x.MaybeUndone
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetKeptFailures() []string {
+	if x != nil {
+		return x.KeptFailures
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetKeptChildren() []string {
+	if x != nil {
+		return x.KeptChildren
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetBlockedChildren() []string {
+	if x != nil {
+		return x.BlockedChildren
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetDeletedChildren() []string {
+	if x != nil {
+		return x.DeletedChildren
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
+func (x *RetryPlan) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+func (x *RetryPlan) GetAdvice() []string {
+	if x != nil {
+		return x.Advice
+	}
+	return nil
+}
+
 // RetriedDependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of those that
 // a call has retried.
 type RetriedDependents struct {
@@ -4674,7 +4929,7 @@ type RetriedDependents struct {
 
 func (x *RetriedDependents) Reset() {
 	*x = RetriedDependents{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4941,7 @@ func (x *RetriedDependents) String() string {
 func (*RetriedDependents) ProtoMessage() {}
 
 func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4954,7 @@ func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
 func (*RetriedDependents) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RetriedDependents) GetRetried() int64 {
@@ -4747,7 +5002,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +5014,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +5027,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RescheduleTaskRequest) GetTaskId() string {
@@ -4813,7 +5068,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4825,7 +5080,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +5093,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RescheduleTaskResponse) GetTask() *Task {
@@ -4869,7 +5124,7 @@ type RescheduleTasksRequest struct {
 
 func (x *RescheduleTasksRequest) Reset() {
 	*x = RescheduleTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4881,7 +5136,7 @@ func (x *RescheduleTasksRequest) String() string {
 func (*RescheduleTasksRequest) ProtoMessage() {}
 
 func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4894,7 +5149,7 @@ func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RescheduleTasksRequest) GetFilter() *TaskFilter {
@@ -4965,7 +5220,7 @@ type RescheduleTasksResponse struct {
 
 func (x *RescheduleTasksResponse) Reset() {
 	*x = RescheduleTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4977,7 +5232,7 @@ func (x *RescheduleTasksResponse) String() string {
 func (*RescheduleTasksResponse) ProtoMessage() {}
 
 func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4990,7 +5245,7 @@ func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RescheduleTasksResponse) GetMatched() int64 {
@@ -5032,7 +5287,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5044,7 +5299,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5057,7 +5312,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -5076,7 +5331,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5343,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5356,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 type CancelTasksRequest struct {
@@ -5118,7 +5373,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5130,7 +5385,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5143,7 +5398,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -5181,7 +5436,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5448,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5461,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -5246,7 +5501,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5258,7 +5513,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5271,7 +5526,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -5331,7 +5586,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5598,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5611,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -5430,7 +5685,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5697,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5710,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -5497,7 +5752,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5764,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5777,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -5565,7 +5820,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5832,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5845,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -5620,7 +5875,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5632,7 +5887,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5645,7 +5900,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -5689,7 +5944,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5701,7 +5956,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5714,7 +5969,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -5776,7 +6031,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +6043,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +6056,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -5870,7 +6125,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +6137,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +6150,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -6080,7 +6335,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6092,7 +6347,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6105,7 +6360,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -6137,7 +6392,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6404,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6417,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -6201,7 +6456,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6213,7 +6468,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6226,7 +6481,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -6264,7 +6519,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6276,7 +6531,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6289,7 +6544,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -6319,7 +6574,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6331,7 +6586,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6344,7 +6599,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -6384,7 +6639,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6396,7 +6651,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6409,7 +6664,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -6515,7 +6770,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6782,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6795,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -6594,7 +6849,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[68]
+	mi := &file_reparto_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6606,7 +6861,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[68]
+	mi := &file_reparto_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6619,7 +6874,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{68}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -7051,7 +7306,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rrepeat_failed\x18\x04 \x01(\bR\frepeatFailed\x12!\n" +
 	"\frepeat_steps\x18\x05 \x03(\tR\vrepeatSteps\x12\x1f\n" +
 	"\vdrop_signal\x18\x06 \x01(\bR\n" +
-	"dropSignal\"\x88\x02\n" +
+	"dropSignal\"\xb3\x02\n" +
 	"\x11RetryTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
 	"\n" +
@@ -7060,7 +7315,29 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\fmaybe_undone\x18\x03 \x03(\tR\vmaybeUndone\x12\x19\n" +
 	"\bnew_keys\x18\x04 \x03(\tR\anewKeys\x12#\n" +
 	"\rkept_children\x18\x05 \x03(\tR\fkeptChildren\x12+\n" +
-	"\x11retried_ancestors\x18\x06 \x03(\tR\x10retriedAncestors\"\x8d\x01\n" +
+	"\x11retried_ancestors\x18\x06 \x03(\tR\x10retriedAncestors\x12)\n" +
+	"\x04plan\x18\a \x01(\v2\x15.reparto.v1.RetryPlanR\x04plan\"\x85\x01\n" +
+	"\x11RepairTaskRequest\x122\n" +
+	"\x05retry\x18\x01 \x01(\v2\x1c.reparto.v1.RetryTaskRequestR\x05retry\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12#\n" +
+	"\rkeep_failures\x18\x03 \x01(\bR\fkeepFailures\"I\n" +
+	"\x12RepairTaskResponse\x123\n" +
+	"\x05retry\x18\x01 \x01(\v2\x1d.reparto.v1.RetryTaskResponseR\x05retry\"\x8e\x03\n" +
+	"\tRetryPlan\x12\x1a\n" +
+	"\brepeated\x18\x01 \x03(\tR\brepeated\x12\x19\n" +
+	"\bnew_keys\x18\x02 \x03(\tR\anewKeys\x12-\n" +
+	"\x12forgotten_failures\x18\x03 \x03(\tR\x11forgottenFailures\x12!\n" +
+	"\fmaybe_undone\x18\x04 \x03(\tR\vmaybeUndone\x12#\n" +
+	"\rkept_failures\x18\x05 \x03(\tR\fkeptFailures\x12#\n" +
+	"\rkept_children\x18\x06 \x03(\tR\fkeptChildren\x12)\n" +
+	"\x10blocked_children\x18\a \x03(\tR\x0fblockedChildren\x12)\n" +
+	"\x10deleted_children\x18\b \x03(\tR\x0fdeletedChildren\x12 \n" +
+	"\vinterrupted\x18\t \x01(\bR\vinterrupted\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\n" +
+	" \x01(\bR\n" +
+	"incomplete\x12\x16\n" +
+	"\x06advice\x18\v \x03(\tR\x06advice\"\x8d\x01\n" +
 	"\x11RetriedDependents\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x03R\x04left\x12*\n" +
@@ -7257,7 +7534,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
 	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
-	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xd8\x0f\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xb1\x10\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -7280,6 +7557,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"SendSignal\x12\x1d.reparto.v1.SendSignalRequest\x1a\x1e.reparto.v1.SendSignalResponse\"\n" +
 	"\xea\xf1(\x06answer\x12T\n" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
+	"\xea\xf1(\x06manage\x12W\n" +
+	"\n" +
+	"RepairTask\x12\x1d.reparto.v1.RepairTaskRequest\x1a\x1e.reparto.v1.RepairTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12c\n" +
 	"\x0eRescheduleTask\x12!.reparto.v1.RescheduleTaskRequest\x1a\".reparto.v1.RescheduleTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12W\n" +
@@ -7317,7 +7597,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -7368,218 +7648,226 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*SendSignalResponse)(nil),         // 46: reparto.v1.SendSignalResponse
 	(*RetryTaskRequest)(nil),           // 47: reparto.v1.RetryTaskRequest
 	(*RetryTaskResponse)(nil),          // 48: reparto.v1.RetryTaskResponse
-	(*RetriedDependents)(nil),          // 49: reparto.v1.RetriedDependents
-	(*RescheduleTaskRequest)(nil),      // 50: reparto.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),     // 51: reparto.v1.RescheduleTaskResponse
-	(*RescheduleTasksRequest)(nil),     // 52: reparto.v1.RescheduleTasksRequest
-	(*RescheduleTasksResponse)(nil),    // 53: reparto.v1.RescheduleTasksResponse
-	(*DeleteTaskRequest)(nil),          // 54: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 55: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 56: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 57: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 58: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 59: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 60: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 61: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 62: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 63: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 64: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 65: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 66: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 67: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 68: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 69: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 70: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 71: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 72: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 73: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 74: reparto.v1.ReadOutputResponse
-	nil,                                // 75: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 76: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 77: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 78: reparto.v1.Error.MetadataEntry
-	nil,                                // 79: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 80: reparto.v1.Callback.MetadataEntry
-	nil,                                // 81: reparto.v1.Task.MetadataEntry
-	nil,                                // 82: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 83: google.protobuf.Duration
-	(*Download)(nil),                   // 84: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 85: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 86: reparto.v1.Blob
+	(*RepairTaskRequest)(nil),          // 49: reparto.v1.RepairTaskRequest
+	(*RepairTaskResponse)(nil),         // 50: reparto.v1.RepairTaskResponse
+	(*RetryPlan)(nil),                  // 51: reparto.v1.RetryPlan
+	(*RetriedDependents)(nil),          // 52: reparto.v1.RetriedDependents
+	(*RescheduleTaskRequest)(nil),      // 53: reparto.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),     // 54: reparto.v1.RescheduleTaskResponse
+	(*RescheduleTasksRequest)(nil),     // 55: reparto.v1.RescheduleTasksRequest
+	(*RescheduleTasksResponse)(nil),    // 56: reparto.v1.RescheduleTasksResponse
+	(*DeleteTaskRequest)(nil),          // 57: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 58: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 59: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 60: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 61: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 62: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 63: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 64: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 65: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 66: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 67: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 68: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 69: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 70: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 71: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 72: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 73: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 74: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 75: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 76: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 77: reparto.v1.ReadOutputResponse
+	nil,                                // 78: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 79: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 80: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 81: reparto.v1.Error.MetadataEntry
+	nil,                                // 82: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 83: reparto.v1.Callback.MetadataEntry
+	nil,                                // 84: reparto.v1.Task.MetadataEntry
+	nil,                                // 85: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 86: google.protobuf.Duration
+	(*Download)(nil),                   // 87: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 88: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 89: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	75,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	83,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	83,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	83,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	78,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	86,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	86,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	86,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	84,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	76,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	87,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	79,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	77,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	80,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	78,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	81,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	79,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	85,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	82,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	88,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	83,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	85,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	83,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	83,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	83,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	86,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	88,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	86,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	86,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	86,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	83,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	86,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
 	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	84,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	87,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
 	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
 	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	80,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	83,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	83,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	83,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	86,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	86,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
 	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
 	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	85,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	85,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	85,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	85,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	85,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	85,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	88,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	88,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	88,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	88,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
 	33,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	81,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	84,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	86,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	86,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	89,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	89,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
 	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
 	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	71,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	74,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
 	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
 	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
 	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
 	31,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
 	32,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	85,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	88,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
 	29,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
 	30,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
 	28,  // 63: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
-	85,  // 64: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
-	85,  // 65: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
-	85,  // 66: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	88,  // 64: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
+	88,  // 65: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
+	88,  // 66: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
 	0,   // 67: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
 	1,   // 68: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	85,  // 69: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	85,  // 70: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	85,  // 71: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	85,  // 72: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	88,  // 69: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	88,  // 70: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	88,  // 71: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	88,  // 72: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
 	8,   // 73: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
 	3,   // 74: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
 	27,  // 75: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	83,  // 76: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	86,  // 76: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
 	3,   // 77: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
 	27,  // 78: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
 	0,   // 79: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
 	39,  // 80: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
 	4,   // 81: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
 	0,   // 82: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	85,  // 83: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	85,  // 84: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	82,  // 85: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	88,  // 83: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	88,  // 84: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	85,  // 85: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
 	27,  // 86: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
 	27,  // 87: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
 	8,   // 88: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
 	27,  // 89: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
 	27,  // 90: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	49,  // 91: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	85,  // 92: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 93: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	83,  // 94: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	27,  // 95: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	39,  // 96: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	85,  // 97: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 98: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	83,  // 99: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	39,  // 100: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 101: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	49,  // 102: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	39,  // 103: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 104: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	64,  // 105: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	85,  // 106: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 107: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	85,  // 108: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	83,  // 109: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	83,  // 110: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	85,  // 111: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 112: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 113: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	30,  // 114: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	16,  // 115: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	83,  // 116: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 117: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 118: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	71,  // 119: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 120: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	72,  // 121: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 122: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 123: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 124: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 125: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 126: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	34,  // 127: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	36,  // 128: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	38,  // 129: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	41,  // 130: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	43,  // 131: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	45,  // 132: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	47,  // 133: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	50,  // 134: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	54,  // 135: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	56,  // 136: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	58,  // 137: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	52,  // 138: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	60,  // 139: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	62,  // 140: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	65,  // 141: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	67,  // 142: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	69,  // 143: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	73,  // 144: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 145: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 146: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 147: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 148: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	35,  // 149: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	37,  // 150: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	40,  // 151: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	42,  // 152: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	44,  // 153: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	46,  // 154: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	48,  // 155: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	51,  // 156: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	55,  // 157: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	57,  // 158: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	59,  // 159: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	53,  // 160: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	61,  // 161: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	63,  // 162: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	66,  // 163: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	68,  // 164: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	70,  // 165: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	74,  // 166: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	145, // [145:167] is the sub-list for method output_type
-	123, // [123:145] is the sub-list for method input_type
-	123, // [123:123] is the sub-list for extension type_name
-	123, // [123:123] is the sub-list for extension extendee
-	0,   // [0:123] is the sub-list for field type_name
+	52,  // 91: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	51,  // 92: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	47,  // 93: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	48,  // 94: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	88,  // 95: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 96: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	86,  // 97: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	27,  // 98: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	39,  // 99: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	88,  // 100: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 101: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	86,  // 102: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	39,  // 103: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 104: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	52,  // 105: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	39,  // 106: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 107: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	67,  // 108: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	88,  // 109: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 110: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	88,  // 111: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	86,  // 112: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	86,  // 113: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	88,  // 114: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 115: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 116: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	30,  // 117: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	16,  // 118: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	86,  // 119: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 120: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 121: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	74,  // 122: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 123: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	75,  // 124: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 125: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 126: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 127: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 128: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 129: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	34,  // 130: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	36,  // 131: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	38,  // 132: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	41,  // 133: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	43,  // 134: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	45,  // 135: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	47,  // 136: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	49,  // 137: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	53,  // 138: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	57,  // 139: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	59,  // 140: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	61,  // 141: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	55,  // 142: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	63,  // 143: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	65,  // 144: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	68,  // 145: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	70,  // 146: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	72,  // 147: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	76,  // 148: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 149: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 150: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 151: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 152: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	35,  // 153: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	37,  // 154: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	40,  // 155: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	42,  // 156: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	44,  // 157: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	46,  // 158: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	48,  // 159: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	50,  // 160: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	54,  // 161: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	58,  // 162: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	60,  // 163: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	62,  // 164: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	56,  // 165: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	64,  // 166: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	66,  // 167: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	69,  // 168: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	71,  // 169: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	73,  // 170: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	77,  // 171: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	149, // [149:172] is the sub-list for method output_type
+	126, // [126:149] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -7609,7 +7897,7 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[39].OneofWrappers = []any{
 		(*SendSignalRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[66].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[69].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -7620,7 +7908,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   77,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

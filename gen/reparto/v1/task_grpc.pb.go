@@ -30,6 +30,7 @@ const (
 	TaskService_AnswerTask_FullMethodName         = "/reparto.v1.TaskService/AnswerTask"
 	TaskService_SendSignal_FullMethodName         = "/reparto.v1.TaskService/SendSignal"
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
+	TaskService_RepairTask_FullMethodName         = "/reparto.v1.TaskService/RepairTask"
 	TaskService_RescheduleTask_FullMethodName     = "/reparto.v1.TaskService/RescheduleTask"
 	TaskService_DeleteTask_FullMethodName         = "/reparto.v1.TaskService/DeleteTask"
 	TaskService_CancelTasks_FullMethodName        = "/reparto.v1.TaskService/CancelTasks"
@@ -174,6 +175,9 @@ type TaskServiceClient interface {
 	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
 	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
+	// RepairTask is RetryTask with the options that an older balancer must not ignore. That one lacks this call, and
+	// so changes nothing. Needs the feature `repair`.
+	RepairTask(ctx context.Context, in *RepairTaskRequest, opts ...grpc.CallOption) (*RepairTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
 	// task that is to run now stays as it is. Needs the feature `reschedule`.
@@ -371,6 +375,16 @@ func (c *taskServiceClient) RetryTask(ctx context.Context, in *RetryTaskRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RetryTaskResponse)
 	err := c.cc.Invoke(ctx, TaskService_RetryTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) RepairTask(ctx context.Context, in *RepairTaskRequest, opts ...grpc.CallOption) (*RepairTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RepairTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_RepairTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -636,6 +650,9 @@ type TaskServiceServer interface {
 	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
 	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
+	// RepairTask is RetryTask with the options that an older balancer must not ignore. That one lacks this call, and
+	// so changes nothing. Needs the feature `repair`.
+	RepairTask(context.Context, *RepairTaskRequest) (*RepairTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
 	// task that is to run now stays as it is. Needs the feature `reschedule`.
@@ -755,6 +772,9 @@ func (UnimplementedTaskServiceServer) SendSignal(context.Context, *SendSignalReq
 }
 func (UnimplementedTaskServiceServer) RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTask not implemented")
+}
+func (UnimplementedTaskServiceServer) RepairTask(context.Context, *RepairTaskRequest) (*RepairTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RepairTask not implemented")
 }
 func (UnimplementedTaskServiceServer) RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RescheduleTask not implemented")
@@ -986,6 +1006,24 @@ func _TaskService_RetryTask_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_RepairTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepairTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).RepairTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_RepairTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).RepairTask(ctx, req.(*RepairTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_RescheduleTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RescheduleTaskRequest)
 	if err := dec(in); err != nil {
@@ -1212,6 +1250,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryTask",
 			Handler:    _TaskService_RetryTask_Handler,
+		},
+		{
+			MethodName: "RepairTask",
+			Handler:    _TaskService_RepairTask_Handler,
 		},
 		{
 			MethodName: "RescheduleTask",

@@ -1,6 +1,9 @@
 package admission
 
-import "reparto/internal/api/auth"
+import (
+	"reparto/internal/api/auth"
+	"reparto/internal/core/task"
+)
 
 // Limits of each end user, if the directory sets none. Every account at the issuer is an end
 // user, and sign-up there may be public.
@@ -57,4 +60,12 @@ func (c *Caller) IsEndUser() bool {
 	}
 	identity := c.identity.Load()
 	return identity != nil && identity.User != ""
+}
+
+// RetryLimits returns what the caller's retries may not do.
+func (c *Caller) RetryLimits() task.RetryLimits {
+	if !c.IsEndUser() {
+		return task.RetryLimits{}
+	}
+	return task.RetryLimits{NoRepeats: !c.principal().RepeatsSuccesses(), NoUndone: true}
 }

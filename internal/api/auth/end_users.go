@@ -62,8 +62,10 @@ func (r *reader) everySubject(p *Principal, issuer string, n node) error {
 
 // checkEndUsers refuses rights that are too dangerous to grant to every account of an issuer.
 func (p *Principal) checkEndUsers(n node, f map[string]node) error {
-	if limits, given := f["per_subject"]; given && !p.endUsers {
-		return limits.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
+	for _, key := range []string{"per_subject", "repeat_successes"} {
+		if value, given := f[key]; given && !p.endUsers {
+			return value.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
+		}
 	}
 	if groups, given := f["groups"]; given && p.endUsers {
 		return groups.errorf("can't be combined with any: true; give the groups a principal of their own")

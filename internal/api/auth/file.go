@@ -147,7 +147,8 @@ var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 
 func (r *reader) principal(n node) error {
 	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups",
-		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
+		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject",
+		"repeat_successes")
 	if err != nil {
 		return err
 	}
@@ -182,6 +183,7 @@ func (r *reader) principal(n node) error {
 		{"monitor", func(n node) (err error) { p.monitor, err = n.yes(); return err }},
 		{"observe", func(n node) (err error) { p.observe, err = n.yes(); return err }},
 		{"payloads", func(n node) (err error) { p.payloads, err = n.yes(); return err }},
+		{"repeat_successes", func(n node) (err error) { p.repeats, err = n.yes(); return err }},
 		{"limits", p.Limits.read},
 		{"per_subject", p.PerSubject.read},
 	}

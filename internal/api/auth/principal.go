@@ -20,6 +20,7 @@ type Principal struct {
 	observe      bool
 	payloads     bool
 	endUsers     bool
+	repeats      bool
 }
 
 // Limits of one principal. 0 means the balancer's default for all principals. The keys
@@ -79,6 +80,9 @@ func (p *Principal) MaySubmit(function string) bool { return anyMatches(p.submit
 
 // MayWork reports whether the principal may run tasks of the function.
 func (p *Principal) MayWork(function string) bool { return anyMatches(p.work, function) }
+
+// RepeatsSuccesses reports whether the retries of the principal's end users may repeat successful steps and children.
+func (p *Principal) RepeatsSuccesses() bool { return p.repeats }
 
 // MaySubmitAny reports whether the principal may submit tasks for any function at all.
 func (p *Principal) MaySubmitAny() bool { return len(p.submit) > 0 }

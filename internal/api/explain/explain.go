@@ -22,6 +22,7 @@ type Backend interface {
 	ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error)
 	ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error)
+	History(ctx context.Context, r *task.Record, limits task.RetryLimits) (*task.History, error)
 }
 
 // Explainer explains tasks to one caller. Only Nodes may be nil.
@@ -37,6 +38,7 @@ type Explainer struct {
 	SeesAll bool
 	// SeesStepErrors says that the caller may see the errors of steps, and repeat failed steps.
 	SeesStepErrors bool
+	RetryLimits    task.RetryLimits
 
 	// WhyNot returns why a task has not succeeded, or nil.
 	WhyNot func(*task.Record) *pb.Failure

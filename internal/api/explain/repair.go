@@ -2,11 +2,13 @@ package explain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // explainRepair returns sentences on what an operator must see to, if a run has ended without success.
@@ -18,82 +20,72 @@ func (s *Explainer) explainRepair(ctx context.Context, r *task.Record) (string, 
 	if p := r.Run().Parent; p.CleanUp && r.State != task.Cancelled {
 		text = fmt.Sprintf(" It is the clean-up %q of task %s, whose work may not be undone.", p.Name, p.ID)
 	}
-	signal, err := s.explainBadSignal(ctx, r)
+	if !r.HasSaves && r.Run().Failures.Events == 0 {
+		return text, nil
+	}
+	h, err := s.Backend.History(ctx, r, s.RetryLimits)
+	if errors.Is(err, dispatch.ErrDamaged) { // it must still be explained
+		return text, nil
+	}
 	if err != nil {
 		return "", err
 	}
-	kept, err := s.explainKeptFailures(ctx, r)
-	if err != nil {
-		return "", err
+	text += explainBadSignal(h)
+	if s.SeesStepErrors {
+		text += explainKeptFailures(h)
 	}
 	cleanUps, err := s.explainFailedCleanUps(ctx, r)
-	return text + signal + kept + cleanUps, err
+	return text + cleanUps, err
 }
 
-// ReadSteps returns the names that a task has saved, without their values, and its failed steps.
-func ReadSteps(ctx context.Context, from Backend, r *task.Record) (saves *task.Saves, _ []task.FailedStep, err error) {
-	saves = &task.Saves{}
-	if r.HasSaves {
-		saves, err = from.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
-	}
-	log := r.Run().Failures
-	if err != nil || log.Events == 0 {
-		return saves, nil, err
-	}
-	events, err := from.StoredSaves(ctx, log.Notes(r.ID), 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	return saves, events.FailedSteps(saves.Steps), nil
-}
-
-// explainKeptFailures names the failed steps that a plain retry does not call again, and the remedies.
-func (s *Explainer) explainKeptFailures(ctx context.Context, r *task.Record) (string, error) {
-	if !s.SeesStepErrors || r.Run().Failures.Events == 0 {
-		return "", nil
-	}
-	saves, failed, err := ReadSteps(ctx, s.Backend, r)
+// explainKeptFailures names the failures that a plain retry does not get past, and the remedies.
+func explainKeptFailures(h *task.History) (text string) {
 	var kept []string
-	for _, f := range failed {
+	for _, f := range h.Failed {
 		if f.Kept {
 			kept = append(kept, f.Name)
 		}
 	}
-	if len(kept) == 0 {
-		return "", err
+	if len(kept) > 0 {
+		text = fmt.Sprintf(" Its handler has gone on after these steps failed, so their failures are kept: %s.",
+			task.FewNames(kept))
 	}
-	name := kept[0]
-	text := fmt.Sprintf(" Its handler has gone on after these steps failed, so their failures are kept: %s.",
-		task.FewNames(kept))
-	if slices.Contains(kept, r.FailedIn()) {
-		name = r.FailedIn()
-		text += fmt.Sprintf(" It has ended with the kept failure of %s, which a plain retry gets again.", name)
+	if slices.Contains(kept, h.FailedIn()) {
+		text += fmt.Sprintf(" It has ended with the kept failure of %s, which a plain retry gets again.", h.FailedIn())
 	}
-	text += fmt.Sprintf(" If nothing else has done the work of %s, repeat that step with %s.",
-		name, r.RepeatCommand(name, saves))
+	for _, advice := range h.Advice() {
+		text += " " + advice
+	}
 	if len(kept) > 1 {
-		text += " Add --repeat-failed to repeat all."
+		text += " Add --repeat-failed to forget the kept failures of all steps."
 	}
-	return text + " To outlast an outage, give the step more tries.", nil
+	if len(kept) > 0 {
+		text += " To outlast an outage, give the step more tries."
+	}
+	return text
 }
 
-func (s *Explainer) explainBadSignal(ctx context.Context, r *task.Record) (string, error) {
-	if r.Reason() != string(reason.StepValueInvalid) || r.Run().Inbox.Signals == 0 {
-		return "", nil
-	}
-	saves, err := s.Backend.StoredSaves(ctx, task.StepNotes(r.ID, 0, task.MaxSteps-1), 0)
-	if err != nil {
-		return "", err
+func explainBadSignal(h *task.History) string {
+	if h.Reason() != string(reason.StepValueInvalid) {
+		return ""
 	}
 	// A handler that decodes the signal itself fails outside any call, after its last receive.
-	culprit := r.Outcome.Failure.Step
-	for i, step := range saves.Steps {
-		if _, took := step.TakenSignal(); took && (step.Name == culprit || culprit == "" && i == len(saves.Steps)-1) {
-			return fmt.Sprintf(" A retry gets the same signal again: to go on without it, "+
-				"use %s.", task.RetryCommand(r.ID, "--from", step.Name, "--drop-signal")), nil
+	culprit, steps := h.FailedIn(), h.Saves.Steps
+	for i, step := range steps {
+		if _, took := step.TakenSignal(); took && (step.Name == culprit || culprit == "" && i == len(steps)-1) {
+			return h.AdviseDrop(" A retry gets the same signal again: to go on without it, use", step.Name) + "."
 		}
 	}
-	return "", nil
+	return ""
+}
+
+// adviseCleanUp returns a sentence with the command that continues a failed clean-up, which may have steps too.
+func (s *Explainer) adviseCleanUp(ctx context.Context, c *task.Record) string {
+	text := fmt.Sprintf(" Its clean-up %q has failed with %s", c.Parent().Name, c.Reason())
+	if h, err := s.Backend.History(ctx, c, s.RetryLimits); err == nil {
+		text = h.AdviseResumption(text + ": run it again with")
+	}
+	return text + "."
 }
 
 func (s *Explainer) explainFailedCleanUps(ctx context.Context, r *task.Record) (string, error) {
@@ -111,8 +103,7 @@ func (s *Explainer) explainFailedCleanUps(ctx context.Context, r *task.Record) (
 				continue
 			}
 			if count++; count <= mostNamed {
-				text += fmt.Sprintf(" Its clean-up %q has failed with %s: run it again with %s.",
-					c.Parent().Name, c.Reason(), task.RetryCommand(c.ID))
+				text += s.adviseCleanUp(ctx, c)
 			}
 		}
 		q.Before = next

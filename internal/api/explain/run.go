@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/shell"
 	"reparto/internal/core/task"
 )
 
@@ -29,8 +30,8 @@ func explainSuspension(r *task.Record) string {
 func (s *Explainer) explainRun(ctx context.Context, resp *pb.ExplainTaskResponse, r *task.Record) error {
 	awaited, err := s.AwaitedSignals(ctx, r)
 	if len(awaited) > 0 {
-		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with "reparto send %s %s VALUE". `,
-			strings.Join(awaited, " or "), r.ID, awaited[0]) + resp.Explanation
+		resp.Explanation = fmt.Sprintf(`It waits for the signal %s: send it with %s. `,
+			strings.Join(awaited, " or "), shell.Command("send", []string{r.ID, awaited[0], "VALUE"})) + resp.Explanation
 	}
 	if unread := r.Run().Inbox.Unread; unread > 0 {
 		resp.Explanation += fmt.Sprintf(" Signals that its handler has not taken: %d%s.", unread, s.unreadNames(ctx, r))

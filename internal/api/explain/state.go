@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/shell"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/remedy"
@@ -54,7 +55,7 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 		say("Until it starts, a newer task of its key replaces it.")
 	}
 	if r.Manual() {
-		say("It is manual and goes to no worker: answer it with \"reparto answer %s\".", r.ID)
+		say("It is manual and goes to no worker: answer it with %s.", shell.Command("answer", []string{r.ID}))
 		return strings.Join(says, " ")
 	}
 	if x.Suspect && r.State != task.Running {

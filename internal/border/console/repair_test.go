@@ -60,3 +60,24 @@ func TestRepair_ChatAndItsCleanUpHaveFailed_EachPageSaysWhatToDo(t *testing.T) {
 		t.Errorf("after the retry: %+v, %v", r, err)
 	}
 }
+
+func TestRetryFrom_AFallback_ShowsThePlanAndOffersToKeepTheFailure(t *testing.T) {
+	order := plain("order", task.Failed, "BUG", nil)
+	change := withSteps(order, task.Step{Name: "second", Kind: task.PlainStep, Ended: order.Finished})
+	run := change.Record.Run()
+	run.Journal = task.RunJournal{Records: 1, Attempt: 1}
+	first := task.FailedStep{StepFailure: task.StepFailure{Name: "first"}}
+	change.Notes = append(change.Notes, run.Failures.AddFailure(first))
+	change.Record.SetRun(run)
+	store := memory.New()
+	storetest.Write(t, store, change)
+	s := open(t, store, nil)
+	_, _, page := s.get("retry?task=order&from=second")
+	shows(t, page, "Succeeded, and run again second", "are forgotten first", "Keep these failures")
+	_, _, page = s.get("retry?task=order&from=second&keep_failures=1")
+	shows(t, page, "Stay failed first", "!are forgotten", "!Keep these failures")
+	s.post("tasks/order/retry", "from_name", "second", "keep_failures", "1")
+	if r, err := s.backend.Task(t.Context(), "order"); err != nil || r.Run().Anchors.Names != "second" {
+		t.Errorf("after the retry: %+v, %v", r, err)
+	}
+}

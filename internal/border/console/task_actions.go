@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
@@ -81,40 +79,6 @@ func (lc locale) again(run *runs.Run, t *pb.Task) *againData {
 		d.Plain, d.NeedsName = lc.T["RetryNeedsName"], true
 	}
 	return d
-}
-
-// retryFromData is the data of the template "retryFrom".
-type retryFromData struct {
-	ID, From, Repeated, Kept string
-	Incomplete, Changes      bool
-	// MaybeUndone are those of Kept that follow a clean-up, and Signal names what From has taken.
-	MaybeUndone, Signal string
-	// NewKeys names the steps that get new idempotency keys, and Ancestor the first task that is retried too.
-	NewKeys, Ancestor string
-}
-
-// askRetryFrom says what a retry from a name would repeat.
-func (p *page) askRetryFrom() (any, error) {
-	d := &retryFromData{ID: p.r.FormValue("task"), From: p.r.FormValue("from")}
-	t, err := runs.Get(p.r.Context(), p.api.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
-	if err != nil {
-		return nil, err
-	}
-	p.Subtitle, d.Changes = d.ID, p.mayChange(t)
-	return d, p.readRun(t, func(run *runs.Run, _ bool) error {
-		names := run.Names()
-		i := slices.Index(names, d.From)
-		if i < 0 {
-			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
-		}
-		d.Kept, d.Repeated, d.Incomplete = p.someNames(names[:i]), p.someNames(names[i:]), run.Incomplete
-		d.MaybeUndone, d.Signal = p.someNames(run.MaybeUndone(names[:i])), takenSignal(t, d.From)
-		d.NewKeys = p.someNames(run.NewKeys(names[i:]))
-		if a := run.EndedAncestor(); a != nil {
-			d.Ancestor = a.ID
-		}
-		return nil
-	})
 }
 
 // takenSignal returns the name of the signal that a receive has taken, or "".

@@ -57,11 +57,24 @@ var runWords = map[string]text{
 	},
 
 	// Lives and repair.
-	"BegunAgain":   {"Times begun again", "Veces que ha vuelto a empezar"},
-	"BegunAgainAt": {"Last begun again", "Último nuevo comienzo"},
-	"MaybeUndone":  {"Kept, but a clean-up may have undone", "Se conserva, pero una limpieza puede haberlo deshecho"},
-	"DropSignal":   {"Delete the signal that it has taken:", "Borrar la señal que ha tomado:"},
-	"NewKeys":      {"New idempotency keys", "Nuevas claves de idempotencia"},
+	"BegunAgain":        {"Times begun again", "Veces que ha vuelto a empezar"},
+	"BegunAgainAt":      {"Last begun again", "Último nuevo comienzo"},
+	"MaybeUndone":       {"Kept, but a clean-up may have undone", "Se conserva, pero una limpieza puede haberlo deshecho"},
+	"DropSignal":        {"Delete the signal that it has taken:", "Borrar la señal que ha tomado:"},
+	"NewKeys":           {"New idempotency keys", "Nuevas claves de idempotencia"},
+	"RepeatedSuccesses": {"Succeeded, and run again", "Tuvieron éxito y se repiten"},
+	"DeletedChildren":   {"Deleted, and start anew", "Se eliminaron y empiezan de nuevo"},
+	"ForgottenFailures": {"Kept failures that are forgotten", "Fallos conservados que se olvidan"},
+	"StayFailed":        {"Stay failed", "Siguen fallidos"},
+	"BlockedChildren":   {"Need a retry of their own", "Necesitan su propio reintento"},
+	"KeepTheseFailures": {"Keep these failures", "Conservar estos fallos"},
+	"FallbackMayHaveRun": {
+		"A fallback may already have done the work of:", "Una alternativa puede haber hecho ya el trabajo de:",
+	},
+	"StepInterrupted": {
+		"A step may have been interrupted, and gets a new key too.",
+		"Un paso puede haberse interrumpido, y también recibe una clave nueva.",
+	},
 	"NewKeysMean": {
 		"Each step that runs again gets a new key. So a payment is made again, even if only its reply was lost.",
 		"Cada paso que se repite recibe una clave nueva. Así que un pago se repite, aunque solo se perdiera su respuesta.",

@@ -141,6 +141,9 @@ func (b *border) addTasks() {
 		})
 	unary(b, "CancelTask", func(r *pb.CancelTaskRequest) (*pb.CancelTaskResponse, error) { return h.tasks.CancelTask(h.ctx, r) },
 		func() *pb.CancelTaskRequest { return &pb.CancelTaskRequest{} })
+	unary(b, "RepairTask",
+		func(r *pb.RepairTaskRequest) (*pb.RepairTaskResponse, error) { return h.tasks.RepairTask(h.ctx, r) },
+		func() *pb.RepairTaskRequest { return &pb.RepairTaskRequest{Retry: &pb.RetryTaskRequest{}} })
 	unary(b, "RetryTask", func(r *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) { return h.tasks.RetryTask(h.ctx, r) },
 		func() *pb.RetryTaskRequest { return &pb.RetryTaskRequest{} })
 	unary(b, "DeleteTask", func(r *pb.DeleteTaskRequest) (*pb.DeleteTaskResponse, error) { return h.tasks.DeleteTask(h.ctx, r) },

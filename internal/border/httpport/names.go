@@ -127,7 +127,8 @@ var connectQuery = []string{"message", "encoding", "base64", "compression", "con
 func checkCall(request protoreflect.MessageDescriptor) func(*http.Request) error {
 	const instead = "; the options of this call are fields of its message"
 	post := names{instead: instead, misplaced: fieldNames(request)}
-	if request.Fields().ByName("dry_run") != nil { // a bulk call; these are conditions at other doors
+	if request.Fields().ByName("dry_run") != nil && request.Fields().ByName("filter") != nil {
+		// A bulk call; these are conditions at other doors
 		post.misplaced = append(post.misplaced, "older_than", "newer_than", "worker", "parent")
 	}
 	get := names{instead: instead, query: connectQuery, misplaced: post.misplaced}

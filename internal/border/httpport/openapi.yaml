@@ -193,6 +193,22 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/repair:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: Retry a task with the options that an older balancer must not ignore.
+      description: The answer has `plan`, which says what the retry repeats. The other parameters are those of /retry.
+      parameters:
+        - {name: dry_run, in: query, schema: {type: boolean}, description: "Only return the plan."}
+        - {name: keep_failures, in: query, schema: {type: boolean}, description: "Keep the failures before from_name."}
+        - {name: include_dependents, in: query, schema: {type: boolean}}
+        - {name: from_name, in: query, schema: {type: string}}
+        - {name: drop_signal, in: query, schema: {type: boolean}}
+        - {name: repeat_failed, in: query, schema: {type: boolean}}
+        - {name: repeat_steps, in: query, schema: {type: array, maxItems: 100, items: {type: string}}}
+      responses:
+        "200": {$ref: "#/components/responses/TaskState"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/run-now:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:

@@ -15,7 +15,8 @@ import (
 )
 
 const noDryRun = "asks for a dry run, and would be ignored; " +
-	"for one, set dry_run in the message of CancelTasks, RetryTasks, RescheduleTasks or DeleteTasks"
+	"for one, use /v1/tasks/ID/repair?dry_run=true, " +
+	"or set dry_run in the message of RepairTask, CancelTasks, RetryTasks, RescheduleTasks or DeleteTasks"
 
 // refusingDryRun extends the check of a request that changes something.
 func refusingDryRun(check func(*http.Request) error) func(*http.Request) error {

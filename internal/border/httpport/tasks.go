@@ -40,6 +40,7 @@ func (b *Border) plain() map[string]route {
 		"POST /v1/tasks/{id}/cancel":            {handle: bodiless(b.cancelTask)},
 		"POST /v1/tasks/{id}/answer":            {b.answerTask, answerNames},
 		"POST /v1/tasks/{id}/retry":             {bodiless(b.retryTask), retryNames},
+		repairRoute:                             {bodiless(b.repairTask), repairNames},
 		"POST /v1/tasks/{id}/signals/{name...}": {b.sendSignal, signalNames},
 		"POST /v1/tasks/{id}/run-now":           {bodiless(b.runTaskNow), runNowNames},
 		"POST /v1/tasks/{id}/reschedule":        {bodiless(b.rescheduleTask), rescheduleNames},
@@ -52,7 +53,9 @@ func (b *Border) addRoutes() {
 	for pattern, route := range b.plain() {
 		route.foreign = warnOnce(b.o.Log, pattern)
 		check := route.check
-		if strings.HasPrefix(pattern, http.MethodPost) {
+		if pattern == repairRoute {
+			check = checkRepair(check)
+		} else if strings.HasPrefix(pattern, http.MethodPost) {
 			check = refusingDryRun(check)
 		}
 		b.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -234,11 +237,12 @@ var retryNames = names{
 	query: []string{
 		dependentsParameter.name, "from_name", "repeat_steps", repeatFailedParameter.name, dropSignalParameter.name,
 	},
-	misplaced: []string{"from", "from_step", "repeat", "repeat_step"},
+	misplaced: []string{"from", "from_step", "repeat", "repeat_step", keepFailuresParameter.name},
+	instead:   "; for keep_failures, use /repair",
 }
 
-func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
-	req := &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))}
+func readRetry(req *pb.RetryTaskRequest, r *http.Request) error {
+	req.TaskId = parse.FromSegment(r.PathValue("id"))
 	if _, err := dependentsParameter.apply(req, r.URL.Query()[dependentsParameter.name]); err != nil {
 		return api.Invalid("query", dependentsParameter.name+": "+err.Error())
 	}
@@ -251,14 +255,26 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 	if _, err := dropSignalParameter.apply(&req.DropSignal, r.URL.Query()[dropSignalParameter.name]); err != nil {
 		return badParameter(dropSignalParameter.name, err.Error())
 	}
-	if err := readRepeat(req, r); err != nil {
+	return readRepeat(req, r)
+}
+
+func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
+	req := &pb.RetryTaskRequest{}
+	if err := readRetry(req, r); err != nil {
 		return err
 	}
 	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, req)
 	if err != nil {
 		return err
 	}
+	return writeRetried(w, resp)
+}
+
+func writeRetried(w http.ResponseWriter, resp *pb.RetryTaskResponse) error {
 	s, err := stateOf(resp.GetTask())
+	if err == nil && resp.GetPlan() != nil {
+		s.Plan, err = protoNames.Marshal(resp.GetPlan())
+	}
 	if err == nil && resp.GetDependents() != nil {
 		s.Dependents, err = protoNames.Marshal(resp.GetDependents())
 	}
@@ -313,6 +329,7 @@ type taskState struct {
 	Warning string `json:"warning,omitempty"`
 	// The other fields are set only by a retry.
 	Dependents       json.RawMessage `json:"dependents,omitempty"`
+	Plan             json.RawMessage `json:"plan,omitempty"`
 	MaybeUndone      []string        `json:"maybe_undone,omitempty"`
 	NewKeys          []string        `json:"new_keys,omitempty"`
 	KeptChildren     []string        `json:"kept_children,omitempty"`

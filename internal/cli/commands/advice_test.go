@@ -115,7 +115,7 @@ func TestAdvice_RunWithACleanUp_NamesTheNewKeys(t *testing.T) {
 	} {
 		p := &provider{}
 		b := p.failRun(t, p.order)
-		command := b.advised(t, `\(new keys: `+c.keys+`\).*idempotency`, "retry", "t")[i]
+		command := b.advised(t, `; new keys: `+c.keys+`\).*idempotency`, "retry", "t")[i]
 		b.want(t, cli.OK, `.*new idempotency keys[^:]*: `+c.keys+`\n.*`, command...)
 		b.want(t, cli.OK, `\n`, "wait", "t")
 		p.want(t, c.effects)
@@ -163,7 +163,7 @@ func TestAdvice_FallbackOfAChildHasFailed_KeepsTheChildFailed(t *testing.T) {
 		})
 		b.want(t, cli.Failed, `.*has gone on without it.*`, "retry", b.childrenOf(t, "order")[0], "--from", "reserve")
 		if from == "" {
-			b.want(t, cli.OK, `.*keeps the failures of these children[^:]*: child\n.*--from NAME\n`, "retry", "t")
+			b.want(t, cli.OK, `.*keeps the failures of these children[^:]*: child\n.*--from child".*child > charge.*`, "retry", "t")
 		} else {
 			b.want(t, cli.OK, `.*`, "retry", "t", "--from", from)
 		}
@@ -180,8 +180,8 @@ func TestAdvice_EndsWithAKeptFailure_RepeatsTheStep(t *testing.T) {
 		{false, "get t", "ended with the kept failure of pay.*more tries", "pay, report"},
 		{false, "wait t", "kept failure", "pay, report"},
 		{false, "retry t --repeat report", "idempotency", "pay, report, report"},
-		{true, "explain t", "idempotency", "pay, release, report, report"},
-		{true, "retry t", "new keys: report, pay", "pay, release, report, report"},
+		{true, "explain t", "undone: report.*idempotency", "pay, release, report"},
+		{true, "retry t", "new keys: report, pay", "pay, release, report"},
 	} {
 		p := &provider{}
 		b := p.failRun(t, func(ctx context.Context, _ worker.Task) (_ []byte, err error) {

@@ -56,7 +56,6 @@ func (c *caller) noteKeptFailures(id string, failed []client.FailedStep) {
 	if more := len(kept) - maxShownSteps; more > 0 {
 		c.notef("  and %d more, which get --wide shows", more)
 	}
-	c.notef("to call such a step again, retry with --repeat NAME or --repeat-failed")
 }
 
 // noteKeptEnding explains a task that has failed with kept failures, which names the remedies.

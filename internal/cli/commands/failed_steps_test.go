@@ -48,11 +48,11 @@ func TestRetry_CaughtFailures_AreShownAndRepeatedOnRequest(t *testing.T) {
 	b.want(t, cli.Failed, `.*ann,jr, bob.*`, "retry", "p", "--repeat", "eve")
 	b.want(t, cli.Failed, `.*--repeat bob.*`, "retry", "p", "--from", "bob")
 
-	b.want(t, cli.OK, `p [A-Z]+\np keeps 2 failures.*\n  bob: no .*--repeat-failed\n`, "retry", "p")
+	b.want(t, cli.OK, `p [A-Z]+\np keeps 2 failures.*\n  bob: no .*"reparto retry p --repeat ann,jr".*`, "retry", "p")
 	b.want(t, cli.Failed, `.*unpaid: \[ann,jr bob].*`, "wait", "p")
-	b.want(t, cli.OK, `p [A-Z]+\np keeps 1 failure.*`, "retry", "p", "--repeat", "ann,jr")
+	b.want(t, cli.OK, `p [A-Z]+\np forgets kept failures: ann,jr\np keeps 1 failure.*`, "retry", "p", "--repeat", "ann,jr")
 	b.want(t, cli.Failed, `.*unpaid: \[bob].*`, "wait", "p")
-	b.want(t, cli.OK, `p [A-Z]+\n`, "retry", "p", "--repeat-failed")
+	b.want(t, cli.OK, `p [A-Z]+\np forgets kept failures: bob\n`, "retry", "p", "--repeat-failed")
 	b.want(t, cli.OK, `paid\n`, "wait", "p")
 }
 

@@ -145,6 +145,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 	cli.OneValue(cmd.Flags(), filterNames...)
 	cli.OneValue(cmd.Flags(), "dry-run")
 	some := cmd.RunE
+	dryRunNeedsAll := cmd.Name() != "retry"
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := f.check(cmd.Flags()); err != nil {
 			return err
@@ -152,7 +153,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		switch given := f.given(cmd.Flags()); {
 		case !*all && given != "":
 			return cli.Usagef("--%s needs --all", given)
-		case !*all && o.DryRun:
+		case !*all && o.DryRun && dryRunNeedsAll:
 			return cli.Usagef("--dry-run needs --all")
 		case !*all:
 			return cobra.MinimumNArgs(1)(cmd, args)
@@ -162,7 +163,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		return cobra.NoArgs(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !*all && o.DryRun { // variables are applied after Args
+		if !*all && o.DryRun && dryRunNeedsAll { // variables are applied after Args
 			return cli.Usagef("REPARTO_DRY_RUN is set, and a dry run needs --all")
 		}
 		if !*all {
@@ -193,7 +194,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", display.Count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
 			}
 			if r.WithCleanUps > 0 {
-				c.notef("left out: %s with clean-ups, which may have undone steps; retry each with reparto retry ID --from NAME",
+				c.notef("left out: %s with clean-ups, which may have undone steps; "+
+					"reparto retry ID --dry-run shows the choices for each",
 					display.Count(int(r.WithCleanUps), "run", "runs"))
 			}
 			if r.Ordered > 0 {

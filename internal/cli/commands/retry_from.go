@@ -20,6 +20,8 @@ func checkFrom(cmd *cobra.Command, _ []string) error {
 	switch {
 	case !from.Changed && cmd.Flags().Lookup("drop-signal").Value.String() == "true":
 		return cli.Usagef("--drop-signal needs --from: name the receive that has taken the signal")
+	case !from.Changed && cmd.Flags().Lookup("keep-failures").Value.String() == "true":
+		return cli.Usagef("--keep-failures needs --from: a retry without a name keeps the failures anyway")
 	case !from.Changed:
 		return nil
 	case from.Value.String() == "":
@@ -46,7 +48,15 @@ func (c *caller) noteRepair(t *client.TaskInfo) {
 	}
 	if len(t.KeptChildren) > 0 {
 		c.notef("%s keeps the failures of these children, since its handler has gone on: %s", id, someNames(t.KeptChildren))
-		c.notef("to start a kept child anew, retry with --from NAME")
+	}
+	if p := t.Plan; p != nil {
+		rest := client.RetryPlan{
+			Repeated: p.Repeated, ForgottenFailures: p.ForgottenFailures, Interrupted: p.Interrupted,
+			BlockedChildren: p.BlockedChildren, DeletedChildren: p.DeletedChildren,
+		}
+		for _, line := range c.planLines(&rest) {
+			c.notef("%s %s", id, line)
+		}
 	}
 }
 
@@ -84,8 +94,8 @@ func (c *caller) noteKeptSteps(ctx context.Context, t *client.TaskInfo) {
 	}
 	last := strings.Join(kept[max(0, len(kept)-maxKeptSteps):], ", ")
 	c.notef("%s had failed in %s, and does not repeat its saved steps, which end with: %s", display.Clean(t.ID), display.Clean(failed.Step), last)
-	c.notef("if one of them has undone another, cancel the task, and retry it with --from and the undone step, " +
-		"which gives that step and later ones new idempotency keys")
+	c.notef("if one of them has undone another, cancel the task, and retry it with --from and the undone step; " +
+		"add --dry-run first, to see which steps that repeats with new idempotency keys")
 }
 
 // lastFailure returns the failure of the last attempt that has ended, or nil.

@@ -3,7 +3,6 @@ package commands
 import (
 	"errors"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -11,6 +10,7 @@ import (
 	"reparto/client"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/core/shell"
 )
 
 // maxContinued is how many IDs the command that continues a retry may have. More go into a file.
@@ -44,11 +44,11 @@ func (c *caller) noteDependents(flags *pflag.FlagSet, d *client.Dependents, dry 
 func (c *caller) continuation(flags *pflag.FlagSet, ids []string) string {
 	command := "reparto retry --dependents "
 	if flags.Changed("balancer") && cli.SetByVariable(flags, "balancer") == "" {
-		command += "--balancer " + shellWord(c.balancer.Target) + " "
+		command += "--balancer " + shell.Word(c.balancer.Target) + " "
 	}
 	if len(ids) > maxContinued {
 		if name, err := saveIDs(ids); err == nil {
-			return command + "- < " + shellWord(name)
+			return command + "- < " + shell.Word(name)
 		}
 	}
 	return command + "-- " + display.Clean(strings.Join(ids, " "))
@@ -62,14 +62,4 @@ func saveIDs(ids []string) (string, error) {
 	}
 	_, err = f.WriteString(strings.Join(ids, "\n") + "\n")
 	return f.Name(), errors.Join(err, f.Close())
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:,@-]+$`)
-
-// shellWord quotes s for a POSIX shell, if it must.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(display.Clean(s), "'", `'\''`) + "'"
 }

@@ -51,6 +51,9 @@ func TestDryRun_ThatWouldBeIgnored_IsRefused(t *testing.T) {
 		others = append(others, []string{"schedule", name})
 	}
 	for _, command := range slices.Concat(bulkCommands, others) {
+		if command[0] == "retry" { // it has a dry run for one task
+			continue
+		}
 		b.want(t, cli.Usage, `.*REPARTO_DRY_RUN is set.*`, slices.Concat(command, []string{"t"})...)
 	}
 	b.want(t, cli.OK, `1 task would be cancelled\n`, "cancel", "--all", "--function=f")

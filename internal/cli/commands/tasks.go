@@ -68,8 +68,13 @@ func newRetry() *cobra.Command {
 	var o client.RetryOptions
 	var cmd *cobra.Command
 	cmd = aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
+		o.DryRun = cmd.Flags().Lookup("dry-run").Value.String() == "true"
 		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
-		defer c.noteDependents(cmd.Flags(), dependents, false)
+		defer c.noteDependents(cmd.Flags(), dependents, o.DryRun)
+		if err == nil && o.DryRun {
+			return c.printPlan(t)
+		}
+		defer c.noteAdvice(t)
 		defer c.noteKeptFailures(id, t.FailedSteps)
 		defer c.noteRepair(&t)
 		t.FailedSteps = nil // like the saved steps, they are only in the JSON of get
@@ -78,13 +83,15 @@ func newRetry() *cobra.Command {
 		}
 		return c.printState(t, err)
 	})
-	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge\n" +
+	cmd.Example = "  client retry order-7\n  client retry order-7 --from charge --dry-run\n" +
 		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "",
 		"forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys")
 	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
-	withoutVariables(cmd.Flags(), "from", "drop-signal")
+	cmd.Flags().BoolVar(&o.KeepFailures, "keep-failures", false,
+		"with --from: keep the failures before that name, so that no step runs beside its fallback")
+	withoutVariables(cmd.Flags(), "from", "drop-signal", "keep-failures")
 	cli.OneValue(cmd.Flags(), "from")
 	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents
@@ -100,6 +107,7 @@ func newRetry() *cobra.Command {
 		return r, err
 	}
 	withAll(cmd, c, "queued again", retryAll, states...)
+	cmd.Flags().Lookup("dry-run").Usage = "only show what the retry would repeat; with --all, only count the tasks"
 	cmd.Args = cobra.MatchAll(checkFrom, cmd.Args)
 	o.Repeat = addRepeatFlags(cmd)
 	return cmd

@@ -108,6 +108,7 @@ func (j runJournal) set(sum task.RunJournal) {
 	run := j.e.task.Run()
 	run.Journal = sum
 	run.Repeat = task.StoredRepeat{}
+	run.Anchors = task.Anchors{}
 	run.Failures.Covered = 0
 	if j.covered {
 		run.Failures.Covered = sum.Bytes

@@ -25,6 +25,8 @@ type FailedStep struct {
 	Names int
 	// Kept says that later attempts get the same error, and don't call the step.
 	Kept bool
+	// Rewound says that a kept failure has outlasted a retry from a name, which has changed the step's key.
+	Rewound bool
 }
 
 // StepReport is what a worker reports of failed steps in one save or result. Its methods accept nil.

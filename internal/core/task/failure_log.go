@@ -136,7 +136,7 @@ func (s *Saves) FailedSteps(saved []Step) (failed []FailedStep) {
 		isSaved[saved[i].Name] = true
 	}
 	listed, repeated := map[string]bool{}, map[string]bool{}
-	repeatedAfter := MaxSteps + 1
+	repeatedAfter, rewound := MaxSteps+1, false
 	newestFirst := func(a, b FailureEvent) int { return cmp.Compare(b.Number, a.Number) }
 	for _, e := range slices.SortedFunc(slices.Values(s.FailureEvents), newestFirst) {
 		switch {
@@ -145,10 +145,11 @@ func (s *Saves) FailedSteps(saved []Step) (failed []FailedStep) {
 				repeated[string(hash)] = true
 			}
 		case e.Kind == laterRepeated:
-			repeatedAfter = min(repeatedAfter, e.Names)
+			repeatedAfter, rewound = min(repeatedAfter, e.Names), true
 		case e.Kind == stepFailed && !listed[e.Name]:
 			listed[e.Name] = true
 			e.Kept = !isSaved[e.Name] && !repeated[repeatedHash(e.Name)] && e.Names < repeatedAfter
+			e.Rewound = e.Kept && rewound
 			failed = append(failed, e.FailedStep)
 		}
 	}

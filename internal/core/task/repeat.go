@@ -58,22 +58,20 @@ func (t *Task) Repeats() bool {
 	return t.Durable.Run.Repeat.appliesTo(&t.Durable.Run.Journal)
 }
 
-// CheckRepeat returns a *StepError for a name that is known to be of no failed step. saved are the steps that the
-// retry keeps.
-func (r *Record) CheckRepeat(names []string, saved []Step, failed []FailedStep) error {
+// checkRepeat returns a *StepError for a name that is known to be of no failed step. The retry keeps so many names.
+func (h *History) checkRepeat(names []string, keep int) error {
 	var known []string
-	for i := range failed {
-		known = append(known, failed[i].Name)
+	for i := range h.Failed {
+		known = append(known, h.Failed[i].Name)
 	}
-	if f := r.Outcome.Failure; f != nil && f.Step != "" && !slices.Contains(known, f.Step) {
-		known = append(known, f.Step)
+	if last := h.FailedIn(); last != "" && !slices.Contains(known, last) {
+		known = append(known, last)
 	}
 	for _, name := range names {
-		switch {
-		case indexOfStep(saved, name) >= 0:
-			return StepErrorf(reason.StepNotFound, "%q is saved, so it is no failed step: to repeat it and all "+
-				"that followed, use %s; %s", name, RetryCommand(r.ID, "--from", name), NewKeysWarning)
-		case slices.Contains(known, name) || !r.Run().ListsAllFailures():
+		switch saved := indexOfStep(h.Saves.Steps[:keep], name); {
+		case saved >= 0:
+			return h.errSaved(saved)
+		case slices.Contains(known, name) || !h.Run().ListsAllFailures():
 		case len(known) == 0:
 			return StepErrorf(reason.StepNotFound,
 				"the task has no failed step, so it can't repeat %q: retry it without a name", name)
@@ -109,21 +107,4 @@ func (w *Rewind) AddRepeat(repeat Repeat) error {
 		w.Run.Repeat = stored
 	}
 	return nil
-}
-
-// errNotSaved refuses a retry from a failed step, which has no place among the saved names.
-func (r *Record) errNotSaved(f *FailedStep, saved []Step) error {
-	advice := "to call it again, use " + r.RepeatCommand(f.Name, &Saves{Steps: saved})
-	if r.Run().CleanUps == 0 && f.Names >= 0 && f.Names < len(saved) {
-		advice += `, and add "--from ` + saved[f.Names].Name + `" to forget what the task has saved since; ` + NewKeysWarning
-	}
-	return StepErrorf(reason.StepNotFound, "step %q has failed, so nothing is saved under its name: %s", f.Name, advice)
-}
-
-// RepeatCommand returns the RetryCommand that calls a failed step again, with a warning if it changes keys.
-func (r *Record) RepeatCommand(name string, saves *Saves) string {
-	if cleanUp := saves.FirstCleanUp(); cleanUp != "" {
-		return RetryCommand(r.ID, "--repeat", name, "--from", cleanUp) + "; " + NewKeysWarning
-	}
-	return RetryCommand(r.ID, "--repeat", name)
 }

@@ -2,130 +2,244 @@ package task
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"reparto/gen/reason"
+	"reparto/internal/core/shell"
 )
 
-var plainWord = regexp.MustCompile(`^[\w./:,@-][\w./:,@~-]*$`)
+// Each advised command has the effects of its plan beside it.
 
-// RetryCommand returns a command line that retries a task, for a POSIX shell and within double quotes.
-func RetryCommand(id string, options ...string) string {
-	words := slices.Concat([]string{id}, options)
-	if strings.HasPrefix(id, "-") {
-		words = slices.Concat(options, []string{"--", id})
-	}
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return `"reparto retry ` + strings.Join(words, " ") + `"`
+// maxAdvice is the length in bytes above which the api would shorten a refusal, and so damage its commands.
+const maxAdvice = 1024
+
+const newKeysWarning = "with a new idempotency key, a payment is made again even if only its reply was lost"
+
+// RetryCommand returns the shell.Command that retries a task.
+func RetryCommand(id string, flags ...string) string {
+	return shell.Command("retry", []string{id}, flags...)
 }
 
-// NewKeysWarning follows each advice to retry from a name.
-const NewKeysWarning = "--from gives the repeated steps new idempotency keys, " +
-	"so a payment is made again even if only its reply was lost"
+func (o Retry) flags() (flags []string) {
+	add := func(used bool, words ...string) {
+		if used {
+			flags = append(flags, words...)
+		}
+	}
+	add(o.From != "", "--from", o.From)
+	add(o.DropSignal, "--drop-signal")
+	add(o.KeepFailures, "--keep-failures")
+	add(o.Repeat.All, "--repeat-failed")
+	for _, name := range o.Repeat.Steps {
+		flags = append(flags, "--repeat", name)
+	}
+	return flags
+}
 
 // FewNames lists the first of some names for a message, and counts the others.
-func FewNames(names []string) string {
-	if len(names) <= listedNames {
+func FewNames(names []string) string { return firstNames(names, listedNames) }
+
+func firstNames(names []string, most int) string {
+	switch {
+	case len(names) <= most:
 		return strings.Join(names, ", ")
+	case most == 0:
+		return fmt.Sprintf("%d, see --dry-run", len(names))
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:listedNames], ", "), len(names)-listedNames)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
-// FailedIn returns the name of the call whose error has ended the task, or "".
-func (r *Record) FailedIn() string {
-	if r.Outcome.Failure == nil {
+// choice is a retry, and the words before its command.
+type choice struct {
+	purpose string
+	Retry
+}
+
+// offer returns an introduction and the choices. To stay within maxAdvice, it lists fewer names, and then only the
+// first choice.
+func (h *History) offer(introduction string, choices ...choice) (text string) {
+	var plans []*RetryPlan
+	warning := ""
+	for _, c := range choices {
+		p := h.effects(c.Retry)
+		plans = append(plans, p)
+		if len(p.NewKeys) > 0 || p.Interrupted {
+			warning = "; " + newKeysWarning
+		}
+	}
+	for _, most := range []int{listedNames, 2, 0} {
+		var parts []string
+		for i, c := range choices {
+			parts = append(parts, c.purpose+" "+RetryCommand(h.ID, c.flags()...)+h.caveats(plans[i], most))
+		}
+		text = introduction + strings.Join(parts, "; ") + warning
+		if len(text) <= maxAdvice {
+			return text
+		}
+	}
+	if len(choices) > 1 {
+		return h.offer(introduction, choices[0])
+	}
+	return text
+}
+
+// caveats returns what a reader must know of a plan, in parentheses; "" if it is harmless.
+func (h *History) caveats(p *RetryPlan, mostNames int) string {
+	var parts []string
+	list := func(label string, names []string) {
+		if len(names) > 0 {
+			parts = append(parts, label+": "+firstNames(names, mostNames))
+		}
+	}
+	list("repeats what has succeeded", p.Repeated)
+	list("starts deleted children anew", p.DeletedChildren)
+	list("forgets kept failures", p.ForgottenFailures)
+	list("takes as done what a clean-up may have undone", p.MaybeUndone)
+	list("new keys", p.NewKeys)
+	if p.Interrupted {
+		parts = append(parts, "an interrupted step gets a new key")
+	}
+	if p.Incomplete {
+		parts = append(parts, "not all effects are known")
+	}
+	if h.Limits.check(p) != nil {
+		parts = append(parts, "needs an administrator")
+	}
+	if len(parts) == 0 {
 		return ""
 	}
-	return r.Outcome.Failure.Step
+	return " (" + strings.Join(parts, "; ") + ")"
 }
 
-// AdviseRetry is CheckPlainRetry with the names between which the operator must choose.
-func (r *Record) AdviseRetry(saves *Saves, failed []FailedStep) error {
-	var choices []string
-	offer := func(purpose, from string) {
-		choice := purpose + ", use " + RetryCommand(r.ID, "--from", from)
-		if names := r.NewKeys(saves, failed, from); len(names) > 0 {
-			choice += " (new keys: " + FewNames(names) + ")"
-		}
-		choices = append(choices, choice)
+// sparing adds KeepFailures to a retry from a name, if there is a failure to keep.
+func (h *History) sparing(o Retry) Retry {
+	keeping := o
+	keeping.KeepFailures = true
+	p := h.effects(keeping)
+	if len(p.KeptFailures)+len(p.KeptChildren) > 0 || !h.Run().ListsAllFailures() {
+		return keeping
 	}
-	failsAgain := func(f FailedStep) bool { return f.Name == r.FailedIn() && f.Kept && f.Names < len(saves.Steps) }
-	if r.FailedIn() != "" && !slices.ContainsFunc(failed, failsAgain) {
-		offer("to go on where it has failed", r.FailedIn())
-	}
-	if undone := saves.MaybeUndone(""); len(undone) > 0 {
-		offer("to repeat all that followed the first clean-up, with its effects", undone[0])
-	} else if len(choices) == 0 {
-		offer("to repeat all that followed the first clean-up", saves.FirstCleanUp())
-	}
-	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s may have undone its steps, "+
-		"so name the first one to repeat: %s; %s", r.ID, strings.Join(choices, "; "), NewKeysWarning)
+	return o
 }
 
-// FirstCleanUp returns the name of the task's first clean-up, or "".
-func (s *Saves) FirstCleanUp() string {
-	for i := range s.Steps {
-		if s.Steps[i].Kind == CleanUp {
-			return s.Steps[i].Name
-		}
+// resumption returns the retry that repeats least, and lets the task go on with a Repeat.
+func (h *History) resumption(repeat Repeat) Retry {
+	o, steps := Retry{Repeat: repeat}, h.Saves.Steps
+	if h.Run().CleanUps == 0 || len(steps) == 0 {
+		return o
 	}
-	return ""
+	o.From = h.FailedIn()
+	switch at := indexOfStep(steps, o.From); {
+	case at >= 0 && steps[at].StaysFailed(len(steps)) && repeat.IsZero():
+		return h.restartOfKeptChild(at)
+	case o.From == "", at >= 0 && steps[at].Kind == ChildStep: // a failed child before the name continues
+		o.From = steps[len(steps)-1].Name
+	case h.keepsFailureOf(o.From) && repeat.IsZero():
+		o.Repeat.Steps = []string{o.From}
+	}
+	return h.unblocked(h.sparing(o))
 }
 
-// namesBefore returns how many names a retry from this one keeps: all, unless it is saved.
-func (s *Saves) namesBefore(from string) int {
-	if i := indexOfStep(s.Steps, from); i >= 0 {
-		return i
+// restartOfKeptChild returns the retry that forgets only what has followed the failure of the child with an index.
+func (h *History) restartOfKeptChild(index int) Retry {
+	steps := h.Saves.Steps
+	var alone RetryPlan
+	alone.continueChild(h, index, "")
+	if alone.blocked != nil && alone.blocked.ParentID() != h.ID { // the child would fail again, and be kept again
+		return h.unblocked(h.sparing(Retry{From: steps[index].Name}))
 	}
-	return len(s.Steps)
+	return h.unblocked(Retry{From: steps[min(int(steps[index].Seen), len(steps)-1)].Name})
 }
 
-// NewKeys returns the steps and children that are known to have run, and that a retry from a name runs again. They
-// get other idempotency keys then; see KeySeed.
-func (r *Record) NewKeys(saves *Saves, failed []FailedStep, from string) (names []string) {
-	keep := saves.namesBefore(from)
-	settled := map[string]bool{"": true} // the names that are listed, or don't run again
-	add := func(name string, runsAgain bool) {
-		if runsAgain && !settled[name] {
-			names = append(names, name)
-		}
-		settled[name] = true
+// unblocked goes back to the first blocked child of a task with clean-ups, below which no child can be repaired.
+func (h *History) unblocked(o Retry) Retry {
+	if p := h.effects(o); p.blocked != nil && h.Run().CleanUps > 0 {
+		return h.sparing(Retry{From: h.Saves.Steps[p.blockedAt].Name, Repeat: o.Repeat})
 	}
-	for i, step := range saves.Steps {
-		hasKey := step.Kind == PlainStep || step.Kind == ChildStep
-		add(step.Name, hasKey && i >= keep)
-	}
-	for _, f := range failed {
-		add(f.Name, !f.Kept || f.Names >= keep)
-	}
-	add(r.FailedIn(), true)
-	for _, step := range saves.Steps { // the task may have ended between two tries
-		add(BackoffStep(step.Name), step.Kind == Sleep)
-	}
-	return names
+	return o
 }
 
-// KeptChildren returns the names of the children that stay failed in a retry from a name, which may be empty.
-func (s *Saves) KeptChildren(from string) (names []string) {
-	keep := s.namesBefore(from)
-	for _, step := range s.Steps[:keep] {
-		step.Handled = step.Handled && keep == len(s.Steps) // as in Rewind.keep
-		if step.StaysFailed(keep) {
-			names = append(names, step.Name)
+// AdviseResumption returns purpose, and the command that continues the task and repeats least.
+func (h *History) AdviseResumption(purpose string) string {
+	return h.offer("", choice{purpose, h.resumption(Repeat{})})
+}
+
+// AdviseDrop returns purpose, and the command that deletes the signal that a receive has taken.
+func (h *History) AdviseDrop(purpose, receive string) string {
+	return h.offer("", choice{purpose, h.sparing(Retry{From: receive, DropSignal: true})})
+}
+
+// Advice returns a sentence for each kind of failure that a plain retry does not get past.
+func (h *History) Advice() (sentences []string) {
+	p, steps := h.effects(Retry{}), h.Saves.Steps
+	if name := h.culpritAmong(p.KeptFailures); name != "" {
+		purpose := "If nothing else has done the work of " + name + ", repeat that step with"
+		sentences = append(sentences, h.offer("", choice{purpose, h.resumption(Repeat{Steps: []string{name}})})+".")
+	}
+	if at := indexOfStep(steps, h.culpritAmong(p.KeptChildren)); at >= 0 {
+		// Until the step after the failure is saved, each name would repeat a sibling. A plain retry comes first then.
+		hasName := int(steps[at].Seen) < len(steps) || at == len(steps)-1
+		if hasName || steps[at].Name == h.FailedIn() {
+			purpose := "If nothing else has done the work of " + steps[at].Name + ", run that child again with"
+			sentences = append(sentences, h.offer("", choice{purpose, h.restartOfKeptChild(at)})+".")
 		}
 	}
-	return names
+	if p.blocked != nil && p.blocked.Saves != nil && h.Run().CleanUps == 0 {
+		purpose := "The child " + p.BlockedChildren[0] + " has clean-ups, so only its own retry continues it:"
+		sentences = append(sentences, p.blocked.AdviseResumption(purpose)+".")
+	}
+	return sentences
 }
 
-// NeedsChild reports whether a plain retry of the task would use the outcome of the child with this ID.
-func (s *Saves) NeedsChild(id string) bool {
-	return slices.ContainsFunc(s.Steps, func(step Step) bool {
-		return step.Kind == ChildStep && string(step.Value) == id && !step.StaysFailed(len(s.Steps))
-	})
+// culpritAmong returns the name with whose error the task has ended, or else the first; "" if there is none.
+func (h *History) culpritAmong(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return names[max(slices.Index(names, h.FailedIn()), 0)]
+}
+
+// errNeedsName refuses to retry a task with clean-ups without a name.
+func (h *History) errNeedsName(repeat Repeat) error {
+	if err := h.checkRepeat(repeat.Steps, len(h.Saves.Steps)); err != nil {
+		repeat = Repeat{}
+	}
+	least := h.resumption(repeat)
+	choices := []choice{{"to go on where it has failed, use", least}}
+	if undone := h.Saves.maybeUndone(least.From); len(undone) > 0 {
+		all := h.unblocked(h.sparing(Retry{From: undone[0], Repeat: least.Repeat}))
+		choices = append(choices, choice{"to repeat all that followed the first clean-up, use", all})
+	}
+	introduction := "the clean-ups of task " + h.ID + " may have undone its steps, so name the first one to repeat: "
+	return &StepError{reason.CleanUpBegun, h.offer(introduction, choices...)}
+}
+
+// errNotSaved refuses a retry from a failed step, which has no place among the saved names.
+func (h *History) errNotSaved(f *FailedStep) error {
+	repeat := Repeat{Steps: []string{f.Name}}
+	choices := []choice{{"to call it again, use", h.resumption(repeat)}}
+	if f.Names >= 0 && f.Names < len(h.Saves.Steps) {
+		all := h.sparing(Retry{From: h.Saves.Steps[f.Names].Name, Repeat: repeat})
+		choices = append(choices, choice{"to also forget what the task has saved since, use", all})
+	}
+	introduction := fmt.Sprintf("step %q has failed, so nothing is saved under its name: ", f.Name)
+	return &StepError{reason.StepNotFound, h.offer(introduction, choices...)}
+}
+
+// errSaved refuses to repeat the name with an index as a failed step.
+func (h *History) errSaved(index int) error {
+	step := &h.Saves.Steps[index]
+	all := Retry{From: step.Name}
+	if h.keepsFailureOf(h.FailedIn()) { // the task would end with it again
+		all.Repeat.Steps = []string{h.FailedIn()}
+	}
+	c := choice{"to repeat it and all that followed, use", h.sparing(all)}
+	switch _, succeeded := h.child(index); {
+	case step.StaysFailed(len(h.Saves.Steps)):
+		c = choice{"to run that child again, use", h.restartOfKeptChild(index)}
+	case step.Kind == ChildStep && !succeeded:
+		c = choice{"to run that child again, use", h.resumption(Repeat{})}
+	}
+	return &StepError{reason.StepNotFound, h.offer(fmt.Sprintf("%q is saved, so it is no failed step: ", step.Name), c)}
 }

@@ -25,12 +25,12 @@ func (r *Record) CheckPlainRetry() error {
 		return nil
 	}
 	return StepErrorf(reason.CleanUpBegun, "the clean-ups of task %s undo its steps, so it can't simply continue: "+
-		"name the first step to repeat, as in %s; %s", r.ID, RetryCommand(r.ID, "--from", "NAME"), NewKeysWarning)
+		"%s shows the choices", r.ID, RetryCommand(r.ID, "--dry-run"))
 }
 
-// MaybeUndone returns the steps and children that a retry from a name keeps, although a clean-up may have undone
+// maybeUndone returns the steps and children that a retry from a name keeps, although a clean-up may have undone
 // them. A name that is not saved keeps all.
-func (s *Saves) MaybeUndone(from string) (names []string) {
+func (s *Saves) maybeUndone(from string) (names []string) {
 	registered := false
 	for _, step := range s.Steps {
 		if step.Name == from {
@@ -54,74 +54,82 @@ func (s *Saves) CleanUpIDs() (ids []string) {
 	return ids
 }
 
-// Rewind prepares a retry from a name, or returns a *StepError if the task has no such name. saves are all of
-// the task's; their values may have been dropped.
-func (r *Record) Rewind(saves *Saves, failed []FailedStep, name string) (*Rewind, error) {
-	keep, err := r.indexToRewindTo(saves, name)
-	if err != nil {
-		if i := slices.IndexFunc(failed, func(f FailedStep) bool { return f.Name == name }); i >= 0 {
-			return nil, r.errNotSaved(&failed[i], saves.Steps)
-		}
-		return nil, err
+// rewind returns the changes for the plan of a retry, without those of DropSignal and Repeat.
+func (h *History) rewind(o Retry, p *RetryPlan) *Rewind {
+	w, saves, keep := &Rewind{Run: h.Run()}, h.Saves, p.keep
+	if o.From == "" {
+		return w
 	}
-	if !r.HasSaves { // the name is that of the failed step, and only the KeySeed changes
-		w := &Rewind{Run: r.Run()}
-		w.Run.Rewinds++
-		return w, nil
+	w.Run.Rewinds++
+	if !h.HasSaves { // the name is that of the failed step, and only the KeySeed changes
+		w.Notes = p.cut.applyTo(&w.Run, o)
+		return w
 	}
-	w := &Rewind{Run: r.Run(), Saves: &Saves{
+	w.Saves = &Saves{
 		Steps: slices.Clone(saves.Steps[:keep]), Signals: saves.Signals, Deleted: saves.Deleted,
 		Outcomes: map[int]Input{},
-	}}
+	}
 	forgotten := forgottenNames{}
-	forgotten.add(name)
+	forgotten.add(o.From)
 	for _, step := range saves.Steps[keep:] {
 		forgotten.add(step.Name)
 	}
 	for i := range saves.Steps {
 		if i < keep {
-			w.keep(saves, i, forgotten)
+			w.keep(saves, i, forgotten, o)
 		} else {
 			w.forget(saves, i)
 		}
 	}
 	w.Notes = append(w.Notes, WaitsNote(nil)) // it may name forgotten children
-	w.Notes = append(w.Notes, w.Run.Failures.addRepeatsAfter(keep)...)
 	w.Run.Names = keep
-	w.Run.Rewinds++
-	w.Run.Journal.Outdated = w.Run.Journal.Records > 0
+	w.Notes = append(w.Notes, p.cut.applyTo(&w.Run, o)...)
 	w.Run.Inbox.Unread = 0
 	for _, taker := range w.Saves.Takers() {
 		if taker < 0 {
 			w.Run.Inbox.Unread++
 		}
 	}
-	return w, nil
+	return w
 }
 
-// indexToRewindTo returns how many names stay. The step whose error has ended the task was never saved, nor
-// was a receive that still waited. These count as the last.
-func (r *Record) indexToRewindTo(saves *Saves, name string) (int, error) {
-	if i := indexOfStep(saves.Steps, name); i >= 0 {
-		return i, nil
+// namesBefore returns how many names a retry from this one keeps: all, unless it is saved.
+func (s *Saves) namesBefore(from string) int {
+	if i := indexOfStep(s.Steps, from); i >= 0 {
+		return i
 	}
-	if f := r.Outcome.Failure; f != nil && f.Step == name {
-		return len(saves.Steps), nil
-	}
+	return len(s.Steps)
+}
+
+// hasTimeoutOf reports whether the task has saved the timeout of a wait.
+func (s *Saves) hasTimeoutOf(name string) bool {
 	waited := forgottenNames{}
 	waited.add(name)
-	if slices.ContainsFunc(saves.Steps, func(s Step) bool { return waited.hasTimeout(s.Name) }) {
-		return len(saves.Steps), nil
+	return slices.ContainsFunc(s.Steps, func(step Step) bool { return waited.hasTimeout(step.Name) })
+}
+
+// checkFrom returns a *StepError unless the task can be retried from a name, which may be empty. The step whose error
+// has ended the task was never saved, nor was a receive that still waited. These count as the last.
+func (h *History) checkFrom(name string) error {
+	saves := h.Saves
+	if name == "" || name == h.FailedIn() {
+		return nil
+	}
+	if indexOfStep(saves.Steps, name) >= 0 || saves.hasTimeoutOf(name) {
+		return nil
+	}
+	if i := slices.IndexFunc(h.Failed, func(f FailedStep) bool { return f.Name == name }); i >= 0 {
+		return h.errNotSaved(&h.Failed[i])
 	}
 	if len(saves.Steps) == 0 {
-		return 0, StepErrorf(reason.StepNotFound,
+		return StepErrorf(reason.StepNotFound,
 			"the task has saved nothing, so it has no step %.128q: retry it without a name", name)
 	}
 	var last []string
 	for _, s := range saves.Steps[max(len(saves.Steps)-listedNames, 0):] {
 		last = append(last, s.Name)
 	}
-	return 0, StepErrorf(reason.StepNotFound, "the task has saved nothing under the name %.128q: "+
+	return StepErrorf(reason.StepNotFound, "the task has saved nothing under the name %.128q: "+
 		"give one of its %d names, of which the last are %s", name, len(saves.Steps), strings.Join(last, ", "))
 }
 
@@ -132,7 +140,7 @@ func indexOfStep(steps []Step, name string) int {
 	return slices.IndexFunc(steps, func(s Step) bool { return s.Name == name })
 }
 
-func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {
+func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames, o Retry) {
 	if in, ended := saves.Outcomes[index]; ended {
 		w.Saves.Outcomes[index] = in
 	}
@@ -142,10 +150,19 @@ func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames) {
 		step.Kind == Sleep && forgotten.hasTimeout(step.Name):
 		step.Restart = true
 		w.Notes = append(w.Notes, step.Note(index))
-	case int(step.Seen) >= kept && kept < len(saves.Steps): // what has followed the child's failure is forgotten
-		step.Seen, step.Handled = int32(kept), false
+	case int(step.Seen) >= kept:
+		*step = o.rewound(*step, kept, len(saves.Steps))
 		w.Notes = append(w.Notes, step.Note(index))
 	}
+}
+
+// rewound returns a child as it is once the task has only the first of its names.
+func (o Retry) rewound(child Step, kept, names int) Step {
+	if int(child.Seen) >= kept && kept < names { // what has followed the child's failure is forgotten
+		child.Handled = o.KeepFailures && child.StaysFailed(names)
+		child.Seen = int32(kept)
+	}
+	return child
 }
 
 func (w *Rewind) forget(saves *Saves, index int) {
@@ -161,8 +178,8 @@ func (w *Rewind) forget(saves *Saves, index int) {
 	w.Notes = append(w.Notes, ForgetName(index, ended)...)
 }
 
-// DropSignal deletes the signal that a receive has taken, or returns a *StepError if there is none. The arguments are
-// those of Record.Rewind.
+// DropSignal deletes the signal that a receive has taken, or returns a *StepError if there is none. saves are
+// those from before the retry.
 func (w *Rewind) DropSignal(saves *Saves, name string) error {
 	dropped, took := 0, false
 	if i := indexOfStep(saves.Steps, name); i >= 0 {

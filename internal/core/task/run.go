@@ -32,6 +32,7 @@ type Run struct {
 	// Failures has events only if the Journal is Used, by which older balancers know that the task has notes.
 	Failures FailureLog
 	Repeat   StoredRepeat
+	Anchors  Anchors
 	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it shows
 	// other balancers that the holder may know of a running step.
 	ReportsSteps bool

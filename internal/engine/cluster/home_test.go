@@ -478,3 +478,18 @@ func TestHome_ItsBalancerHangs_IsAStallUntilTheAdoption(t *testing.T) {
 		}
 	})
 }
+
+func TestHome_RepairAtAnotherBalancer_QueuesItThere(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		home.enqueue(t, "running", "t")
+		if _, err := other.CancelTask(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		for _, dry := range []bool{true, false} {
+			opt := dispatch.RetryOptions{Retry: task.Retry{KeepFailures: true}, UnlessOutdated: true, DryRun: dry}
+			if r, err := other.RetryTask(t.Context(), "t", opt); err != nil || r.State.Terminal() != dry {
+				t.Errorf("with DryRun %t: %+v, %v", dry, r, err)
+			}
+		}
+	})
+}

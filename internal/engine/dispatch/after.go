@@ -297,10 +297,18 @@ func (r retained) Look(ctx context.Context, ids []string) ([]waits.Sighting, err
 // lookKept is holder.Look, but does not see tasks in these states after their retention has passed.
 func (d *Dispatcher) lookKept(ctx context.Context, ids []string, states task.States) ([]waits.Sighting, error) {
 	seen, err := (holder{d}).Look(ctx, ids)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for i, s := range seen {
-		if s.Stored != nil && states.Has(s.Stored.State) && d.lapsedLocked(s.Stored) {
+	if err != nil {
+		return nil, err
+	}
+	var finished []*task.Record
+	for _, s := range seen {
+		if s.Stored != nil && states.Has(s.Stored.State) {
+			finished = append(finished, s.Stored)
+		}
+	}
+	gone, err := retained{d}.gone(ctx, finished)
+	for i := range seen {
+		if gone[ids[i]] {
 			seen[i] = waits.Sighting{}
 		}
 	}

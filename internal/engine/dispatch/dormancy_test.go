@@ -122,12 +122,12 @@ func TestDormancy_RetryFromANameBeforeTheAlert_WaitsForTheChild(t *testing.T) {
 		broken := f.hideMarks()
 		f.cancel(f.undo)
 		f.cancel("p")
-		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{From: "ask"}); !errors.Is(err, errChildrenGoOn) {
+		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{Retry: task.Retry{From: "ask"}}); !errors.Is(err, errChildrenGoOn) {
 			t.Fatalf("got %v, while the child that it forgets is unfinished", err)
 		}
 		broken.Store(false)
 		f.rest()
-		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{From: "ask"}); err != nil {
+		if _, err := f.d.RetryTask(t.Context(), "p", RetryOptions{Retry: task.Retry{From: "ask"}}); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -56,8 +56,15 @@ func (d *Dispatcher) unneeded(ctx context.Context, page []task.Record, known *kn
 		known.ids, known.since = map[string]struct{}{}, time.Now()
 	}
 	page = slices.DeleteFunc(page, func(r task.Record) bool { _, needed := known.ids[r.ID]; return needed })
-	var needs map[string]*task.Record
+	var needs, keepers map[string]*task.Record
 	err := retained{d}.completeChildren(ctx, page)
+	if err == nil {
+		keepers, err = retained{d}.keepers(ctx, pointersTo(page)...)
+		page = slices.DeleteFunc(page, func(r task.Record) bool { return keepers[r.ID] != nil })
+	}
+	for id := range keepers {
+		known.ids[id] = struct{}{}
+	}
 	if err == nil {
 		needs, err = waits.Needs(ctx, retained{d}, page, true, nil)
 	}
@@ -128,9 +135,7 @@ func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, erro
 	if err != nil {
 		return nil, &StoreError{err}
 	}
-	r.d.mu.Lock()
-	defer r.d.mu.Unlock()
-	return slices.DeleteFunc(found, func(t task.Record) bool { return t.State.Terminal() && r.d.lapsedLocked(&t) }), nil
+	return r.withoutGone(ctx, found)
 }
 
 // awaitedInLine reports whether a finished task must return to its old place in its line. At the

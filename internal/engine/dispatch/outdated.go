@@ -92,6 +92,18 @@ func (n newerTasks) ruleOut(ctx context.Context, r *task.Record) error {
 	return err
 }
 
+// foresee is ruleOut for a dry run, which any balancer answers.
+func (n newerTasks) foresee(ctx context.Context, r *task.Record, opt RetryOptions) error {
+	if !opt.UnlessOutdated {
+		return nil
+	}
+	outdated, err := n.d.Outdated(ctx, r)
+	if outdated {
+		return ErrOutdated
+	}
+	return err
+}
+
 func (n newerTasks) awaitWrites(ctx context.Context) error {
 	n.d.mu.Lock()
 	if err := n.d.storeProblem(); err != nil {

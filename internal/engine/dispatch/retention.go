@@ -126,7 +126,9 @@ func (d *Dispatcher) forgetAll(page []task.Record, left map[string]struct{}) *gr
 	}
 	for i := range page {
 		id := page[i].ID
-		if _, skip := left[id]; !skip && !replaced[id] && d.state.MayForget(id) {
+		_, skip := left[id]
+		skip = skip || len(d.committer.retrying[id]) > 0 // the keeper of a child may have ended during its retry
+		if !skip && !replaced[id] && d.state.MayForget(id) {
 			d.committer.add(task.Change{Forget: id})
 		}
 	}

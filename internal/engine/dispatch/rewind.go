@@ -13,30 +13,16 @@ import (
 
 // planRewind returns nil for a plain retry, if the task may have one.
 func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions) (*task.Rewind, error) {
-	refusal := r.CheckPlainRetry()
-	if opt.From == "" && opt.Repeat.IsZero() && refusal == nil {
+	needsCheck := r.Run().CleanUps > 0 || r.HasSaves && opt.Limits.NoRepeats
+	if opt.IsPlain() && !needsCheck {
 		return nil, nil
 	}
-	saves, failed, err := h.readNames(ctx, r)
+	history, err := h.d.History(ctx, r, opt.Limits)
 	if err != nil {
 		return nil, err
 	}
-	rewind := &task.Rewind{Run: r.Run()}
-	if opt.From != "" {
-		rewind, err = r.Rewind(saves, failed, opt.From)
-	} else if refusal != nil { // the saves may give a more helpful one
-		err = r.AdviseRetry(saves, failed)
-	}
-	if err == nil && opt.DropSignal {
-		err = rewind.DropSignal(saves, opt.From)
-	}
+	plan, err := history.Plan(opt.Retry)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.CheckRepeat(opt.Repeat.Steps, saves.Steps[:rewind.Run.Names], failed); err != nil {
-		return nil, err
-	}
-	if err := rewind.AddRepeat(opt.Repeat); err != nil {
 		return nil, err
 	}
 	if opt.From != "" && r.Run().MarksEnd {
@@ -44,7 +30,7 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions
 			return nil, err
 		}
 	}
-	return rewind, h.checkCleanUpsEnded(ctx, saves.CleanUpIDs())
+	return plan.Rewind, h.checkCleanUpsEnded(ctx, history.Saves.CleanUpIDs())
 }
 
 // readNames returns the saves of a finished task without their values, and its failed steps.

@@ -20,7 +20,7 @@ type MoreSaves struct {
 	Signals []task.TakenSignal
 	// NextPage is not empty if the worker must ask for further saves.
 	NextPage []byte
-	// JournalOutdated is task.RunJournal.Outdated.
+	// JournalOutdated is the result of task.Run.PendingCut.
 	JournalOutdated bool
 	// Repeat is task.Run.PendingRepeat.
 	Repeat task.Repeat
@@ -125,11 +125,13 @@ func readWithoutSignalValues(ctx context.Context, h holder, id string) (*task.Sa
 func (r *runs) replay(f *fetch) error {
 	a, run := &f.a, f.run
 	a.Metadata = task.WithTraceparent(a.Metadata, run.info.Traceparent)
-	if repeat := run.info.PendingRepeat(); run.info.Paged || run.info.Journal.Outdated || !repeat.IsZero() {
-		a.More = &MoreSaves{JournalOutdated: run.info.Journal.Outdated, Repeat: repeat}
+	anchors, outdated := run.info.PendingCut()
+	if repeat := run.info.PendingRepeat(); run.info.Paged || outdated || !repeat.IsZero() {
+		a.More = &MoreSaves{JournalOutdated: outdated, Repeat: repeat}
 	}
 	if run.inPages {
 		a.More.NextPage = ledger.Selection{}.Encode()
+		a.addAnchors(anchors)
 		return nil
 	}
 	if now, _ := r.d.state.RunInfo(run.ref); now.Drops != run.info.Drops {
@@ -147,8 +149,17 @@ func (r *runs) replay(f *fetch) error {
 	if a.More != nil {
 		a.More.Signals = content.Signals
 	}
+	a.addAnchors(anchors)
 	f.ses.fitMessages(a)
 	return nil
+}
+
+// addAnchors adds each of the task.Anchors as a step and as a child, since a journal may tell these apart.
+func (a *Assignment) addAnchors(names []string) {
+	for _, name := range names {
+		a.Steps = append(a.Steps, task.Step{Name: name, Kind: task.PlainStep})
+		a.Inputs = append(a.Inputs, Input{Name: name})
+	}
 }
 
 var errSavesChanged = errors.New("the task has gone on while its saves were read")

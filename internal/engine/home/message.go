@@ -18,7 +18,7 @@ import (
 // to the types here and in wire.go.
 var requests = mail.ReleasedTopic[request, []verdict]("home", mail.Gob)
 
-// request is a message to a home. One of the first four fields is set.
+// request is a message to a home. One of the first four fields is set, or Repair.
 type request struct {
 	Tasks   []newTask // enqueue these; the answer has a verdict for each
 	Retry   string    // retry this task; the answer has one verdict
@@ -34,7 +34,15 @@ type request struct {
 	DropSignal                      bool     // likewise, with the feature drop-signal
 
 	Delay time.Duration `json:",omitempty"` // of Retry; an older balancer queues the task at once
+
+	// Repair is Retry, for a call whose next options must not be ignored. An older balancer takes such a request for an
+	// empty list of tasks.
+	Repair                            string `json:",omitempty"`
+	KeepFailures, NoRepeats, NoUndone bool   `json:",omitempty"`
 }
+
+var errHomeTooOld = task.StepErrorf(reason.FeatureMissing,
+	"the balancer that is the home of the task's function is too old to check this retry: update it")
 
 // newTask is the input of a dispatch.Enqueuing.
 type newTask struct {
@@ -59,7 +67,7 @@ func (r *Router) handle(ctx context.Context, q request) (verdicts []verdict, _ e
 		if err := r.refresh(ctx); err != nil {
 			return nil, err
 		}
-	case q.Retry != "":
+	case q.Retry != "" || q.Repair != "":
 		_, err := r.retryHere(ctx, q)
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	case q.Cancel != "":
@@ -95,6 +103,9 @@ func (r *Router) ask(ctx context.Context, journal uint32, q request, expected in
 	verdicts, err = requests.Ask(ctx, r.box, journal, q)
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		r.silent.note(journal, holder, !errors.Is(err, mail.ErrNoAnswer))
+	}
+	if err == nil && q.Repair != "" && len(verdicts) == 0 {
+		return []verdict{{Refusal: r.refusalOf(errHomeTooOld)}}, nil
 	}
 	if err == nil && len(verdicts) != expected {
 		err = fmt.Errorf("it has answered for %d tasks of %d", len(verdicts), expected)

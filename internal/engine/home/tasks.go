@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -16,6 +17,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 	q := request{
 		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From, Delay: opt.Delay,
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
+		KeepFailures: opt.KeepFailures, NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
 	}
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
@@ -34,9 +36,13 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 }
 
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
-	return r.Dispatcher.RetryTask(ctx, q.Retry, dispatch.RetryOptions{
-		UnlessOutdated: q.UnlessOutdated, From: q.From, Delay: q.Delay,
-		Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps}, DropSignal: q.DropSignal,
+	return r.Dispatcher.RetryTask(ctx, cmp.Or(q.Retry, q.Repair), dispatch.RetryOptions{
+		UnlessOutdated: q.UnlessOutdated, Delay: q.Delay,
+		Limits: task.RetryLimits{NoRepeats: q.NoRepeats, NoUndone: q.NoUndone},
+		Retry: task.Retry{
+			From: q.From, KeepFailures: q.KeepFailures, DropSignal: q.DropSignal,
+			Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps},
+		},
 	})
 }
 
@@ -48,6 +54,10 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.
 	journal := r.Homes()[t.Function].Journal
 	if journal == 0 || r.beat.Load().Own == 0 {
 		return nil, dispatch.ErrNotHome
+	}
+	// retryHere has checked the limits. Only a retry from a name could repeat what the task has saved since then.
+	if q.KeepFailures || q.NoRepeats && q.From != "" {
+		q.Retry, q.Repair = "", q.Retry
 	}
 	return r.change(ctx, limited, journal, t, q)
 }

@@ -48,7 +48,12 @@ func TestRetention_Child_IsKeptWhileItsParentMayAskForIt(t *testing.T) {
 		for _, ended := range []task.State{task.Succeeded, task.Failed} {
 			child := storetest.Child(id, ended.String(), ended)
 			child.ForgetAt = time.Now().Add(-time.Second)
-			changes, kept[child.ID] = append(changes, storetest.New(child)), !state.Terminal() || state == task.Failed && ended == task.Succeeded
+			changes, kept[child.ID] = append(changes, storetest.New(child)), state != task.Succeeded
+			grandchild := storetest.Child(child.ID, "below", task.Failed)
+			grandchild.ForgetAt = child.ForgetAt
+			if state != task.Succeeded {
+				changes, kept[grandchild.ID] = append(changes, storetest.New(grandchild)), ended == task.Failed
+			}
 		}
 	}
 	add("done", task.Succeeded)

@@ -234,6 +234,7 @@ func checkRepairs(e *example) {
 	failsAfter(1, 2)
 	e.call("reset", id)
 	failsAfter(2, 3)
+	e.contains(e.enter("--dry-run"), "repeats what has succeeded: reserve")
 	e.enter("--from reserve")
 	failsAfter(3, 4)
 

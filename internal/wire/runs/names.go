@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	pb "reparto/gen/reparto/v1"
 )
 
 // Names returns the names from which the focus can be retried, in the order in which its handler has saved them.
@@ -34,61 +32,6 @@ func (r *Run) Names() (names []string) {
 		names = append(names, failed)
 	}
 	return lastOfEach(names)
-}
-
-// MaybeUndone returns the steps and children that follow a clean-up, among the first of Names.
-func (r *Run) MaybeUndone(kept []string) []string {
-	cleanUps, effects := map[string]bool{}, map[string]bool{}
-	for _, c := range r.Nodes[0].Children {
-		cleanUps[c.Name], effects[c.Name] = c.CleanUp, !c.CleanUp
-	}
-	for _, s := range r.focus.GetSteps() {
-		effects[s.GetName()] = s.GetKind() == pb.StepKind_STEP_KIND_STEP || s.GetKind() == pb.StepKind_STEP_KIND_CHECKPOINT
-	}
-	first := slices.IndexFunc(kept, func(name string) bool { return cleanUps[name] })
-	if first < 0 {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(kept[first:]), func(name string) bool { return !effects[name] })
-}
-
-// NewKeys returns the steps and children that have run, and that get new idempotency keys if a retry repeats these
-// last of Names. Beside these, that concerns the failed steps after which no kept step was saved.
-func (r *Run) NewKeys(repeated []string) (names []string) {
-	const unsaved, keyed, other = 0, 1, 2
-	kinds, isRepeated := map[string]int{}, map[string]bool{}
-	for _, name := range repeated {
-		isRepeated[name] = true
-	}
-	var lastKept time.Time
-	note := func(name string, hasKey bool, saved time.Time) {
-		kinds[name] = other
-		if hasKey {
-			kinds[name] = keyed
-		}
-		if !isRepeated[name] && !addedSleep.MatchString(name) {
-			lastKept = latest(lastKept, saved)
-		}
-	}
-	for _, c := range r.Nodes[0].Children {
-		note(c.Name, !c.CleanUp, c.Enqueued)
-	}
-	var failed []string
-	for _, s := range r.focus.GetSteps() {
-		note(s.GetName(), s.GetKind() == pb.StepKind_STEP_KIND_STEP, timeOf(s.GetStartTime()))
-		if found := retrySleep.FindStringSubmatch(s.GetName()); found != nil {
-			failed = append(failed, found[1])
-		}
-	}
-	for _, f := range r.focus.GetFailedSteps() {
-		failed = append(failed, f.GetName())
-		if f.GetKept() && timeOf(f.GetFailTime()).Before(lastKept) {
-			kinds[f.GetName()] = other
-		}
-	}
-	names = slices.DeleteFunc(slices.Clone(repeated), func(name string) bool { return kinds[name] == other })
-	failed = slices.DeleteFunc(failed, func(name string) bool { return kinds[name] != unsaved })
-	return lastOfEach(append(names, failed...))
 }
 
 // lastOfEach removes the earlier places of a name. The children that a retry has replaced still have theirs.

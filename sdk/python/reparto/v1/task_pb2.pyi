@@ -580,6 +580,22 @@ class ReadOutputResponse(_message.Message):
     task: Task
     def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ..., restarted_step: _Optional[str] = ...) -> None: ...
 
+class RepairTaskRequest(_message.Message):
+    __slots__ = ["dry_run", "keep_failures", "retry"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FAILURES_FIELD_NUMBER: _ClassVar[int]
+    RETRY_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    keep_failures: bool
+    retry: RetryTaskRequest
+    def __init__(self, retry: _Optional[_Union[RetryTaskRequest, _Mapping]] = ..., dry_run: bool = ..., keep_failures: bool = ...) -> None: ...
+
+class RepairTaskResponse(_message.Message):
+    __slots__ = ["retry"]
+    RETRY_FIELD_NUMBER: _ClassVar[int]
+    retry: RetryTaskResponse
+    def __init__(self, retry: _Optional[_Union[RetryTaskResponse, _Mapping]] = ...) -> None: ...
+
 class RescheduleTaskRequest(_message.Message):
     __slots__ = ["delay", "run_at", "task_id", "time_to_live"]
     DELAY_FIELD_NUMBER: _ClassVar[int]
@@ -640,6 +656,32 @@ class RetriedDependents(_message.Message):
     retried: int
     def __init__(self, retried: _Optional[int] = ..., left: _Optional[int] = ..., continue_task_ids: _Optional[_Iterable[str]] = ..., incomplete: bool = ...) -> None: ...
 
+class RetryPlan(_message.Message):
+    __slots__ = ["advice", "blocked_children", "deleted_children", "forgotten_failures", "incomplete", "interrupted", "kept_children", "kept_failures", "maybe_undone", "new_keys", "repeated"]
+    ADVICE_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    DELETED_CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    FORGOTTEN_FAILURES_FIELD_NUMBER: _ClassVar[int]
+    INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    INTERRUPTED_FIELD_NUMBER: _ClassVar[int]
+    KEPT_CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FAILURES_FIELD_NUMBER: _ClassVar[int]
+    MAYBE_UNDONE_FIELD_NUMBER: _ClassVar[int]
+    NEW_KEYS_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
+    advice: _containers.RepeatedScalarFieldContainer[str]
+    blocked_children: _containers.RepeatedScalarFieldContainer[str]
+    deleted_children: _containers.RepeatedScalarFieldContainer[str]
+    forgotten_failures: _containers.RepeatedScalarFieldContainer[str]
+    incomplete: bool
+    interrupted: bool
+    kept_children: _containers.RepeatedScalarFieldContainer[str]
+    kept_failures: _containers.RepeatedScalarFieldContainer[str]
+    maybe_undone: _containers.RepeatedScalarFieldContainer[str]
+    new_keys: _containers.RepeatedScalarFieldContainer[str]
+    repeated: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, repeated: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., forgotten_failures: _Optional[_Iterable[str]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., kept_failures: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., blocked_children: _Optional[_Iterable[str]] = ..., deleted_children: _Optional[_Iterable[str]] = ..., interrupted: bool = ..., incomplete: bool = ..., advice: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class RetryTaskRequest(_message.Message):
     __slots__ = ["drop_signal", "from_name", "include_dependents", "repeat_failed", "repeat_steps", "task_id"]
     DROP_SIGNAL_FIELD_NUMBER: _ClassVar[int]
@@ -657,20 +699,22 @@ class RetryTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., include_dependents: bool = ..., from_name: _Optional[str] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., drop_signal: bool = ...) -> None: ...
 
 class RetryTaskResponse(_message.Message):
-    __slots__ = ["dependents", "kept_children", "maybe_undone", "new_keys", "retried_ancestors", "task"]
+    __slots__ = ["dependents", "kept_children", "maybe_undone", "new_keys", "plan", "retried_ancestors", "task"]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     KEPT_CHILDREN_FIELD_NUMBER: _ClassVar[int]
     MAYBE_UNDONE_FIELD_NUMBER: _ClassVar[int]
     NEW_KEYS_FIELD_NUMBER: _ClassVar[int]
+    PLAN_FIELD_NUMBER: _ClassVar[int]
     RETRIED_ANCESTORS_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     dependents: RetriedDependents
     kept_children: _containers.RepeatedScalarFieldContainer[str]
     maybe_undone: _containers.RepeatedScalarFieldContainer[str]
     new_keys: _containers.RepeatedScalarFieldContainer[str]
+    plan: RetryPlan
     retried_ancestors: _containers.RepeatedScalarFieldContainer[str]
     task: Task
-    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., retried_ancestors: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., retried_ancestors: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[RetryPlan, _Mapping]] = ...) -> None: ...
 
 class RetryTasksRequest(_message.Message):
     __slots__ = ["dry_run", "filter", "include_dependents", "page_token"]

@@ -1,0 +1,96 @@
+package console
+
+import (
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/runs"
+)
+
+// retryFromData is the data of the template "retryFrom".
+type retryFromData struct {
+	ID, From, Repeated, Kept string
+	// Effects are the lists of the plan that have names.
+	Effects                 []planRow
+	Incomplete, Interrupted bool
+	// KeepFailures is the option of the retry. Spared names the failures that it would keep, if it is off.
+	KeepFailures bool
+	Spared       string
+	// Signal names what From has taken, and Ancestor the first task that is retried too.
+	Signal, Ancestor string
+}
+
+type planRow struct{ Label, Names string }
+
+// askRetryFrom shows the plan of a retry from a name.
+func (p *page) askRetryFrom() (any, error) {
+	d := &retryFromData{ID: p.r.FormValue("task"), From: p.r.FormValue("from")}
+	d.KeepFailures = p.r.FormValue("keep_failures") != ""
+	t, err := runs.Get(p.r.Context(), p.api.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
+	if err != nil {
+		return nil, err
+	}
+	p.Subtitle, d.Signal = d.ID, takenSignal(t, d.From)
+	return d, p.readRun(t, func(run *runs.Run, _ bool) error {
+		names := run.Names()
+		i := slices.Index(names, d.From)
+		if i < 0 {
+			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
+		}
+		resp, err := p.readPlan(d, d.KeepFailures)
+		if err != nil {
+			return err
+		}
+		// The order of these names follows from their times, so the plan has the last word.
+		d.Kept = p.someNames(except(names[:i], resp.GetNewKeys()))
+		d.Repeated = p.someNames(except(names[i:], resp.GetMaybeUndone()))
+		p.showPlan(d, resp)
+		d.Incomplete = d.Incomplete || run.Incomplete
+		return nil
+	})
+}
+
+func (p *page) readPlan(d *retryFromData, keepFailures bool) (*pb.RetryTaskResponse, error) {
+	resp, err := p.api.tasks.RepairTask(p.r.Context(), &pb.RepairTaskRequest{
+		Retry: &pb.RetryTaskRequest{TaskId: d.ID, FromName: d.From}, DryRun: true, KeepFailures: keepFailures,
+	})
+	return resp.GetRetry(), err
+}
+
+func (p *page) showPlan(d *retryFromData, resp *pb.RetryTaskResponse) {
+	plan := resp.GetPlan()
+	add := func(label string, names []string) {
+		if len(names) > 0 {
+			d.Effects = append(d.Effects, planRow{label, clean(p.someNames(names))})
+		}
+	}
+	add(p.T["RepeatedSuccesses"], plan.GetRepeated())
+	add(p.T["DeletedChildren"], plan.GetDeletedChildren())
+	add(p.T["ForgottenFailures"], plan.GetForgottenFailures())
+	add(p.T["StayFailed"], slices.Concat(plan.GetKeptFailures(), plan.GetKeptChildren()))
+	add(p.T["BlockedChildren"], plan.GetBlockedChildren())
+	add(p.T["MaybeUndone"], plan.GetMaybeUndone())
+	add(p.T["NewKeys"], plan.GetNewKeys())
+	d.Incomplete, d.Interrupted = plan.GetIncomplete(), plan.GetInterrupted()
+	if ancestors := resp.GetRetriedAncestors(); len(ancestors) > 0 {
+		d.Ancestor = ancestors[len(ancestors)-1]
+	}
+	if d.KeepFailures || len(plan.GetForgottenFailures()) == 0 {
+		return
+	}
+	if keeping, err := p.readPlan(d, true); err == nil { // it is refused beside an older balancer
+		d.Spared = clean(p.someNames(except(plan.GetForgottenFailures(), keeping.GetPlan().GetForgottenFailures())))
+	}
+}
+
+// except returns the names that are not among the others.
+func except(names, others []string) []string {
+	isOther := map[string]bool{}
+	for _, name := range others {
+		isOther[name] = true
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return isOther[name] })
+}

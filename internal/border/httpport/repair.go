@@ -1,0 +1,55 @@
+package httpport
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// repairRoute is apart from /retry, where an older balancer would ignore its options and act.
+const repairRoute = "POST /v1/tasks/{id}/repair"
+
+var dryRunParameter, keepFailuresParameter = flagParameter("dry_run"), flagParameter("keep_failures")
+
+var repairNames = names{
+	query:     slices.Concat(retryNames.query, []string{dryRunParameter.name, keepFailuresParameter.name}),
+	misplaced: retryNames.misplaced,
+}
+
+// checkRepair is refusingDryRun, unless the route's own parameter makes the request a dry run.
+func checkRepair(check func(*http.Request) error) func(*http.Request) error {
+	return func(r *http.Request) error {
+		var dry bool
+		err := readFlag(dryRunParameter, &dry, r)
+		switch {
+		case err != nil:
+			return err
+		case dry:
+			return check(r)
+		}
+		return refusingDryRun(check)(r)
+	}
+}
+
+func readFlag(flag option[bool], to *bool, r *http.Request) error {
+	if _, err := flag.apply(to, r.URL.Query()[flag.name]); err != nil {
+		return badParameter(flag.name, err.Error())
+	}
+	return nil
+}
+
+func (b *Border) repairTask(w http.ResponseWriter, r *http.Request) error {
+	req := &pb.RepairTaskRequest{Retry: &pb.RetryTaskRequest{}}
+	err := cmp.Or(readRetry(req.GetRetry(), r),
+		readFlag(dryRunParameter, &req.DryRun, r), readFlag(keepFailuresParameter, &req.KeepFailures, r))
+	if err != nil {
+		return err
+	}
+	resp, err := do[*pb.RepairTaskResponse](r.Context(), b, r, pb.TaskService_RepairTask_FullMethodName, req)
+	if err != nil {
+		return err
+	}
+	return writeRetried(w, resp.GetRetry())
+}

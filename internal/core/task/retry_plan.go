@@ -1,0 +1,247 @@
+package task
+
+import "slices"
+
+// Retry has the options that choose what a retry repeats. The zero value is a plain retry.
+type Retry struct {
+	// From is a name that the task forgets, with all that it has saved after it; see Rewind.
+	From string
+	// KeepFailures keeps the handled failures before From, also those that only From has followed.
+	KeepFailures bool
+	// DropSignal deletes the signal that From has taken.
+	DropSignal bool
+	Repeat     Repeat
+}
+
+// IsPlain reports whether the retry forgets nothing.
+func (o Retry) IsPlain() bool { return o.From == "" && o.Repeat.IsZero() }
+
+// History is what a task has done, as far as a retry depends on it.
+type History struct {
+	*Record
+	// Saves have no values. They are nil for a child that was not read.
+	Saves  *Saves
+	Failed []FailedStep
+	// Children has the stored children among Saves.UnsuccessfulChildren, by ID.
+	Children map[string]*History
+	// Limits are those of the caller.
+	Limits RetryLimits
+}
+
+// UnsuccessfulChildren returns the IDs of the children whose success the task has not saved.
+func (s *Saves) UnsuccessfulChildren() (ids []string) {
+	for i := range s.Steps {
+		if s.Steps[i].Kind == ChildStep && s.Outcomes[i].State != Succeeded {
+			ids = append(ids, string(s.Steps[i].Value))
+		}
+	}
+	return ids
+}
+
+// Inside joins the name of a child and a name in that child.
+const Inside = " > "
+
+// RetryPlan is what a retry does. The retry itself, a dry run, the check of rights and all advice use it.
+// RetryPlan in task.proto describes the fields.
+type RetryPlan struct {
+	Repeated, NewKeys, ForgottenFailures, MaybeUndone []string
+	KeptFailures, KeptChildren                        []string
+	BlockedChildren, DeletedChildren                  []string
+	Interrupted, Incomplete                           bool
+	// Rewind carries the plan out. It is nil for a plain retry.
+	Rewind *Rewind
+
+	// keep is how many names stay.
+	keep int
+	cut  journalCut
+	// blocked is the first of BlockedChildren, and blockedAt the index of the name that leads to it.
+	blocked   *History
+	blockedAt int
+}
+
+// Plan returns what a retry does, or a *StepError if the task or the caller can't have that retry.
+func (h *History) Plan(o Retry) (*RetryPlan, error) {
+	if o.From == "" && h.Run().CleanUps > 0 {
+		return nil, h.errNeedsName(o.Repeat)
+	}
+	if err := h.checkFrom(o.From); err != nil {
+		return nil, err
+	}
+	p := h.effects(o)
+	if err := h.checkRepeat(o.Repeat.Steps, p.keep); err != nil {
+		return nil, err
+	}
+	if err := h.Limits.check(p); err != nil || o.IsPlain() {
+		return p, err
+	}
+	p.Rewind = h.rewind(o, p)
+	if o.DropSignal {
+		if err := p.Rewind.DropSignal(h.Saves, o.From); err != nil {
+			return nil, err
+		}
+	}
+	o.Repeat.Steps = slices.Concat(o.Repeat.Steps, p.cut.repeats)
+	return p, p.Rewind.AddRepeat(o.Repeat)
+}
+
+// effects is Plan for valid options, without the Rewind.
+func (h *History) effects(o Retry) *RetryPlan {
+	steps := h.Saves.Steps
+	p := &RetryPlan{keep: h.Saves.namesBefore(o.From), Incomplete: !h.Run().ListsAllFailures()}
+	if o.From != "" {
+		p.cut, p.MaybeUndone, p.Interrupted = h.cutJournal(o, p.keep), h.Saves.maybeUndone(o.From), h.interrupted()
+	}
+	for i, step := range steps[:p.keep] {
+		if step.Kind != ChildStep {
+			continue
+		}
+		if rewound := o.rewound(step, p.keep, len(steps)); rewound.StaysFailed(p.keep) {
+			p.KeptChildren = append(p.KeptChildren, step.Name)
+			continue
+		}
+		if step.StaysFailed(len(steps)) {
+			p.ForgottenFailures = append(p.ForgottenFailures, step.Name)
+		}
+		if p.blocked == nil {
+			p.blockedAt = i
+		}
+		p.continueChild(h, i, "")
+	}
+	p.forgetNames(h, p.keep, "")
+	p.addFailuresAndKeys(h, o)
+	return p
+}
+
+// child returns the child with an index, or nil if that was deleted or has succeeded.
+func (h *History) child(index int) (_ *History, succeeded bool) {
+	c := h.Children[string(h.Saves.Steps[index].Value)]
+	if h.Saves.Outcomes[index].State == Succeeded || c != nil && c.State == Succeeded {
+		return nil, true
+	}
+	return c, false
+}
+
+// continueChild adds a child that gets a plain retry from the handler of h. path leads to h.
+func (p *RetryPlan) continueChild(h *History, index int, path string) {
+	name := path + h.Saves.Steps[index].Name
+	switch c, succeeded := h.child(index); {
+	case succeeded:
+	case c == nil:
+		p.DeletedChildren = append(p.DeletedChildren, name)
+	case c.State.Terminal() && c.Run().CleanUps > 0:
+		p.BlockedChildren = append(p.BlockedChildren, name)
+		if p.blocked == nil {
+			p.blocked = c
+		}
+	case c.Saves == nil:
+		p.Incomplete = true
+	default:
+		for i, step := range c.Saves.Steps {
+			if step.Kind == ChildStep && !step.StaysFailed(len(c.Saves.Steps)) {
+				p.continueChild(c, i, name+Inside)
+			}
+		}
+	}
+}
+
+// forgetNames adds the names of h from an index on. path leads to h.
+func (p *RetryPlan) forgetNames(h *History, first int, path string) {
+	steps := h.Saves.Steps
+	for i := first; i < len(steps); i++ {
+		name := path + steps[i].Name
+		if steps[i].StaysFailed(len(steps)) {
+			p.ForgottenFailures = append(p.ForgottenFailures, name)
+		}
+		switch steps[i].Kind {
+		case PlainStep:
+			p.Repeated = append(p.Repeated, name)
+		case ChildStep:
+			c, _ := h.child(i)
+			p.replaceChild(c, name)
+		default:
+		}
+	}
+}
+
+// replaceChild adds a result of History.child whose work a new child does again. If that work is not known step by
+// step, the whole child counts as repeated.
+func (p *RetryPlan) replaceChild(c *History, name string) {
+	if c == nil || c.Saves == nil || c.Run().Life.Number > 0 {
+		p.Repeated = append(p.Repeated, name)
+		p.Incomplete = p.Incomplete || c != nil
+		return
+	}
+	p.Interrupted = p.Interrupted || c.interrupted()
+	p.forgetNames(c, 0, name+Inside)
+	for _, f := range c.Failed {
+		if f.Kept {
+			p.ForgottenFailures = append(p.ForgottenFailures, name+Inside+f.Name)
+		}
+	}
+}
+
+// addFailuresAndKeys adds the task's own failed steps, and sets NewKeys; see KeySeed.
+func (p *RetryPlan) addFailuresAndKeys(h *History, o Retry) {
+	rewinds := o.From != ""
+	settled := map[string]bool{"": true} // the names that are listed, or keep their keys
+	add := func(name string, getsNewKey bool) {
+		if getsNewKey && !settled[name] {
+			p.NewKeys = append(p.NewKeys, name)
+		}
+		settled[name] = true
+	}
+	for i, step := range h.Saves.Steps {
+		hasKey := step.Kind == PlainStep || step.Kind == ChildStep
+		add(step.Name, hasKey && i >= p.keep)
+	}
+	for _, f := range h.Failed {
+		switch {
+		case !f.Kept:
+			add(f.Name, rewinds)
+		case p.cut.forgets[f.Name] || o.Repeat.All || slices.Contains(o.Repeat.Steps, f.Name):
+			p.ForgottenFailures = append(p.ForgottenFailures, f.Name)
+			add(f.Name, rewinds || f.Rewound)
+		default:
+			p.KeptFailures = append(p.KeptFailures, f.Name)
+			add(f.Name, false)
+		}
+	}
+	add(h.FailedIn(), rewinds)
+	for _, step := range h.Saves.Steps { // the task may have ended between two tries
+		if step.Kind == Sleep {
+			add(BackoffStep(step.Name), rewinds)
+		}
+	}
+}
+
+// interrupted reports whether the task was cancelled or has expired while its handler may have been in a step.
+func (r *Record) interrupted() bool {
+	if r.State == Failed || len(r.Attempts) == 0 {
+		return false
+	}
+	last := &r.Attempts[len(r.Attempts)-1]
+	return last.Failure == nil || !last.Suspended() && last.Failure.Step == ""
+}
+
+// FailedIn returns the name of the call whose error has ended the task, or "".
+func (r *Record) FailedIn() string {
+	if r.Outcome.Failure == nil {
+		return ""
+	}
+	return r.Outcome.Failure.Step
+}
+
+// NeedsChild reports whether a plain retry of the task would use the outcome of the child with this ID.
+func (s *Saves) NeedsChild(id string) bool {
+	return slices.ContainsFunc(s.Steps, func(step Step) bool {
+		return step.Kind == ChildStep && string(step.Value) == id && !step.StaysFailed(len(s.Steps))
+	})
+}
+
+// KeepsChild reports whether a finished child outlasts its own retention, for as long as this task is kept. A retry
+// of the task would otherwise start the child anew.
+func (r *Record) KeepsChild(child *Record) bool {
+	p := child.Parent()
+	isOwn := p != nil && p.Is(r) && !p.LifeEnded(r.Run().Life.Number)
+	return isOwn && r.State != Succeeded && RetryableStates.Has(child.State)
+}

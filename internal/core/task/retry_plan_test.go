@@ -1,0 +1,70 @@
+package task
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"reparto/internal/core/shell"
+)
+
+// longHistory has a clean-up and so many names in all. A kept failure precedes each fifth step.
+func longHistory(names int, prefix string) *History {
+	h := &History{Record: &Record{State: Failed}, Saves: &Saves{Steps: []Step{{Name: "undo", Kind: CleanUp}}}}
+	h.Task = Task{ID: strings.Repeat("i", MaxIDLen), HasSaves: true, Durable: &Durable{}}
+	h.SetRun(Run{Names: names, CleanUps: 1, Journal: RunJournal{Records: 1, Attempt: 1}})
+	for i := 1; i < names; i++ {
+		h.Saves.Steps = append(h.Saves.Steps, Step{Name: fmt.Sprint(prefix, i), Kind: PlainStep})
+		if i%5 == 0 {
+			failure := StepFailure{Name: fmt.Sprint(prefix, -i)}
+			h.Failed = append(h.Failed, FailedStep{StepFailure: failure, Names: i, Kept: true})
+		}
+	}
+	return h
+}
+
+func TestAdvice_LargestRun_IsShortWithItsCommandAndWarnings(t *testing.T) {
+	_, err := longHistory(MaxSteps, strings.Repeat("n", MaxStepName-5)).Plan(Retry{})
+	_, command, after := shell.CutCommand(err.Error())
+	warns := strings.Contains(after, "has succeeded") && strings.Contains(after, "may have undone")
+	if len(err.Error()) > maxAdvice || !warns || !strings.HasSuffix(command, `9999 --keep-failures"`) {
+		t.Errorf("got %d bytes: %v", len(err.Error()), err)
+	}
+}
+
+func TestPlan_KeepFailures_AnOlderBalancerForgetsNone(t *testing.T) {
+	p, err := longHistory(7, "s").Plan(Retry{From: "s5", KeepFailures: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := p.Rewind.Run
+	if anchors, _ := run.PendingCut(); run.Journal.Outdated || !slices.Equal(anchors, []string{"s5"}) {
+		t.Errorf("got %+v", run)
+	}
+	run.Journal.Attempt++ // that balancer has run the task
+	if _, pending := run.PendingCut(); pending {
+		t.Error("the cut applies to a later journal")
+	}
+}
+
+func TestPlan_OnlyAParallelStepHasFollowedAFailure_KeepsIt(t *testing.T) {
+	h := longHistory(7, "s")
+	h.Saves.Steps[5].Took = time.Second
+	p, err := h.Plan(Retry{From: "s6"})
+	if err != nil || len(p.KeptFailures) != 1 || p.Rewind.Run.Anchors.Names != "s6" {
+		t.Errorf("got %+v, %v", p, err)
+	}
+}
+
+func BenchmarkPlan(b *testing.B) {
+	for _, names := range []int{MaxSteps / 10, MaxSteps} {
+		h := longHistory(names, "s")
+		b.Run(fmt.Sprint(names), func(b *testing.B) {
+			for b.Loop() {
+				_, _ = h.Plan(Retry{From: fmt.Sprint("s", names/2), KeepFailures: true})
+			}
+		})
+	}
+}

@@ -42,6 +42,7 @@ type balancer struct {
 	reschedules []*unary[pb.RescheduleTaskRequest, pb.RescheduleTaskResponse]
 	signals     []*unary[pb.SendSignalRequest, pb.SendSignalResponse]
 	retries     []*unary[pb.RetryTaskRequest, pb.RetryTaskResponse]
+	repairs     []*unary[pb.RepairTaskRequest, pb.RepairTaskResponse]
 	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch

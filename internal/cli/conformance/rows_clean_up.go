@@ -43,6 +43,11 @@ var cleanUpRows = []Row{
 			equal(x, "the number of RetryTask calls", len(x.balancer.retries), 0)
 		},
 	},
+	{
+		"clean-up/repair",
+		"A retry with `dry_run` or `keep_failures` is a RepairTask, which an older balancer can't mistake for a retry.",
+		may | announced, retryIsARepair,
+	},
 }
 
 var release = script.Action{Do: "on_abort", Name: "release", Value: "order"}
@@ -93,4 +98,22 @@ func taskIsRetriedFromAName(x *scene) {
 
 func (s services) RetryTask(ctx context.Context, q *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
 	return serveUnary(ctx, s.x, &s.x.balancer.retries, q)
+}
+
+func retryIsARepair(x *scene) {
+	x.balancer.features = []string{"retry-from", "repair"}
+	x.connect()
+	for _, dry := range []bool{true, false} {
+		c := x.call("retry", "a", script.Call{From: "charge", DryRun: dry, KeepFailures: !dry})
+		repair := next(x, "RepairTask", &x.balancer.repairs)
+		q := repair.request
+		equal(x, "the name", q.GetRetry().GetFromName(), "charge")
+		equal(x, "dry_run and keep_failures", []bool{q.GetDryRun(), q.GetKeepFailures()}, []bool{dry, !dry})
+		repair.end(x.refusal(codes.FailedPrecondition, reason.StepNotFound))
+		x.refused(c, codes.FailedPrecondition, reason.StepNotFound)
+	}
+}
+
+func (s services) RepairTask(ctx context.Context, q *pb.RepairTaskRequest) (*pb.RepairTaskResponse, error) {
+	return serveUnary(ctx, s.x, &s.x.balancer.repairs, q)
 }

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from runs import error_of, runs_fixture
 
-from reparto import ChildFailed, Context, Retry, Snooze, Worker, testing
+from reparto import ChildFailed, Context, Retry, RetryPlan, Snooze, Worker, testing
 
 __all__ = ["runs_fixture"]
 
@@ -121,3 +121,72 @@ async def test_backoff_of_a_step_shows_its_error_and_can_be_ended(runs):
     banks.mended = True
     await runs.client.run_now("main")
     assert not (await runs.until(lambda info: info.done)).error
+
+
+async def repaired(runs, **options) -> RetryPlan:
+    """Retry the run after its clean-ups and a dry run, and return the plan of both."""
+    async for child in runs.client.list(parent_id="main"):
+        if child.clean_up:
+            await runs.client.wait(child.id)
+    dry = await runs.client.retry("main", dry_run=True, **options)
+    assert dry.done and (await runs.client.get("main")).done
+    assert (await runs.client.retry("main", **options)).plan == dry.plan
+    await runs.result()
+    return dry.plan
+
+
+@pytest.mark.parametrize("keeps", [True, False])
+@pytest.mark.parametrize("fallback", ["fails", "pauses", "step", "child", "clean-up", "checkpoint"])
+async def test_plan_says_whether_the_step_before_a_fallback_runs_again(runs, fallback, keeps):
+    banks = Banks()
+    runs.worker.task("other")(lambda: None)
+
+    async def main(ctx: Context) -> int:
+        await ctx.on_abort("undo", "other")
+        await ctx.step("reserve", lambda: None)
+        try:
+            await ctx.step("first", lambda: banks.call("first"), decision=True)
+        except ConnectionError:
+            if fallback == "clean-up":
+                await ctx.on_abort("refund", "other")
+            if fallback == "checkpoint":
+                await ctx.checkpoint("status", 1)
+            if fallback == "child":
+                await ctx.call("second", "other")
+            elif fallback == "pauses":
+                await ctx.step("second", lambda: banks.call("second"), attempts=2, backoff="1.5s")
+            else:
+                pay = banks.call if fallback == "fails" else banks.calls.append
+                await ctx.step("second", lambda: pay("second"))
+        await ctx.step("ship", lambda: banks.call("ship"))
+        return 1
+
+    await error_of(runs.run(main))
+    banks.mended, banks.calls = True, []
+    plan = await repaired(runs, from_name="second", keep_failures=keeps)
+    assert plan.repeated == (() if fallback in ("fails", "pauses") else ("second",))
+    assert "reserve" in plan.maybe_undone
+    if keeps or fallback in ("clean-up", "checkpoint"):
+        assert (plan.kept_failures, plan.forgotten_failures) == (("first",), ())
+        assert banks.calls == (["ship"] if fallback == "child" else ["second", "ship"])
+    else:
+        assert (plan.forgotten_failures, banks.calls) == (("first",), ["first", "ship"])
+
+
+@pytest.mark.parametrize("keeps", [True, False])
+async def test_plan_says_whether_a_reported_child_runs_again(runs, keeps):
+    banks = Banks()
+    runs.worker.task("pay")(lambda: banks.call("pay"))
+
+    async def main(ctx: Context) -> int:
+        with contextlib.suppress(ChildFailed):
+            await ctx.call("pay", "pay")
+        await ctx.step("report", lambda: None)
+        await ctx.step("ship", lambda: banks.call("ship"))
+        return 1
+
+    await error_of(runs.run(main))
+    banks.mended, banks.calls = True, []
+    plan = await repaired(runs, from_name="report", keep_failures=keeps)
+    assert (plan.kept_children if keeps else plan.forgotten_failures) == ("pay",)
+    assert banks.calls == (["ship"] if keeps else ["pay", "ship"])

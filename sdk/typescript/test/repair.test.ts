@@ -86,6 +86,68 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     expect(banks.calls).toEqual(["charge", "reserve", "reserve"]);
   });
 
+  /** Lets the run fail, mends the banks, and retries it after a dry run. Returns the plan of both. */
+  async function repaired(c: Awaited<ReturnType<typeof start>>, banks: Banks, options: object) {
+    await expect(c.wait("main")).rejects.toThrow("is down");
+    for await (const child of c.list({ parentId: "main" })) if (child.cleanUp) await c.wait(child.id);
+    banks.mended = true;
+    banks.calls.length = 0;
+    const { plan } = await c.retry("main", { ...options, dryRun: true });
+    await expect(c.wait("main")).rejects.toThrow("is down");
+    expect((await c.retry("main", options)).plan).toEqual(plan);
+    await c.wait("main");
+    return plan!;
+  }
+
+  describe.each([true, false])("a retry with keepFailures: %s", (keepFailures) => {
+    test.each(["fails", "pauses", "step", "child", "clean-up", "checkpoint"])(
+      "from a fallback: %s",
+      async (fallback) => {
+        const banks = new Banks();
+        const c = await start(
+          async (_, { call, checkpoint, onAbort, step }) => {
+            await onAbort("undo", "undo", "");
+            await step("reserve", () => {});
+            await step("first", () => banks.call("first")).catch(async () => {
+              if (fallback === "clean-up") await onAbort("refund", "undo", "");
+              if (fallback === "checkpoint") await checkpoint("status", 1);
+              if (fallback === "child") await call("second", "child", "");
+              else if (fallback === "pauses")
+                await step("second", () => banks.call("second"), { attempts: 2, backoff: 1500 });
+              else
+                await step("second", () =>
+                  fallback === "fails" ? banks.call("second") : void banks.calls.push("second"),
+                );
+            });
+            await step("ship", () => banks.call("ship"));
+          },
+          () => void banks.calls.push("second"),
+        );
+        const plan = await repaired(c, banks, { fromName: "second", keepFailures });
+        const stays = keepFailures || ["clean-up", "checkpoint"].includes(fallback);
+        expect(plan.repeated).toEqual(["fails", "pauses"].includes(fallback) ? [] : ["second"]);
+        expect(plan.maybeUndone).toContain("reserve");
+        expect(stays ? plan.keptFailures : plan.forgottenFailures).toEqual(["first"]);
+        expect(banks.calls).toEqual([stays ? "second" : "first", "ship"]);
+      },
+    );
+
+    test("from the report of a failed child", async () => {
+      const banks = new Banks();
+      const main: RunHandler = async (_, { call, step }) => {
+        await call("pay", "child", "").catch((error) => {
+          if (!(error instanceof ChildFailed)) throw error;
+        });
+        await step("report", () => {});
+        await step("ship", () => banks.call("ship"));
+      };
+      const c = await start(main, () => banks.call("pay"));
+      const plan = await repaired(c, banks, { fromName: "report", keepFailures });
+      expect(keepFailures ? plan.keptChildren : plan.forgottenFailures).toEqual(["pay"]);
+      expect(banks.calls).toEqual(keepFailures ? ["ship"] : ["pay", "ship"]);
+    });
+  });
+
   test("the backoff of a step shows its error, and can be ended", async () => {
     const banks = new Banks();
     const c = await start((_, { step }) =>

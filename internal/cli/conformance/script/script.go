@@ -64,6 +64,8 @@ type Call struct {
 	Repeat       []string `json:"repeat,omitempty"`
 	RepeatFailed bool     `json:"repeat_failed,omitempty"`
 	DropSignal   bool     `json:"drop_signal,omitempty"`
+	KeepFailures bool     `json:"keep_failures,omitempty"`
+	DryRun       bool     `json:"dry_run,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.

@@ -12,6 +12,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from .. import _codecs
 from .._errors import Code, NoVerdict, TaskFailed
 from ..v1 import task_pb2 as pb
+from .retry_plan import RetryPlan, plan_of
 
 _STEP_KINDS = {
     pb.STEP_KIND_STEP: "step",
@@ -211,6 +212,7 @@ class TaskInfo:
         kept_children: The names of those that stay failed, since the handler has gone on.
         retried_ancestors: The IDs of the tasks that were retried with a child, its parent first.
         step_backoff: A step waits for its next try. The last of `attempts` has the step's error.
+        plan: What `Client.retry` has done to a run, or would do. A dry run always has it.
     """
 
     id: str
@@ -264,6 +266,7 @@ class TaskInfo:
     kept_children: tuple[str, ...] = ()
     retried_ancestors: tuple[str, ...] = ()
     step_backoff: bool = False
+    plan: RetryPlan | None = None
 
     @property
     def done(self) -> bool:
@@ -279,6 +282,7 @@ def retried_info_of(response: pb.RetryTaskResponse) -> TaskInfo:
         new_keys=tuple(response.new_keys),
         kept_children=tuple(response.kept_children),
         retried_ancestors=tuple(response.retried_ancestors),
+        plan=plan_of(response.plan) if response.HasField("plan") else None,
     )
     if not response.HasField("dependents"):
         return info

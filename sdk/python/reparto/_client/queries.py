@@ -133,6 +133,8 @@ class _Queries(_Base):
         repeat: Iterable[str] = (),
         repeat_failed: bool = False,
         drop_signal: bool = False,
+        keep_failures: bool = False,
+        dry_run: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
 
@@ -148,6 +150,9 @@ class _Queries(_Base):
             repeat_failed: Like `repeat`, for all such steps.
             drop_signal: Delete the signal that the receive `from_name` has taken, so that it
                 takes the next one.
+            keep_failures: Keep the handled failures before `from_name`. Without it, a retry from
+                a fallback also repeats the step or the child whose failure has led there.
+            dry_run: Change nothing, and return the task as it is with `TaskInfo.plan`.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
@@ -171,6 +176,16 @@ class _Queries(_Base):
             repeat_failed=is_on("repeat_failed", repeat_failed),
             drop_signal=is_on("drop_signal", drop_signal),
         )
+        repair = pb.RepairTaskRequest(
+            retry=request,
+            keep_failures=is_on("keep_failures", keep_failures),
+            dry_run=is_on("dry_run", dry_run),
+        )
+        if repair.keep_failures and not from_name:
+            raise ValueError("keep_failures needs from_name: a plain retry keeps them anyway")
+        if repair.keep_failures or repair.dry_run:  # an older balancer lacks this call
+            repaired = await call("TaskService/RepairTask", repair, pb.RepairTaskResponse)
+            return retried_info_of(repaired.retry)
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))
 
     @_keywords.checked

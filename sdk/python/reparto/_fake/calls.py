@@ -10,7 +10,8 @@ from .._errors import NoVerdict
 from ..v1 import task_pb2 as pb
 from . import signals
 from .new_time import NewTime
-from .rewind import check_repeat, ended_ancestors, new_keys, repeat, rewind
+from .retry_plan import Plan
+from .rewind import check_rewind, ended_ancestors, rewind
 from .tasks import RETRYABLE, Record, Tasks, invalid, refusal
 
 
@@ -60,37 +61,56 @@ class TaskService:
         return pb.CancelTaskResponse(task=record.task)
 
     def RetryTask(self, request: pb.RetryTaskRequest) -> pb.RetryTaskResponse:
+        return self.RepairTask(pb.RepairTaskRequest(retry=request)).retry
+
+    def RepairTask(self, repair: pb.RepairTaskRequest) -> pb.RepairTaskResponse:
+        request = repair.retry
         record = self._tasks.find(request.task_id)
         if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
-        maybe_undone, renewed, ancestors = [], [], []
+        effects, ancestors = pb.RetryPlan(), []
         if _is_retryable(record):
             if request.from_name or request.repeat_failed or request.repeat_steps:
                 ancestors = ended_ancestors(record)
-            renewed = new_keys(record, request.from_name)
-            check_repeat(record, request.repeat_steps, request.from_name)
-            maybe_undone = rewind(record, request.from_name, drop_signal=request.drop_signal)
-            repeat(record, request.repeat_failed, request.repeat_steps)
-        kept = [name for name, child in record.children.items() if child.stays_failed]
-        top = ancestors[-1] if ancestors else record
-        retried = self._tasks.retry(top) if _is_retryable(top) else [top]
+            check_rewind(record, request)
+            plan = Plan(record, repair)
+            effects = plan.effects
+            if not repair.dry_run:
+                rewind(record, request, plan)
+        dependents = self._retry_graph(ancestors[-1] if ancestors else record, repair)
+        response = pb.RetryTaskResponse(
+            task=record.task,
+            dependents=dependents,
+            plan=effects if repair.dry_run or record.task.has_saves or effects.ByteSize() else None,
+            maybe_undone=effects.maybe_undone,
+            new_keys=effects.new_keys,
+            kept_children=effects.kept_children,
+            retried_ancestors=[each.task.task_id for each in ancestors],
+        )
+        response.task.failed_steps.extend(record.failed_steps.values())
+        return pb.RepairTaskResponse(retry=response)
+
+    def _retry_graph(
+        self, top: Record, repair: pb.RepairTaskRequest
+    ) -> pb.RetriedDependents | None:
+        includes = repair.retry.include_dependents
+        if repair.dry_run or not _is_retryable(top):
+            retried = [top, *self._tasks.needed_by([top])]
+        else:
+            retried = self._tasks.retry(top)
         cancelled = self._tasks.cancelled_by(retried)
-        if request.include_dependents:
-            self._retry_each(self._included(retried))
-        left = [each.task.task_id for each in cancelled if _is_retryable(each)]
+        included = self._included(retried) if includes else []
+        if not repair.dry_run:
+            self._retry_each(included)
+        foreseen = set(included) if repair.dry_run else set()
+        left = [d.task.task_id for d in cancelled if _is_retryable(d) and d not in foreseen]
         causes = {each for dependent in cancelled for each in dependent.dependencies}
         roots = sorted(each.task.task_id for each in causes.intersection(retried))
-        continue_ids = left if request.include_dependents else roots
+        continue_ids = left if includes else roots
         counts = pb.RetriedDependents(
             retried=len(cancelled) - len(left), left=len(left), continue_task_ids=continue_ids
         )
-        response = pb.RetryTaskResponse(task=record.task, dependents=counts if cancelled else None)
-        response.maybe_undone.extend(maybe_undone)
-        response.new_keys.extend(renewed)
-        response.kept_children.extend(kept)
-        response.retried_ancestors.extend(each.task.task_id for each in ancestors)
-        response.task.failed_steps.extend(record.failed_steps.values())
-        return response
+        return counts if cancelled else None
 
     def RescheduleTask(self, request: pb.RescheduleTaskRequest) -> pb.RescheduleTaskResponse:
         to, record = NewTime(self._tasks, request), self._tasks.find(request.task_id)

@@ -9,56 +9,65 @@ from .._steps.names import derived
 from .._text import quote
 from ..v1 import task_pb2 as pb
 from . import limits
+from .retry_plan import Plan
 from .tasks import Record, invalid, refusal
 
 _MOST_REPEATS = 100
 _TIMEOUT = re.compile(r"~timeout(/[0-9]+)?$")
 
 
-def rewind(record: Record, from_name: str, *, drop_signal: bool) -> list[str]:
-    """Remove a name, all later ones and the clean-ups; or raise why the task can't be retried.
-
-    It returns the steps and children that stay, although a clean-up may have undone them.
-    """
-    clean_ups = record.clean_ups
-    if clean_ups and not (from_name and all(each.done for each in clean_ups)):
-        advice = "once they have ended, retry it with from_name, which gives its steps new keys"
+def check_rewind(record: Record, request: pb.RetryTaskRequest) -> None:
+    """Raise why the task can't be retried with these options."""
+    name, clean_ups = request.from_name, record.clean_ups
+    _check_repeat(record, request.repeat_steps, name)
+    if clean_ups and not (name and all(each.done for each in clean_ups)):
+        advice = "once they have ended, retry it with from_name; dry_run shows what that repeats"
         raise refusal(record, "CLEAN_UP_BEGUN", f"has clean-ups: {advice}")
-    if not from_name:
-        return []
-    names = list(record.sizes)
-    if from_name not in names and from_name != record.task.failure.step:
-        raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(from_name)}")
-    if drop_signal:
-        _drop_signal(record, from_name)
-    first = names.index(clean_ups[0].task.child_name) if clean_ups else len(names)
-    removed = set(names[names.index(from_name) :] if from_name in names else ())
-    removed.update(_timeouts_of({from_name, *removed}, record.sleeps))
-    removed.update(each.task.child_name for each in clean_ups)
+    if name and name not in record.sizes and name != record.task.failure.step:
+        raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(name)}")
+    if request.drop_signal:
+        _taken_signal(record, name)
+
+
+def rewind(record: Record, request: pb.RetryTaskRequest, plan: Plan) -> None:
+    """Forget the names and failures of a plan, and the clean-ups."""
+    forgotten = record.failed_steps.keys() & plan.effects.forgotten_failures
+    for name in forgotten:
+        record.failed_steps[name].kept = False
+    if record.journal:
+        record.revision.repeat_failed |= request.repeat_failed
+        record.revision.repeat_steps.extend(request.repeat_steps)
+        record.revision.repeat_steps.extend(forgotten & {request.from_name})
+    if not request.from_name:
+        return
+    if request.drop_signal:
+        record.saved_bytes -= limits.signal_bytes(_taken_signal(record, request.from_name))
+        record.inbox.delete_taken({request.from_name})
+    timeouts = _timeouts_of({request.from_name, *plan.removed}, record.sleeps)
+    clean_ups = (each.task.child_name for each in record.clean_ups)
+    _remove(record, {*plan.removed, *timeouts, *clean_ups})
+    if plan.cuts_journal and record.journal:
+        record.revision.journal_outdated = True
+        del record.revision.steps[:], record.revision.inputs[:]
+        for name in plan.anchors:
+            record.revision.steps.add(name=name)
+            record.revision.inputs.add(name=name)
+    record.saved_seq = plan.saved_seq
+    record.key_seed = os.urandom(16)
+    record.begun = []
+
+
+def _remove(record: Record, removed: set[str]) -> None:
+    left = list(itertools.accumulate((name not in removed for name in record.sizes), initial=0))
+    record.failure_places = {name: left[place] for name, place in record.failure_places.items()}
     for name in removed:
         record.saved_bytes -= record.sizes.pop(name)
         record.steps.pop(name, None)
+        record.step_seqs.pop(name, None)
         record.sleeps.pop(name, None)
         if child := record.children.pop(name, None):
             child.parent = None
     record.inbox.put_back(removed)
-    record.revision.journal_outdated = bool(record.journal)
-    record.key_seed = os.urandom(16)
-    record.begun = []
-    steps = {name for name, step in record.steps.items() if step.kind == pb.STEP_KIND_STEP}
-    return [name for name in names[first:] if name in steps or name in record.children]
-
-
-def new_keys(record: Record, from_name: str) -> list[str]:
-    """Return the steps and children that have run, and that `rewind` gives other keys."""
-    if not from_name:
-        return []
-    acting = {name for name, step in record.steps.items() if step.kind == pb.STEP_KIND_STEP}
-    acting.update(name for name, child in record.children.items() if not child.task.clean_up)
-    later = itertools.dropwhile(lambda name: name != from_name, record.sizes)
-    names = [name for name in later if name in acting]
-    failed = record.task.failure.step
-    return [*names, failed] if failed and failed not in record.sizes else names
 
 
 def ended_ancestors(record: Record) -> list[Record]:
@@ -78,15 +87,14 @@ def ended_ancestors(record: Record) -> list[Record]:
     return ancestors
 
 
-def _drop_signal(record: Record, name: str) -> None:
+def _taken_signal(record: Record, name: str) -> pb.TaskSignal:
     taken = [signal for signal in record.inbox.signals.values() if signal.taken_by == name]
     if not taken or record.steps[name].kind != pb.STEP_KIND_RECEIVE:
         raise refusal(record, "STEP_NOT_FOUND", f"has taken no signal as {quote(name)}")
-    record.saved_bytes -= limits.signal_bytes(taken[0])
-    record.inbox.delete_taken({name})
+    return taken[0]
 
 
-def check_repeat(record: Record, names: Collection[str], from_name: str) -> None:
+def _check_repeat(record: Record, names: Collection[str], from_name: str) -> None:
     if len(names) > _MOST_REPEATS:
         raise invalid(
             "INVALID_STEP", f"repeat has {len(names)} names: give at most {_MOST_REPEATS}"
@@ -95,15 +103,6 @@ def check_repeat(record: Record, names: Collection[str], from_name: str) -> None
     for name in names:
         if name in kept or name not in (record.task.failure.step, *record.failed_steps):
             raise refusal(record, "STEP_NOT_FOUND", f"has no failed step {quote(name)}")
-
-
-def repeat(record: Record, everything: bool, names: Collection[str]) -> None:
-    """Let the next attempt forget all failures of steps, or those with these names."""
-    if record.journal:
-        record.revision.repeat_failed |= everything
-        record.revision.repeat_steps.extend(names)
-    for name, failed in record.failed_steps.items():
-        failed.kept &= not (everything or name in names)
 
 
 def _timeouts_of(names: set[str], sleeps: Iterable[str]) -> set[str]:

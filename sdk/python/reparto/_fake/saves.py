@@ -38,6 +38,7 @@ def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Sav
         entry = _add_step(record, step.name, kind, began=-step.duration_ms)
         entry.value, entry.value_bytes = step.value, len(step.value)
         record.saved_seq = len(tasks.changes) + 1
+        record.step_seqs.setdefault(step.name, record.saved_seq)
         if failed := record.failed_steps.get(step.name):
             failed.kept = False
     if save.HasField("receive"):
@@ -103,6 +104,7 @@ def _note_failures(record: Record, reports: Iterable[worker_pb2.StepFailure]) ->
         failed.fail_time.GetCurrentTime()
         record.failed_steps.pop(report.name, None)
         record.failed_steps[report.name] = failed
+        record.failure_places[report.name] = len(record.sizes)
 
 
 def _receive(

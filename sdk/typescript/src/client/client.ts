@@ -8,6 +8,7 @@ import {
   TaskView,
   type EnqueueTask,
   type RetriedDependents,
+  type RetryPlan,
   type StreamTask,
   type Task,
 } from "../gen/reparto/v1/task_pb.js";
@@ -62,6 +63,7 @@ import {
   type RescheduleResult,
   type RescheduleTasksOptions,
 } from "./reschedule.js";
+import { planOf } from "./retry-plan.js";
 import { send, type SendOptions, type SentSignal } from "./send.js";
 import { tracedEnqueue, tracedSubmit } from "./spans.js";
 import { SubmitCall } from "./submit-call.js";
@@ -380,15 +382,30 @@ export class Client {
       options?.repeatFailed,
       options?.repeat,
       options?.dropSignal,
+      options?.keepFailures,
+      options?.dryRun,
     ];
     if (own.every((option) => option === undefined)) return this.#change("retryTask", id, options);
-    const { includeDependents, fromName, repeatFailed, repeat = [], dropSignal, ...rest } = options;
+    const {
+      includeDependents,
+      fromName,
+      repeatFailed,
+      repeat = [],
+      dropSignal,
+      keepFailures,
+      dryRun,
+      ...rest
+    } = options;
     if (!Array.isArray(repeat) || repeat.length > 100 || repeat.includes(""))
       throw new TypeError("invalid repeat: pass an array with the names of at most 100 steps");
     if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
     if (dropSignal && !fromName)
       throw new TypeError("dropSignal needs fromName: pass the name of the receive");
+    if (flag("keepFailures", keepFailures) && !fromName)
+      throw new TypeError("keepFailures needs fromName: a plain retry keeps the failures anyway");
     return this.#change("retryTask", id, rest, {
+      dryRun: flag("dryRun", dryRun),
+      keepFailures: flag("keepFailures", keepFailures),
       dropSignal: flag("dropSignal", dropSignal),
       includeDependents: flag("includeDependents", includeDependents),
       fromName: string("fromName", fromName ?? ""),
@@ -515,6 +532,8 @@ export class Client {
       repeatFailed = false,
       repeatSteps = [] as string[],
       dropSignal = false,
+      keepFailures = false,
+      dryRun = false,
     } = {},
   ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
@@ -526,7 +545,7 @@ export class Client {
       repeatSteps,
       dropSignal,
     };
-    const { task, dependents, ...lists } = await this.#caller.call<Changed>(
+    const { task, dependents, plan, ...lists } = await this.#caller.call<Changed>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
         if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
@@ -534,11 +553,14 @@ export class Client {
         if (dropSignal) await this.#caller.require("drop-signal", "the option dropSignal");
         if (repeatFailed || repeatSteps.length > 0)
           await this.#caller.require("failed-steps", "the options repeatFailed and repeat");
-        return this.#caller.tasks[method](request, call);
+        if (!dryRun && !keepFailures) return this.#caller.tasks[method](request, call);
+        await this.#caller.require("repair", "the options dryRun and keepFailures");
+        return (await this.#caller.tasks.repairTask({ retry: request, dryRun, keepFailures }, call)).retry!;
       },
     );
     const info = infoOf(task!);
     for (const name of RETRY_LISTS) if (lists[name]?.length) info[name] = lists[name];
+    if (plan) info.plan = planOf(plan);
     if (!dependents) return info;
     const { retried, left, incomplete, continueTaskIds: continueIds } = dependents;
     return {
@@ -554,6 +576,7 @@ const RETRY_LISTS = ["maybeUndone", "newKeys", "keptChildren", "retriedAncestors
 interface Changed extends Pick<TaskInfo, (typeof RETRY_LISTS)[number]> {
   task?: Task;
   dependents?: RetriedDependents;
+  plan?: RetryPlan;
 }
 
 function idsOf(ids: readonly string[]): string[] {

@@ -13,6 +13,7 @@ import {
   type TaskSignal,
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
+import type { RetryPlan } from "./retry-plan.js";
 
 /** The result of a task that has succeeded. Read it with `text`, `json`, `bytes` or `stream`. */
 export class Result<T = unknown> extends Content<T> {
@@ -110,6 +111,8 @@ export interface TaskInfo {
   keptChildren?: string[];
   /** The IDs of the tasks that were retried with this child, its parent first. Only from `retry`. */
   retriedAncestors?: string[];
+  /** What `retry` has done to a run, or would do. A dry run always has it. */
+  plan?: RetryPlan;
   /** A step waits for its next try. The last of `attempts` has that step and its error. */
   stepBackoff?: boolean;
   /** Its handler has saved a step, slept or started a child. */

@@ -55,16 +55,22 @@ export class Entry {
   journalBytes = 0;
   /** A retry has removed names since then. */
   journalOutdated = false;
+  /** As in `Plan`. */
+  anchors: string[] = [];
   /** As in `AssignTask`. */
   repeatFailed = false;
   repeatSteps: string[] = [];
   keySeed: Uint8Array = randomBytes(16);
   /** By name. */
   readonly failedSteps = new Map<string, FailedStep>();
+  /** How many names have preceded each of them. */
+  readonly failurePlaces = new Map<string, number>();
   /** What its suspended handler waits for. */
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */
   savedAt = 0n;
+  /** That position at the first save of each step. */
+  readonly stepsSavedAt = new Map<string, bigint>();
   /** The first attempt that saved something. Later ones continue its output. */
   firstSavedIn = Infinity;
   /** The position of its last change. */

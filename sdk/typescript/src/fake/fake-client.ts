@@ -35,7 +35,7 @@ import { TaskCalls } from "./task-service.js";
 const FEATURES =
   "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order unique " +
   "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
-  "failed-steps step-keys drop-signal cluster-views";
+  "failed-steps step-keys drop-signal repair cluster-views";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */

@@ -16,6 +16,7 @@ import { hashOfName, MAX_NAMES } from "../worker/steps/names.js";
 import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { refusal } from "./refusals.js";
+import type { Plan } from "./retry-plan.js";
 
 /** What a balancer counts for each name, beside its own bytes. */
 const NAME_OVERHEAD = 24;
@@ -51,6 +52,7 @@ export class Notes {
     entry.steps.set(step.name, stored);
     entry.moments.set(stored, this.ledger.moment(span[1]));
     entry.savedAt = this.ledger.seq;
+    if (!entry.stepsSavedAt.has(step.name)) entry.stepsSavedAt.set(step.name, entry.savedAt);
   }
 
   /** Sets the bytes of a name, which may be new. Throws if they don't fit. */
@@ -84,7 +86,11 @@ export function deleteSignals(entry: Entry, isMeant: (signal: TaskSignal) => boo
 
 /** Removes names of a task. The signals that these have taken are unread again. */
 export function forget(entry: Entry, removed: ReadonlySet<string>): void {
+  const left = [0]; // how many of the first names stay
+  for (const name of entry.names.keys()) left.push(left.at(-1)! + Number(!removed.has(name)));
+  for (const [name, place] of entry.failurePlaces) entry.failurePlaces.set(name, left[place]!);
   for (const name of removed) {
+    entry.stepsSavedAt.delete(name);
     entry.savedBytes -= entry.names.get(name)!;
     entry.names.delete(name);
     entry.steps.delete(name);
@@ -94,18 +100,15 @@ export function forget(entry: Entry, removed: ReadonlySet<string>): void {
   entry.keySeed = randomBytes(16);
 }
 
-/**
- * Prepares the retry of a task: forgets the name, all later ones and the clean-ups. Returns the steps and children
- * that stay although a clean-up may have undone them. Throws if it may not be retried.
- */
-export function forgetFrom(entry: Entry, { fromName, repeatSteps, dropSignal }: RetryTaskRequest): string[] {
+/** Throws if the task may not be retried with these options. */
+export function checkRetry(entry: Entry, { fromName, repeatSteps, dropSignal }: RetryTaskRequest): void {
   const { task, names, cleanUps } = entry;
   const refuse = (reason: string, why: string) =>
     refusal(Code.FailedPrecondition, reason, `can't retry the task ${quote(task.taskId)}: ${why}`);
   if (cleanUps.length > 0 && (!fromName || cleanUps.some(({ finished }) => !finished)))
     throw refuse(
       "CLEAN_UP_BEGUN",
-      "its clean-ups undo its steps: once they have ended, retry it with fromName, which gives them new keys",
+      "its clean-ups undo its steps: once they have ended, retry it with fromName; dryRun shows what that repeats",
     );
   const all = [...names.keys()];
   const later = names.has(fromName) ? all.slice(all.indexOf(fromName)) : [];
@@ -114,32 +117,36 @@ export function forgetFrom(entry: Entry, { fromName, repeatSteps, dropSignal }: 
     if (!hasFailed || (names.has(name) && !later.includes(name)))
       throw refuse("STEP_NOT_FOUND", `it has no failed step ${quote(name)}`);
   }
-  if (!fromName) return [];
+  if (!fromName) return;
   if (!names.has(fromName) && fromName !== task.failure?.step)
     throw refuse("STEP_NOT_FOUND", `it has saved nothing under ${quote(fromName)}`);
   if (dropSignal) {
     const isTaken = ({ takenBy }: TaskSignal) => takenBy === fromName;
     if (entry.steps.get(fromName)?.kind !== StepKind.RECEIVE || !entry.signals.some(isTaken))
       throw refuse("STEP_NOT_FOUND", `it has taken no signal as ${quote(fromName)}`);
-    deleteSignals(entry, isTaken);
   }
-  const undoing = cleanUps.map((cleanUp) => cleanUp.task.childName);
-  forget(entry, new Set([...later, ...undoing]));
-  restartTimeouts(entry, [fromName, ...later]);
-  entry.journalOutdated = entry.journal.length > 0;
-  const covered = undoing[0] ? all.slice(all.indexOf(undoing[0])) : [];
-  return covered.filter((name) => entry.children.has(name) || entry.steps.get(name)?.kind === StepKind.STEP);
 }
 
-/** Returns the steps and children that have run, and that `forgetFrom` gives other keys. */
-export function newKeysOf({ task, names, steps, children }: Entry, fromName: string): string[] {
-  if (!fromName) return [];
-  const all = [...names.keys()];
-  const acts = (name: string) =>
-    steps.get(name)?.kind === StepKind.STEP || children.get(name)?.task.cleanUp === false;
-  const later = names.has(fromName) ? all.slice(all.indexOf(fromName)).filter(acts) : [];
-  const failed = task.failure?.step;
-  return failed && !names.has(failed) ? [...later, failed] : later;
+/** Prepares the retry of a task: forgets the names and failures of its plan, and the clean-ups. */
+export function rewind(entry: Entry, request: RetryTaskRequest, plan: Plan): void {
+  const { fromName } = request;
+  const hasJournal = entry.journal.length > 0;
+  const forgotten = new Set(plan.effects.forgottenFailures);
+  for (const step of entry.failedSteps.values()) if (forgotten.has(step.name)) step.kept = false;
+  if (hasJournal) {
+    entry.repeatFailed ||= request.repeatFailed;
+    entry.repeatSteps.push(...request.repeatSteps);
+    if (forgotten.has(fromName)) entry.repeatSteps.push(fromName);
+  }
+  if (!fromName) return;
+  if (request.dropSignal) deleteSignals(entry, ({ takenBy }) => takenBy === fromName);
+  forget(entry, new Set([...plan.removed, ...entry.cleanUps.map(({ task }) => task.childName)]));
+  restartTimeouts(entry, [fromName, ...plan.removed]);
+  entry.savedAt = plan.savedAt;
+  if (hasJournal && plan.cutsJournal) {
+    entry.journalOutdated = true;
+    entry.anchors = [...plan.anchors];
+  }
 }
 
 /** Returns the tasks that must be retried with a child, its parent first. Throws if one may not be. */
@@ -155,15 +162,6 @@ export function endedAncestors(child: Entry): Entry[] {
     throw refuse("PARENT_FINISHED", "was cancelled: retry it first");
   if (parent.cleanUps.length > 0) throw refuse("CLEAN_UP_BEGUN", "has clean-ups: retry it with fromName");
   return [parent, ...endedAncestors(parent)];
-}
-
-/** Makes the next attempt call these failed steps again. */
-export function repeat(entry: Entry, { repeatFailed, repeatSteps }: RetryTaskRequest): void {
-  if (entry.journal.length === 0) return;
-  entry.repeatFailed ||= repeatFailed;
-  entry.repeatSteps.push(...repeatSteps);
-  for (const step of entry.failedSteps.values())
-    if (repeatFailed || repeatSteps.includes(step.name)) step.kept = false;
 }
 
 /** The sleep of a timeout is saved before the name of its wait. It keeps its place, and counts as never begun. */

@@ -134,6 +134,7 @@ export class Runs {
         journal: [],
         journalBytes: 0,
         journalOutdated: false,
+        anchors: [],
         repeatFailed: false,
         repeatSteps: [],
       });
@@ -150,6 +151,7 @@ export class Runs {
     };
     for (const { name, errorType, message, tries } of failedSteps) {
       entry.failedSteps.delete(name);
+      entry.failurePlaces.set(name, entry.names.size);
       entry.failedSteps.set(name, create(FailedStepSchema, { name, errorType, message, tries, ...seen }));
     }
   }
@@ -180,7 +182,10 @@ export class Runs {
           endUs: entry.moments.get(steps.get(name)!),
         }),
       ),
-      inputs: Array.from(children.values(), (child) => ({ ...inputOf(child), digest: digestOfChild(child) })),
+      inputs: [
+        ...Array.from(children.values(), (child) => ({ ...inputOf(child), digest: digestOfChild(child) })),
+        ...entry.anchors.map((name) => create(InputSchema, { name })),
+      ],
       signals: taken(entry),
       journal: [...journal],
       journalOutdated,
@@ -206,6 +211,7 @@ export class Runs {
     forget(entry, new Set(entry.names.keys()));
     this.record(entry, { replacesJournal: true });
     entry.failedSteps.clear();
+    entry.failurePlaces.clear();
     entry.laterPayload = Uint8Array.from(payload);
     const { task } = entry;
     entry.firstSavedIn = Math.min(entry.firstSavedIn, task.attempt);

@@ -19,10 +19,11 @@ import type { Logger } from "../log.js";
 import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
-import { endedAncestors, forgetFrom, newKeysOf, repeat } from "./notes.js";
+import { checkRetry, endedAncestors, rewind } from "./notes.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
+import { Plan } from "./retry-plan.js";
 import { changed, readOutput, watchTasks } from "./streams.js";
 
 const SUBMIT_MS = 300_000;
@@ -63,6 +64,7 @@ export class TaskCalls {
       listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
       cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
       retryTask: (request) => this.#retry(request),
+      repairTask: (request) => ({ retry: this.#retry(request.retry!, request) }),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
       cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
@@ -174,20 +176,29 @@ export class TaskCalls {
     return { task: detailed(entry) };
   }
 
-  #retry(request: RetryTaskRequest) {
+  #retry(request: RetryTaskRequest, { dryRun = false, keepFailures = false } = {}) {
     const entry = this.ledger.get(request.taskId);
     const repairs = request.fromName || request.repeatFailed || request.repeatSteps.length > 0;
     const ancestors = repairs && entry.retryable ? endedAncestors(entry) : [];
-    const newKeys = newKeysOf(entry, request.fromName);
-    const maybeUndone = entry.retryable ? forgetFrom(entry, request) : [];
-    if (entry.retryable) repeat(entry, request);
-    const keptChildren = [...entry.children].filter(([, child]) => child.staysFailed).map(([name]) => name);
+    const plan = new Plan(entry, request, keepFailures);
+    if (entry.retryable) checkRetry(entry, request);
+    if (entry.retryable && !dryRun) rewind(entry, request, plan);
+    const { maybeUndone, newKeys, keptChildren } = plan.effects;
     const top = ancestors.at(-1) ?? entry;
     const dependents = dependentsLeft(withDependencies([top]));
-    this.#change(top.task.taskId, "retry", ({ retryable }) => retryable);
+    if (!dryRun || !top.retryable) this.#change(top.task.taskId, "retry", ({ retryable }) => retryable);
     const task = { ...detailed(entry), failedSteps: [...entry.failedSteps.values()] };
     const retriedAncestors = ancestors.map((each) => each.task.taskId);
-    return { task, dependents, maybeUndone, newKeys, keptChildren, retriedAncestors };
+    const hasPlan = dryRun || task.hasSaves || repairs;
+    return {
+      task,
+      dependents,
+      plan: hasPlan ? plan.effects : undefined,
+      maybeUndone,
+      newKeys,
+      keptChildren,
+      retriedAncestors,
+    };
   }
 
   #retryAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {

@@ -9,7 +9,7 @@ import { Addresses } from "./addresses.js";
 import { Connection, type Endpoint } from "./connection.js";
 
 /** These calls are never copied, so they are only sent to a balancer that has just answered. */
-const SENT_ONCE = new Set(["Submit", "RetryTask", "PrepareUpload", "CompleteUpload"]);
+const SENT_ONCE = new Set(["Submit", "RetryTask", "RepairTask", "PrepareUpload", "CompleteUpload"]);
 
 /** The calls that are refused together cause only one new connection. */
 const MOVE_PAUSE_MS = 200;

@@ -1,0 +1,114 @@
+"""What a retry of a fake's task will do. Callers hold `Tasks.lock`."""
+
+import re
+
+from ..v1 import task_pb2 as pb
+from .tasks import RETRYABLE, Record
+
+_ADDED_SLEEP = re.compile(r"~(retry/[0-9]+|timeout(/[0-9]+)?)$")
+_INSIDE = " > "
+
+
+class Plan:
+    """It changes nothing.
+
+    Attributes:
+        effects: As a balancer reports them, but without advice.
+        removed: `from_name` and the later names.
+        saved_seq: The task's `Record.saved_seq` after the retry.
+        cuts_journal: The worker must remove what the journal has of these names.
+        anchors: The names that keep failures in that cut, although the task no longer has them.
+    """
+
+    def __init__(self, record: Record, request: pb.RepairTaskRequest) -> None:
+        self._record, self._request = record, request
+        names, start = list(record.sizes), request.retry.from_name
+        keep = names.index(start) if start in names else len(names)
+        self._kept, self.removed = names[:keep], names[keep:]
+        self.effects = pb.RetryPlan()
+        self.anchors: set[str] = set()
+        removes = bool(self.removed) or f"{start}~timeout" in record.sleeps
+        self.cuts_journal = bool(start and names) and (removes or not request.keep_failures)
+        self.saved_seq = record.saved_seq
+        if self.removed and not request.keep_failures:
+            self.saved_seq = max((record.step_seqs.get(name, 0) for name in self._kept), default=0)
+        self._add_kept_names()
+        self._forget(record, self.removed, "")
+        self._add_failures_and_keys()
+
+    def _add_kept_names(self) -> None:
+        record, follows_clean_up = self._record, False
+        for name in self._kept:
+            if follows_clean_up and _has_key(record, name):
+                self.effects.maybe_undone.append(name)
+            child = record.children.get(name)
+            if not child:
+                continue
+            if child.task.clean_up:
+                follows_clean_up = True
+            elif child.stays_failed and child.seq <= self.saved_seq:
+                self.effects.kept_children.append(name)
+            else:
+                if child.stays_failed:
+                    self.effects.forgotten_failures.append(name)
+                self._continue(child, name)
+
+    def _continue(self, child: Record, path: str) -> None:
+        if child.task.state not in RETRYABLE:
+            return
+        if child.clean_ups:
+            self.effects.blocked_children.append(path)
+            return
+        for name, each in child.children.items():
+            if not each.stays_failed:
+                self._continue(each, path + _INSIDE + name)
+
+    def _forget(self, record: Record, names: list[str], path: str) -> None:
+        for name in names:
+            child = record.children.get(name)
+            if not _has_key(record, name):
+                continue
+            if not child or child.task.state not in RETRYABLE:
+                self.effects.repeated.append(path + name)
+                continue
+            if child.stays_failed:
+                self.effects.forgotten_failures.append(path + name)
+            inside = path + name + _INSIDE
+            self._forget(child, list(child.sizes), inside)
+            kept = (step.name for step in child.failed_steps.values() if step.kept)
+            self.effects.forgotten_failures.extend(inside + step for step in kept)
+
+    def _add_failures_and_keys(self) -> None:
+        record, retry, effects = self._record, self._request.retry, self.effects
+        for name in (name for name, failed in record.failed_steps.items() if failed.kept):
+            repeats = retry.repeat_failed or name in retry.repeat_steps
+            stays = self._outlasts_cut(name) and not repeats
+            (effects.kept_failures if stays else effects.forgotten_failures).append(name)
+        if retry.from_name:
+            effects.new_keys.extend(name for name in self.removed if _has_key(record, name))
+            settled = {"", *record.sizes, *effects.kept_failures}
+            unsaved = dict.fromkeys([*record.failed_steps, record.task.failure.step])
+            effects.new_keys.extend(name for name in unsaved if name not in settled)
+
+    def _outlasts_cut(self, failed: str) -> bool:
+        """Report whether a kept failure stays, and add the anchor that it needs for that."""
+        start, keeps = self._request.retry.from_name, self._request.keep_failures
+        if not self.cuts_journal:
+            return not (keeps and failed == start)
+        place = self._record.failure_places[failed]
+        later = (name for name in self._kept[place:] if not _ADDED_SLEEP.search(name))
+        if anchor := next(later, None):
+            child = self._record.children.get(anchor)
+            if child and child.task.clean_up:
+                self.anchors.add(anchor)
+            return True
+        is_before = place <= len(self._kept) and failed != start
+        if keeps and is_before:
+            self.anchors.add(_ADDED_SLEEP.sub("", start))
+        return keeps and is_before
+
+
+def _has_key(record: Record, name: str) -> bool:
+    if child := record.children.get(name):
+        return not child.task.clean_up
+    return name in record.steps and record.steps[name].kind == pb.STEP_KIND_STEP

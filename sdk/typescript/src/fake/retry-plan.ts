@@ -1,0 +1,128 @@
+// What a retry of a fake's task will do.
+
+import { create } from "@bufbuild/protobuf";
+import {
+  RetryPlanSchema,
+  StepKind,
+  type RetryPlan,
+  type RetryTaskRequest,
+} from "../gen/reparto/v1/task_pb.js";
+import type { Entry } from "./entry.js";
+
+const ADDED_SLEEP = /~(retry\/\d+|timeout(\/\d+)?)$/;
+const INSIDE = " > ";
+
+/** It changes nothing. */
+export class Plan {
+  /** As a balancer reports them, but without advice. */
+  readonly effects: RetryPlan = create(RetryPlanSchema);
+  /** `fromName` and the later names. */
+  readonly removed: string[];
+  /** The task's `savedAt` after the retry. */
+  readonly savedAt: bigint;
+  /** The worker must remove what the journal has of these names. */
+  readonly cutsJournal: boolean;
+  /** The names that keep failures in that cut, although the task no longer has them. */
+  readonly anchors = new Set<string>();
+  readonly #kept: string[];
+
+  constructor(
+    private readonly entry: Entry,
+    private readonly request: RetryTaskRequest,
+    private readonly keepFailures: boolean,
+  ) {
+    const { fromName } = request;
+    const names = [...entry.names.keys()];
+    const keep = entry.names.has(fromName) ? names.indexOf(fromName) : names.length;
+    this.#kept = names.slice(0, keep);
+    this.removed = names.slice(keep);
+    const rewinds = fromName !== "" && names.length > 0;
+    const removes = this.removed.length > 0 || entry.steps.has(`${fromName}~timeout`);
+    this.cutsJournal = rewinds && (removes || !keepFailures);
+    this.savedAt = entry.savedAt;
+    if (this.removed.length > 0 && !keepFailures)
+      this.savedAt = this.#kept.flatMap((name) => entry.stepsSavedAt.get(name) ?? []).at(-1) ?? 0n;
+    this.#addKeptNames();
+    this.#forget(entry, this.removed, "");
+    this.#addFailuresAndKeys();
+  }
+
+  #addKeptNames(): void {
+    const { entry, effects } = this;
+    let followsCleanUp = false;
+    for (const name of this.#kept) {
+      if (followsCleanUp && hasKey(entry, name)) effects.maybeUndone.push(name);
+      const child = entry.children.get(name);
+      if (!child) continue;
+      if (child.task.cleanUp) followsCleanUp = true;
+      else if (child.staysFailed && child.seq <= this.savedAt) effects.keptChildren.push(name);
+      else {
+        if (child.staysFailed) effects.forgottenFailures.push(name);
+        this.#continue(child, name);
+      }
+    }
+  }
+
+  #continue(child: Entry, path: string): void {
+    if (!child.retryable) return;
+    if (child.cleanUps.length > 0) return void this.effects.blockedChildren.push(path);
+    for (const [name, each] of child.children)
+      if (!each.staysFailed) this.#continue(each, path + INSIDE + name);
+  }
+
+  #forget(entry: Entry, names: string[], path: string): void {
+    const { repeated, forgottenFailures } = this.effects;
+    for (const name of names.filter((each) => hasKey(entry, each))) {
+      const child = entry.children.get(name);
+      if (!child?.retryable) {
+        repeated.push(path + name);
+        continue;
+      }
+      if (child.staysFailed) forgottenFailures.push(path + name);
+      const inside = path + name + INSIDE;
+      this.#forget(child, [...child.names.keys()], inside);
+      forgottenFailures.push(...keptFailuresOf(child).map((step) => inside + step));
+    }
+  }
+
+  #addFailuresAndKeys(): void {
+    const { entry, request, effects } = this;
+    for (const name of keptFailuresOf(entry)) {
+      const repeats = request.repeatFailed || request.repeatSteps.includes(name);
+      const stays = this.#outlastsCut(name) && !repeats;
+      (stays ? effects.keptFailures : effects.forgottenFailures).push(name);
+    }
+    if (!request.fromName) return;
+    const settled = new Set(["", ...entry.names.keys(), ...effects.keptFailures]);
+    const unsaved = new Set([...entry.failedSteps.keys(), entry.task.failure?.step ?? ""]);
+    effects.newKeys = [
+      ...this.removed.filter((name) => hasKey(entry, name)),
+      ...[...unsaved].filter((name) => !settled.has(name)),
+    ];
+  }
+
+  /** Reports whether a kept failure stays, and adds the anchor that it needs for that. */
+  #outlastsCut(failed: string): boolean {
+    const { fromName } = this.request;
+    if (!this.cutsJournal) return !(this.keepFailures && failed === fromName);
+    const place = this.entry.failurePlaces.get(failed)!;
+    const later = this.#kept.slice(place).filter((name) => !ADDED_SLEEP.test(name));
+    const isAnchor = (name: string) => !this.entry.children.get(name)?.task.cleanUp;
+    if (later.some(isAnchor)) return true;
+    const isBefore = place <= this.#kept.length && failed !== fromName;
+    const stays = later.length > 0 || (this.keepFailures && isBefore);
+    const next = this.removed.find(isAnchor) ?? this.entry.task.failure?.step;
+    if (stays && next) this.anchors.add(next.replace(ADDED_SLEEP, ""));
+    return stays;
+  }
+}
+
+function hasKey({ steps, children }: Entry, name: string): boolean {
+  return steps.get(name)?.kind === StepKind.STEP || children.get(name)?.task.cleanUp === false;
+}
+
+function keptFailuresOf({ failedSteps, names }: Entry): string[] {
+  return [...failedSteps.values()]
+    .filter(({ name, kept }) => kept && !names.has(name))
+    .map(({ name }) => name);
+}

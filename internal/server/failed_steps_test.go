@@ -94,7 +94,8 @@ func TestFailedSteps_AreKeptUntilSomethingRepeatsThem(t *testing.T) {
 		h.wantRefusal(h.repeat(false, "last"), "STEP_NOT_FOUND", "--from last")
 		h.wantRefusal(h.repeat(false, ""), "INVALID_STEP", "give the name")
 		h.wantRefusal(h.repeat(false, slices.Repeat([]string{"c"}, 101)...), "INVALID_STEP", "at most 100")
-		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `--repeat e", and add "--from last"`)
+		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `t --repeat e" (forgets kept failures: e)`)
+		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `--from last --keep-failures --repeat e" (repeats`)
 
 		h.want(h.repeat(false, "c"), "<nil>")
 		h.resume()

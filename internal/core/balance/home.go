@@ -28,10 +28,24 @@ func (s *State) SubmitToHome(now time.Time, t *task.Task, journal uint32) (Ref, 
 }
 
 // SetJournal chooses the journal of a durable task that was submitted or revived since the last
-// call of Changes.
+// calls of Changes and Take.
 func (s *State) SetJournal(ref Ref, journal uint32) {
-	if e := s.tasks.get(ref); e != nil {
-		e.d.journal = task.Journal{ID: journal}
+	e := s.tasks.get(ref)
+	if e == nil {
+		return
+	}
+	e.d.journal = task.Journal{ID: journal}
+	if e.current == nil || !e.current.session.remote() {
+		return
+	}
+	// The task was handed over at once. The peer will report it to whichever balancer adopts the journal in its
+	// Origin, and a balancer that does not hold the task would cancel it.
+	for i := len(s.effects) - 1; i >= 0; i-- {
+		x := &s.effects[i]
+		if x.Kind == Assign && x.Ref == ref {
+			x.Task.Origin = x.Session.originOf(e)
+			return
+		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgdial"
+	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
@@ -23,7 +24,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 	foreign := server.Database(t)
 	execute(t, foreign, "CREATE SCHEMA reparto", "CREATE TABLE reparto.orders (id int)")
 	newer := database(t)
-	execute(t, newer, "UPDATE reparto.meta SET version = 99, reads_from = 8")
+	execute(t, newer, fmt.Sprint("UPDATE reparto.meta SET version = 99, reads_from = ", record.Generation+1))
 	limited := server.Database(t)
 	execute(t, limited, "DROP ROLE IF EXISTS guest", "CREATE ROLE guest LOGIN")
 	for _, c := range []struct {

@@ -73,7 +73,7 @@ func (o *options) run(ctx context.Context) error {
 		return err
 	}
 	onlyInside := len(chosen) == 1 && chosen[0].name == "inside" && !o.install // it needs none of the other systems
-	err = runAll(ctx, [][]string{{"go", "build", "-o", cached("application"), "./application"}})
+	err = runAll(ctx, [][]string{{"go", "build", "-o", cached("applications") + "/", "./application/..."}})
 	if err == nil && !onlyInside {
 		err = prepare(ctx, o.install)
 	}

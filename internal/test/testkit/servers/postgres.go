@@ -140,6 +140,14 @@ func postgresPrograms() string {
 // "postgres". Close stops it; so does the end of this process.
 func StartPostgres() (*Postgres, error) { return startPostgres((*Postgres).init) }
 
+// StartCountingPostgres is like StartPostgres, for a server in which the extension pg_stat_statements works.
+func StartCountingPostgres() (*Postgres, error) {
+	return startPostgres(func(p *Postgres) error {
+		const settings = "shared_preload_libraries = pg_stat_statements\nfsync = off\n"
+		return errors.Join(p.initdb(), os.WriteFile(filepath.Join(p.data(), "postgresql.auto.conf"), []byte(settings), 0o600))
+	})
+}
+
 // startPostgres starts a server after fill has created its data.
 func startPostgres(fill func(*Postgres) error) (p *Postgres, err error) {
 	bin := postgresPrograms()

@@ -18,6 +18,7 @@ x-balancer: &balancer
   image: reparto
   environment:
     PGPASSWORD: reparto
+    REPARTO_OUTBOX: "true" # relays the tasks of transactions in this database; see docs/guides/transactions.md
     REPARTO_LINK: amqp://reparto:reparto@rabbitmq/
     REPARTO_BLOBS: s3://tasks/reparto?endpoint=http://s3:7070&public-endpoint=http://s3.localhost:7070&path-style=1
     AWS_ACCESS_KEY_ID: reparto

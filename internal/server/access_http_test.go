@@ -78,7 +78,7 @@ func (w *town) byCookie(method, path, site string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		console := w.s.newConsole()
 		defer console.Close()
-		pages, signedIn, answer := w.s.pages(console), httptest.NewRecorder(), httptest.NewRecorder()
+		pages, signedIn, answer := w.s.pages(ctx, console), httptest.NewRecorder(), httptest.NewRecorder()
 		shown, _ := metadata.FromOutgoingContext(ctx)
 		token := strings.TrimPrefix(strings.Join(shown.Get("authorization"), ""), "Bearer ")
 		form := httptest.NewRequestWithContext(w.ctx, http.MethodPost, "/console/signin", strings.NewReader("token="+token))

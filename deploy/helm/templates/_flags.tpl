@@ -30,6 +30,13 @@
 {{- else }}
 - --insecure
 {{- end }}
+{{- with $b.outbox }}
+{{- if ne $b.store "postgres" }}{{ fail "balancer.outbox needs balancer.store postgres" }}{{ end }}
+{{- if and $b.authSecret (kindIs "bool" .) }}
+{{- fail "with balancer.authSecret, balancer.outbox must name the principal of your application" }}
+{{- end }}
+- {{ print "--outbox=" . | quote }}
+{{- end }}
 {{- with $b.blobs }}
 - {{ print "--blobs=" . | quote }}
 {{- end }}

@@ -118,6 +118,7 @@ func (c *Console) page(path string, v view) {
 // load fills in the data of a view's template.
 func (p *page) load(v view) (err error) {
 	p.Title, p.Live = p.T[v.title], v.live
+	p.Polls = mountOf(p.r).isInApplication()
 	p.Data, err = v.load(p)
 	return err
 }

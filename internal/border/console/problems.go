@@ -15,6 +15,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/border/console/survey"
+	"reparto/internal/engine/stall"
 )
 
 // maxOfAKind is how many problems of one kind a page shows, so that no kind hides the others.
@@ -60,6 +61,7 @@ func (p *page) problems(s *situation, function string) problemsData {
 		rest  string // the page that shows all
 	}{
 		{p.balancerProblems(s), "/console/cluster"},
+		{p.databaseProblems(s), "/console/cluster"},
 		{p.cleanUpProblems(s), "/console/failures"},
 		{p.failureProblems(s), "/console/failures"},
 		{p.queueProblems(s), "/console/functions"},
@@ -119,6 +121,9 @@ func (lc locale) balancerProblems(s *situation) (all []problem) {
 			add("LinkKind", r.balancer, name+fmt.Sprintf(lc.T["LinkFails"], short(r.Health.LinkError, 500)))
 		}
 		for i, x := range r.Health.Stalls {
+			if stall.Kind(x.Kind).InDatabase() {
+				continue
+			}
 			add("Balancer", fmt.Sprint("stall ", r.balancer, " ", i), name+fmt.Sprintf(lc.T["IsStalled"], short(x.Problem, 500), short(x.Remedy, 200)))
 			all[len(all)-1].functions = []string{x.Function}
 		}
@@ -138,6 +143,26 @@ func (lc locale) balancerProblems(s *situation) (all []problem) {
 			add("Balancer", fmt.Sprint("orphan ", i), fmt.Sprintf(lc.T["Unadopted"], lc.number(n.GetTasks())))
 		case n.GetLink() != nil && !n.GetLink().GetConnected() && !n.GetLink().GetDraining() && s.nodes.GetLinkError() == "":
 			add("LinkKind", "peer "+n.GetName(), fmt.Sprintf(lc.T["PeerIsSilent"], clean(n.GetName())))
+		}
+	}
+	return all
+}
+
+// databaseProblems returns those of the outbox and the database, each once, however many balancers report it.
+func (lc locale) databaseProblems(s *situation) (all []problem) {
+	seen := map[string]bool{}
+	for _, r := range s.recents {
+		for _, x := range r.Health.Stalls {
+			kind := stall.Kind(x.Kind)
+			if !kind.InDatabase() || seen[x.Problem] {
+				continue
+			}
+			seen[x.Problem] = true
+			all = append(all, problem{
+				Kind: "StoreKind", Key: fmt.Sprint(kind, " ", len(all)), Severe: kind != stall.DistantRows,
+				Text:      fmt.Sprintf(lc.T["InDatabase"], short(x.Problem, 700), short(x.Remedy, 200)),
+				functions: []string{x.Function},
+			})
 		}
 	}
 	return all

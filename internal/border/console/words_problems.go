@@ -19,6 +19,7 @@ var problemWords = map[string]text{
 	"StoreFails":   {"The store fails, so no tasks can be enqueued: %s", "El almacén falla y no se pueden encolar tareas: %s"},
 	"IsDraining":   {"The balancer is stopping and accepts no new tasks.", "El balanceador se está deteniendo y no acepta tareas nuevas."},
 	"IsStalled":    {"The balancer is stalled: %s. Remedy: %s.", "El balanceador no avanza: %s. Remedio: %s."},
+	"InDatabase":   {"In the database: %s. Remedy: %s.", "En la base de datos: %s. Remedio: %s."},
 	"IsSilent":     {"The balancer %s does not answer.", "El balanceador %s no responde."},
 	"PeerIsSilent": {"The balancer %s does not answer through the link.", "El balanceador %s no responde por el enlace."},
 	"Unadopted":    {"Tasks that wait for a balancer to adopt them: %s.", "Tareas que esperan a que un balanceador las adopte: %s."},

@@ -61,13 +61,18 @@ type Caller struct {
 	// Header has the credentials of the call in Authorization. Other headers, such as
 	// cookies, never identify a caller.
 	Header http.Header
+	// Local names the principal of a caller within this process. No request sets it.
+	Local string
 }
 
 // CallerOf returns the origin of an HTTP request.
-func CallerOf(r *http.Request) Caller { return Caller{r.RemoteAddr, r.TLS, r.Header} }
+func CallerOf(r *http.Request) Caller {
+	return Caller{Remote: r.RemoteAddr, TLS: r.TLS, Header: r.Header}
+}
 
 // Credentials returns the caller's bearer token and client certificate.
 func (c Caller) Credentials() (shown auth.Credentials) {
+	shown.Local = c.Local
 	if c.TLS != nil && len(c.TLS.VerifiedChains) > 0 {
 		shown.Certificate = c.TLS.VerifiedChains[0][0]
 	}

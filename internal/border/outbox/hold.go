@@ -16,6 +16,16 @@ type holds struct {
 	keys      map[heldKey]time.Time
 }
 
+// holdReason is why rows were held.
+type holdReason struct {
+	text  string
+	until time.Time // by then, they were held again if the reason has lasted
+}
+
+func newHoldReason(text string, wait time.Duration) holdReason {
+	return holdReason{shorten(text), time.Now().Add(wait + sendTimeout)}
+}
+
 type heldKey struct{ function, key string }
 
 func newHolds() holds { return holds{map[string]time.Time{}, map[heldKey]time.Time{}} }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/engine/stall"
 )
 
 // stalls warns of each reason why a balancer can't make progress. It reports nothing if there is none,
@@ -21,7 +22,16 @@ func (e *examination) stalls(ctx context.Context) {
 			e.adoptions(info.GetMissingForAdoption())
 		}
 	}
+	seen := map[string]bool{}
 	for _, s := range all {
+		kind := stall.Kind(s.GetKind())
+		if kind.InDatabase() {
+			if !seen[s.GetProblem()] {
+				e.found(databaseFinding(kind, s.GetProblem(), s.GetRemedy()))
+			}
+			seen[s.GetProblem()] = true
+			continue
+		}
 		said := fmt.Sprintf("for %s: %s", span(s.GetStalledFor().AsDuration()), s.GetProblem())
 		if s.GetNode() != "" {
 			said = "at " + s.GetNode() + " " + said

@@ -33,7 +33,17 @@ const (
 	Link         Kind = "link"         // a balancer shares the store, and is not on its link
 	Isolation    Kind = "isolation"    // tasks that may have caused crashes start one at a time
 	Restarts     Kind = "restarts"     // the balancer keeps restarting before its claim window ends
+
+	Notifications Kind = "notifications" // a stuck listener fills the queue of the PostgreSQL server
+	Outbox        Kind = "outbox"        // rows of the outbox are refused or late
+	DistantRows   Kind = "distant-rows"  // rows of the outbox wait for their time, which is no fault
 )
+
+// InOutbox reports whether a kind is about rows, of which the balancer has no tasks yet. They have their own metrics.
+func (k Kind) InOutbox() bool { return k == Outbox || k == DistantRows }
+
+// InDatabase reports whether a kind is about the database, so that all its balancers report the same.
+func (k Kind) InDatabase() bool { return k.InOutbox() || k == Notifications }
 
 // RepairStore is the remedy for a read that fails.
 const RepairStore = "repair the store; the balancer tries again by itself"
@@ -41,6 +51,7 @@ const RepairStore = "repair the store; the balancer tries again by itself"
 // Kinds lists all kinds.
 var Kinds = []Kind{
 	Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail, Runs, Relatives, Link, Isolation, Restarts,
+	Notifications, Outbox, DistantRows,
 }
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
@@ -152,5 +163,8 @@ func (b *Board) List() (all []Stall) {
 
 // Of returns the stalls that may delay a task of a function.
 func (b *Board) Of(function string) []Stall {
-	return slices.DeleteFunc(b.List(), func(s Stall) bool { return s.Function != "" && s.Function != function })
+	return slices.DeleteFunc(b.List(), func(s Stall) bool {
+		ofOther := s.Function != "" && s.Function != function
+		return ofOther || s.Kind.InOutbox()
+	})
 }

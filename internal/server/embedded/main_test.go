@@ -42,6 +42,12 @@ func check(t *testing.T, err error) {
 // start runs a balancer until the test ends.
 func start(t *testing.T, o reparto.Options) *reparto.Balancer {
 	t.Helper()
+	b, _ := startWithLog(t, o)
+	return b
+}
+
+func startWithLog(t *testing.T, o reparto.Options) (*reparto.Balancer, *testkit.Output) {
+	t.Helper()
 	var log testkit.Output
 	o.Log = log.Logger(slog.LevelInfo)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -56,7 +62,7 @@ func start(t *testing.T, o reparto.Options) *reparto.Balancer {
 			t.Log(&log)
 		}
 	})
-	return b
+	return b, &log
 }
 
 func work(t *testing.T, b *reparto.Balancer, h worker.Handlers) {

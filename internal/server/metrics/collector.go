@@ -121,7 +121,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		stalled[s.Kind]++
 	}
 	for _, kind := range stall.Kinds {
-		gauge(stalls, stalled[kind], string(kind))
+		if !kind.InOutbox() {
+			gauge(stalls, stalled[kind], string(kind))
+		}
 	}
 
 	calls, tasks := c.border.RefusalCounts()

@@ -52,6 +52,9 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 		}
 		return fmt.Errorf("%s: %w", attempt, context.Cause(ctx))
 	}
+	if isQueueFull(err) {
+		return fmt.Errorf("%s: %w: %s", attempt, err, NotificationRemedy)
+	}
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
 		if advice, known := remedies[pg.Code]; known {
@@ -75,7 +78,7 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 // would fail too. All other errors are faults of the server or of the connection.
 func refuses(err error) bool {
 	var pg *pgconn.PgError
-	if !errors.As(err, &pg) || len(pg.Code) != 5 {
+	if !errors.As(err, &pg) || len(pg.Code) != 5 || isQueueFull(err) {
 		return false
 	}
 	switch pg.Code[:2] {
@@ -95,6 +98,9 @@ func mayRefuse(err error) bool {
 	}
 	switch pg.Code[:2] {
 	case "08", "25", "26", "28", "40", "53", "57", "58": // connection, read-only, statement cache, login, deadlock, resources, operator, system
+		return false
+	}
+	if isQueueFull(err) {
 		return false
 	}
 	return pg.Code != fenced && pg.Code != lockTimeout && pg.Code != "XX000"

@@ -98,7 +98,14 @@ func relayed(t testing.TB, p *servers.Postgres, url string) (*servers.Relay, str
 	return r, strings.Replace(url, server, r.Address, 1)
 }
 
-func TestStore_KeepsThePromise(t *testing.T) {
+func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, open) }
+
+func TestGuest_KeepsThePromise(t *testing.T) {
+	testkit.Long(t)
+	keepsThePromise(t, openGuest)
+}
+
+func keepsThePromise(t *testing.T, open func(t testing.TB, url, node string) *Store) {
 	t.Parallel()
 	// The usual form has the cases with concurrency and faults, and the long form all others.
 	i := slices.IndexFunc(storetest.Cases, func(c storetest.Case) bool { return c.Name == "reads beside writes" })

@@ -85,7 +85,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close(t.Context())
-	later := append(slices.Clone(steps), step{"ALTER TABLE reparto.task ADD note text", 1})
+	later := append(slices.Clone(steps), step{"ALTER TABLE reparto.task ADD note text", 1, ""})
 	for range 2 { // the second time has nothing to do
 		if _, to, err := migrate(t.Context(), conn, DefaultCluster, later, restoreOlder); err != nil || to != len(later) {
 			t.Fatalf("migrated to %d, error %v", to, err)
@@ -97,7 +97,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	storetest.Want(t, s, "t", storetest.Full("t", task.Failed))
 	storetest.Want(t, s, "new", storetest.Full("new", task.Queued))
 
-	failing := append(slices.Clone(later), step{"CREATE TABLE reparto.half (); SELECT 1/0", 1})
+	failing := append(slices.Clone(later), step{"CREATE TABLE reparto.half (); SELECT 1/0", 1, ""})
 	if _, _, err := migrate(t.Context(), conn, DefaultCluster, failing, restoreOlder); err == nil {
 		t.Error("a failing step was ignored")
 	}

@@ -140,6 +140,9 @@ func TestCompose_SharedStore_CommandsAreValid(t *testing.T) {
 		if s.Restart != "always" || !strings.Contains(string(out), "node: "+name) || !strings.Contains(string(out), "@rabbitmq/") {
 			t.Errorf("%s restarts %s, and is configured as\n%s", name, s.Restart, out)
 		}
+		if !strings.Contains(string(out), `outbox: "true"`) {
+			t.Errorf("%s does not relay the outbox:\n%s", name, out)
+		}
 		checkS3(t, p, s)
 	}
 }

@@ -279,3 +279,17 @@ func TestHelm_WorkerImage_RunsItsOwnCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestHelm_Outbox_BecomesTheFlagOrIsRefused(t *testing.T) {
+	for values, want := range map[string]string{
+		"store: postgres, secret: s, outbox: true":                "--outbox=true",
+		"store: postgres, secret: s, outbox: shop, authSecret: a": "--outbox=shop",
+		"store: postgres, secret: s, outbox: true, authSecret: a": "must name the principal",
+		"outbox: true": "needs balancer.store postgres",
+	} {
+		out, err := helm(t, "{worker: {enabled: false}, balancer: {"+values+"}}", "template", "reparto")
+		if !strings.Contains(out, want) {
+			t.Errorf("%s: got %v, %s; want %s", values, err, out, want)
+		}
+	}
+}

@@ -1,4 +1,4 @@
--- Installs version 6 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 7 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -12,7 +12,7 @@ DECLARE
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 6 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 7 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -62,7 +62,7 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 6';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 7';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
@@ -280,6 +280,24 @@ BEGIN
 		problem := concat('payload of ', octet_length(payload), ' bytes: give at most 3 MiB');
 	ELSIF jsonb_typeof(options) <> 'object' THEN
 		problem := concat('options of type ', jsonb_typeof(options), ': give an object, such as {"key": "acme"}');
+	-- The SDKs send the usual options of a job in the form of the table. To check each by itself costs five times the
+	-- insertion. These patterns accept only what normal_option would leave as it is.
+	ELSIF options - '{task_id, max_attempts, priority, backoff, delay, attempt_timeout, time_to_live, retention, failed_retention,
+			key, unique, metadata, on_finish}'::text[] = '{}'
+		AND length(options ->> 'task_id') <= 128 AND (options -> 'task_id')::text ~ '^"[A-Za-z0-9._:-]+"$'
+		AND concat(options -> 'max_attempts', ' ', options -> 'priority') ~ '^[0-9]{0,2} [0-5]{0,1}$'
+		AND concat(options -> 'delay', options -> 'attempt_timeout', options -> 'time_to_live', options -> 'retention',
+			options -> 'failed_retention') ~ '^("[1-9][0-9]{0,8}s")*$'
+		AND concat(options -> 'backoff')
+			~ '^$|^[{]("jitter": 0[.][0-9]+, |)"initial": "[1-9][0-9]{0,3}s", "maximum": "[1-9][0-9]{0,3}s"(, "multiplier": [1-9]([.][0-9]+|)|)[}]$'
+	THEN
+		id := options ->> 'task_id';
+		IF coalesce(options -> 'key', options -> 'unique', options -> 'metadata', options -> 'on_finish') IS NOT NULL THEN
+			options := (options - '{key, unique, metadata, on_finish}'::text[]) || reparto_outbox.normal_object('',
+				jsonb_build_object('key', options -> 'key', 'unique', options -> 'unique',
+					'metadata', options -> 'metadata', 'on_finish', options -> 'on_finish'),
+				'{"key": "key", "unique": "unique", "metadata": "metadata", "onfinish": "on_finish"}');
+		END IF;
 	ELSIF options <> '{}' THEN
 		options := reparto_outbox.normal_object('', options, '{
 			"taskid": "task_id", "id": "task_id", "key": "key", "metadata": "metadata", "priority": "priority",

@@ -20,7 +20,11 @@ const escapeAdvice = "write special characters as %XX, such as %40 for @, %2F fo
 // parse returns the configuration for a URL. It reads the files that the URL or the variables
 // of psql name: passwords, certificates and services. Its errors contain no secret.
 func parse(location string) (*pgxpool.Config, error) {
-	config, err := parseURL(location)
+	parseForm := parseURL
+	if HasKeywords(location) {
+		parseForm = parseKeywords
+	}
+	config, err := parseForm(location)
 	if err == nil {
 		err = applyLibpq(&config.ConnConfig.Config)
 	}
@@ -44,12 +48,17 @@ func parseURL(location string) (*pgxpool.Config, error) {
 	if !ok {
 		return config, err
 	}
-	bad.ConnString = ""
-	problem := strings.TrimPrefix(bad.Error(), "cannot parse ``: ")
+	problem := problemOf(bad)
 	if redact.Ambiguous(location) || strings.HasPrefix(problem, "failed to parse as URL") { // which quotes a part of it
 		return nil, invalid
 	}
 	return nil, errors.New(problem)
+}
+
+// problemOf returns the message of an error without the location.
+func problemOf(bad *pgconn.ParseConfigError) string {
+	bad.ConnString = ""
+	return strings.TrimPrefix(bad.Error(), "cannot parse ``: ")
 }
 
 // applyLibpq handles the parameters of libpq that pgx does not know, and would send to the

@@ -1,0 +1,39 @@
+package main
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"reparto/internal/core/parse"
+	"reparto/internal/server"
+)
+
+// outboxFlag is a switch, or the name of a principal, which also turns it on.
+type outboxFlag server.Outbox
+
+func (o *settings) addOutboxFlag(f *pflag.FlagSet) {
+	const usage = "with a postgres: store: relay the tasks that an application commits to the outbox of that database; " +
+		"with --auth, give --outbox=NAME, the principal that owns them"
+	f.VarPF((*outboxFlag)(&o.Outbox), "outbox", "", usage).NoOptDefVal = "true"
+}
+
+// String, Set and Type implement pflag.Value.
+func (o *outboxFlag) String() string {
+	if o.Principal != "" {
+		return o.Principal
+	}
+	return strconv.FormatBool(o.Relay)
+}
+
+func (o *outboxFlag) Set(text string) error {
+	name := strings.TrimSpace(text)
+	*o = outboxFlag{Relay: name != "", Principal: name}
+	if on, err := parse.Bool(name); err == nil {
+		*o = outboxFlag{Relay: on}
+	}
+	return nil
+}
+
+func (*outboxFlag) Type() string { return "NAME" }

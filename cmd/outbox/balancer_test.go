@@ -1,0 +1,104 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"reparto/client"
+	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
+)
+
+// These tests are about the relay inside reparto-balancer.
+
+func TestBalancer_WrongUseOfOutbox_NamesTheRemedy(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := emptyShop(t)
+	s.startBalancer("--store", s.url, "--node", "without", "--outbox=false")
+	command(t, cli.Failed, "has no outbox", "status", s.url)
+	for want, flags := range map[string][]string{
+		"give --store postgres://": {"--store", "memory:", "--outbox"},
+		"give --outbox=NAME":       {"--store", s.url, "--outbox", "--auth", authFile(t)},
+		"no such principal":        {"--store", s.url, "--outbox=nobody", "--auth", authFile(t)},
+		"run reparto-outbox":       {"--store", s.url, "--outbox=" + s.url},
+		"reparto-outbox install":   {"--store", s.url, "--outbox", "--migrate", "never"},
+	} {
+		flags = append(flags, "--grpc=127.0.0.1:0", "--http=", "--legacy-clients=", "--legacy-workers=")
+		p := testkit.Start(t, exec.CommandContext(t.Context(), binaries.Path(t, "balancer"), flags...))
+		if p.Exit() == 0 || !strings.Contains(p.Output(), want) {
+			t.Errorf("%v: want %q in:\n%s", flags, want, p.Output())
+		}
+	}
+	command(t, cli.OK, "installed", "install", s.url)
+	p, _ := testkit.StartBalancer(t, binaries.Path(t, "balancer"),
+		"--store", s.url, "--outbox", "--migrate", "never", "--pg-connections", "1")
+	s.enqueue("f", `{"task_id":"a"}`)
+	s.leaves("")
+	metrics := "http://" + p.WaitLine(`listening for HTTP.*address=(\S+)`)[1] + "/metrics"
+	resp := must(http.DefaultClient.Do(must(http.NewRequestWithContext(t.Context(), http.MethodGet, metrics, nil))(t)))(t)
+	defer resp.Body.Close()
+	if !strings.Contains(string(must(io.ReadAll(resp.Body))(t)), "reparto_outbox_relayed_total 1") {
+		t.Error("the metrics do not count the row")
+	}
+}
+
+func TestBalancer_OutboxOfAPrincipal_HasItsTasksAndRights(t *testing.T) {
+	t.Parallel()
+	s := emptyShop(t)
+	s.startBalancer("--store", s.url, "--outbox=shop", "--auth", authFile(t)).dial(client.WithToken("secret"))
+	must(s.client.Enqueue(t.Context(), client.DurableTask{ID: "direct", Function: "f", Unique: "once"}))(t)
+	s.enqueue("f", `{"task_id":"duplicate","unique":"once"}`)
+	s.enqueue("f", `{"task_id":"later","after":"direct"}`)
+	s.enqueue("secret", `{"task_id":"forbidden"}`)
+	s.leaves("forbidden=MAY_NOT_SUBMIT")
+	if got := s.tasks(); !slices.Equal(got, []string{"later", "direct"}) || string(s.task("later").Payload) != "x" {
+		t.Errorf("the principal has the tasks %v, or can't read a payload", got)
+	}
+}
+
+func TestBalancers_KilledInTurn_EachCommittedRowIsOneTask(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := emptyShop(t)
+	s.exec("CREATE TABLE orders (task text)")
+	var balancers [2]*testkit.Process
+	start := func(i int) {
+		balancers[i], s.address = testkit.StartBalancer(t, binaries.Path(t, "balancer"),
+			"--store", s.url, "--node", fmt.Sprint("n", i), "--outbox=shop", "--auth", authFile(t))
+	}
+	start(0)
+	start(1)
+	var placed, wanted atomic.Int64
+	var placing sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	defer placing.Wait()
+	defer stop()
+	placing.Go(func() { placeOrders(ctx, s.url, &placed, &wanted) })
+	for round := range testkit.Scale(4, 20) {
+		wanted.Store(placed.Load() + 50)
+		testkit.Eventually(t, "orders are placed", func() bool { return placed.Load() >= wanted.Load() })
+		balancers[round%2].Kill()
+		start(round % 2)
+	}
+	stop()
+	placing.Wait()
+
+	s.leaves("")
+	want := strings.Fields(s.text("SELECT string_agg(task, ' ' ORDER BY task) FROM orders"))
+	got := s.dial(client.WithToken("secret")).tasks()
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Errorf("%d orders are committed, and %d tasks exist, or others", len(want), len(got))
+	}
+}

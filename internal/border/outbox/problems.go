@@ -1,0 +1,139 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/engine/stall"
+)
+
+const (
+	// longWait is the wait from which a row is a problem.
+	longWait = 10 * time.Second
+	// listedRefusals is how many refused rows are a problem each.
+	listedRefusals = 3
+	// maxReason is the length of a refusal in a problem or in the log, in characters.
+	maxReason = 300
+
+	refusedRemedy = `remove the cause and run "reparto-outbox retry --from URL ID", ` +
+		`or delete the row with "reparto-outbox discard --from URL ID"`
+)
+
+func shorten(reason string) string { return fmt.Sprintf("%.*s", maxReason, reason) }
+
+// FindProblems describes the rows that are refused, late or distant. whyLate is what a relay knows; it may be empty.
+// The texts have no ages, so they are the same at all relays that see the same rows.
+func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []stall.Stall, _ error) {
+	s, err := ReadStatus(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	if s.Refused > 0 {
+		refused, err := ListRefused(ctx, conn, listedRefusals)
+		if err != nil {
+			return nil, err
+		}
+		all = refusedProblems(refused, s.Refused)
+	}
+	if s.Oldest >= longWait {
+		all = append(all, stall.Stall{
+			Kind: stall.Outbox,
+			Problem: fmt.Sprintf("rows that wait in the outbox: %d, the oldest since %s; %s", s.Rows,
+				s.Since.UTC().Format(time.RFC3339), cmp.Or(whyLate, "no relay keeps up with them")),
+			Remedy: "check that a relay runs, and remove the cause that it logs; the rows then follow by themselves",
+		})
+	}
+	if s.Distant > 0 {
+		all = append(all, stall.Stall{
+			Kind:    stall.DistantRows,
+			Problem: fmt.Sprintf("rows that wait in the outbox because their time is too far ahead: %d", s.Distant),
+			Remedy:  `none is needed, since they arrive before their time; "reparto-outbox discard --from URL ID" withdraws one`,
+		})
+	}
+	return all, nil
+}
+
+func refusedProblems(first []Refused, total int64) (all []stall.Stall) {
+	for _, r := range first {
+		what := fmt.Sprintf("the task %s of %s", r.ID, r.Function)
+		if r.Signal != "" {
+			what = fmt.Sprintf("the signal %q for %s", r.Signal, r.ID)
+		}
+		text := what + " was refused, and stays in the outbox: " + shorten(r.Refusal)
+		all = append(all, stall.Stall{Kind: stall.Outbox, Problem: text, Remedy: refusedRemedy, Function: r.Function})
+	}
+	more := total - int64(len(first))
+	if more > 0 {
+		all = append(all, stall.Stall{
+			Kind:    stall.Outbox,
+			Problem: fmt.Sprint("further refused rows in the outbox: ", more),
+			Remedy:  `list them with "reparto-outbox status URL"`,
+		})
+	}
+	return all
+}
+
+const (
+	surveyPause = 3 * time.Second
+	// surveyShare is how many times as long as it took a survey is good for. It reads all rows.
+	surveyShare = 50
+)
+
+// survey implements Options.Stalls, between the rounds of a relay.
+type survey struct {
+	relay *Relay
+	next  time.Time
+}
+
+func (s *survey) reportIfDue(ctx context.Context) {
+	r, began := s.relay, time.Now()
+	if r.o.Stalls == nil || began.Before(s.next) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
+	defer cancel()
+	var all []stall.Stall
+	err := r.connected(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		if !s.isEmpty(ctx, conn) {
+			all, err = FindProblems(ctx, conn, s.whyLate())
+		}
+		return err
+	})
+	err = cmp.Or(r.Ready(), err)
+	pause := min(max(surveyPause, surveyShare*time.Since(began)), time.Minute)
+	if err != nil {
+		pause = surveyPause
+		all = append(all, stall.Stall{
+			Kind:    stall.Outbox,
+			Problem: "the relay of the outbox fails: " + shorten(err.Error()),
+			Remedy:  "remove that cause; the rows wait, and the relay tries again by itself",
+		})
+	}
+	for _, kind := range []stall.Kind{stall.Outbox, stall.DistantRows} {
+		r.o.Stalls.Set(kind, slices.DeleteFunc(slices.Clone(all), func(x stall.Stall) bool { return x.Kind != kind })...)
+	}
+	s.next = time.Now().Add(pause)
+}
+
+// isEmpty saves an idle relay the statements of FindProblems. It is false if in doubt.
+func (s *survey) isEmpty(ctx context.Context, conn *pgx.Conn) (empty bool) {
+	const query = `SELECT (SELECT min(seq) FROM reparto_outbox.task) IS NULL
+		AND (SELECT min(seq) FROM reparto_outbox.signal) IS NULL`
+	return s.relay.signals.usable && conn.QueryRow(ctx, query).Scan(&empty) == nil && empty
+}
+
+func (s *survey) whyLate() string {
+	var reasons []string
+	for _, last := range []holdReason{s.relay.lastHold, s.relay.signals.lastHold} {
+		if time.Now().Before(last.until) {
+			reasons = append(reasons, last.text)
+		}
+	}
+	return strings.Join(reasons, "; ")
+}

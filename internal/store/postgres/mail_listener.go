@@ -1,0 +1,130 @@
+package postgres
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgdial"
+	"reparto/internal/wire/loop"
+)
+
+// mailPoll is the longest wait of a guest's mail, whose notification may be behind large messages of the link.
+const mailPoll = time.Second
+
+// MailListener receives the mail of a Store with Options.Guest. It has no connection of its own: as a
+// notify.Subscriber it listens in the session of the link, and it reads through the pool.
+type MailListener struct {
+	store *Store
+	woken chan struct{} // holds a value if receive should read again
+
+	mu        sync.Mutex // guards what follows; Store.mu comes first
+	events    task.Inbox // that receive has not returned yet
+	connected bool
+	relisten  func() // makes the link call Listen; nil unless connected
+}
+
+// MailListener returns nil without Options.Guest.
+func (s *Store) MailListener() *MailListener { return s.listener }
+
+// Listen makes conn listen to the channels of the Store's journals.
+func (l *MailListener) Listen(ctx context.Context, conn *pgx.Conn, again func()) error {
+	l.mu.Lock()
+	l.relisten = again // before the journals are read, so that no later one is missed
+	l.mu.Unlock()
+	journals, _, _ := l.store.journals() // a fenced Store has none, and receive reports why
+	if listensTo(conn, journals) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.store.o.Lease)
+	defer cancel()
+	if err := listenTo(ctx, conn, journals); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.connected {
+		l.connected, l.events.Settings = true, true
+	}
+	loop.Wake(l.woken) // for the mail that was sent before
+	return nil
+}
+
+// Notified wakes the Store's Receive.
+func (l *MailListener) Notified(n *pgconn.Notification) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.store.note(&l.events, n)
+	loop.Wake(l.woken)
+}
+
+// Disconnected makes the Store's Receive report a change of the settings at each poll, until the next Listen.
+func (l *MailListener) Disconnected() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.connected, l.relisten = false, nil
+}
+
+// interrupt is Store.stopListening.
+func (l *MailListener) interrupt() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.relisten != nil {
+		l.relisten()
+	}
+	loop.Wake(l.woken)
+}
+
+// receive implements Store.Receive.
+func (l *MailListener) receive(ctx context.Context) (task.Inbox, error) {
+	for polled := false; ; {
+		in := l.takeEvents(polled)
+		err := retryBroken(ctx, l.store.reads, func() (err error) {
+			in.Messages, err = l.read(ctx)
+			return err
+		})
+		hasNews := len(in.Messages) > 0 || in.Settings || in.Swapped
+		if err != nil || hasNews {
+			return in, err
+		}
+		select {
+		case <-l.woken:
+		case <-time.After(mailPoll):
+			polled = true
+		case <-ctx.Done():
+			return in, ctx.Err()
+		}
+	}
+}
+
+func (l *MailListener) takeEvents(polled bool) task.Inbox {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	in := l.events
+	l.events = task.Inbox{}
+	if polled && !l.connected {
+		in.Settings = true
+	}
+	return in
+}
+
+func (l *MailListener) read(ctx context.Context) ([]task.Message, error) {
+	s := l.store
+	journals, _, err := s.journals()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := s.reads.Acquire(withoutPing(ctx))
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Release()
+	ctx, cancel := context.WithTimeout(ctx, s.o.Lease)
+	defer cancel()
+	s.mailServer.Store(new(pgdial.ServerOf(conn.Conn().PgConn())))
+	return s.readMail(ctx, conn.Conn(), journals)
+}

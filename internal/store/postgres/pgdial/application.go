@@ -1,0 +1,65 @@
+package pgdial
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// This file has the forms in which a Go application names its database, other than a URL.
+
+// OfPool returns the server of an application's pool. It uses only the pool's ConnConfig and BeforeConnect.
+func OfPool(config *pgxpool.Config) (Server, error) {
+	if config.ConnConfig == nil || config.ConnConfig.BuildFrontend == nil { // pgx would panic
+		return Server{}, errors.New("give the result of pgxpool.ParseConfig, or the Config() of your pool")
+	}
+	// The location supplies the defaults of pgx, and is never dialed.
+	return Server{location: "postgres://?sslmode=disable", pool: config.Copy(), Database: config.ConnConfig.Database}, nil
+}
+
+// configOfPool returns the configuration of a pool's next connection. The hooks that concern the application's own
+// queries are replaced with those of defaults.
+func configOfPool(ctx context.Context, pool *pgxpool.Config, defaults *pgx.ConnConfig) (*pgx.ConnConfig, error) {
+	c := pool.ConnConfig.Copy()
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, defaults.ConnectTimeout)
+	if pool.BeforeConnect != nil {
+		ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout)
+		defer cancel()
+		if err := pool.BeforeConnect(ctx, c); err != nil {
+			return nil, fmt.Errorf("the pool's BeforeConnect: %w", err)
+		}
+	}
+	c.Tracer = defaults.Tracer
+	c.AfterConnect = defaults.AfterConnect
+	c.OnNotice = defaults.OnNotice
+	c.OnNotification = defaults.OnNotification
+	c.OnPgError = defaults.OnPgError
+	c.BuildContextWatcherHandler = defaults.BuildContextWatcherHandler
+	return c, nil
+}
+
+var firstKeyword = regexp.MustCompile(`^\s*\w+\s*=`)
+
+// HasKeywords reports whether a location has the form "host=… dbname=…".
+func HasKeywords(location string) bool { return firstKeyword.MatchString(location) }
+
+// parseKeywords is like parseURL.
+func parseKeywords(location string) (*pgxpool.Config, error) {
+	config, err := pgxpool.ParseConfig(location)
+	bad, ok := errors.AsType[*pgconn.ParseConfigError](err)
+	if !ok {
+		return config, err
+	}
+	problem := problemOf(bad)
+	if strings.HasPrefix(problem, "failed to parse as") { // the rest may quote a part of the password
+		return nil, errors.New("want host=HOST dbname=DATABASE user=USER; put a value with spaces in single quotes")
+	}
+	return nil, errors.New(problem)
+}

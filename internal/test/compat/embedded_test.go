@@ -14,7 +14,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // firstEmbedded is the release 0.7.0.
@@ -135,5 +137,31 @@ func (b *balancer) finishApplication(effects map[string]string) {
 	b.Kill()
 	if strings.Count(b.Stdout(), "effect ") != len(effects) {
 		b.t.Errorf("want only the effects %v:\n%s", effects, b.Stdout())
+	}
+}
+
+func TestReplica_BesideOneOfTheLastRelease_SharesJobsMailAndOutbox(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	last, source := lastOf(releases(t))[0], t.TempDir()
+	released(t, last) // skips the test in a clone without releases
+	const extract = `git -C ../../.. archive "$0" | tar -x -C "$1"`
+	check(t, exec.CommandContext(t.Context(), "sh", "-c", extract, last, source).Run())
+	earlier, present := buildApplication(t, source), buildApplication(t, todaysSource(t))
+	for _, pair := range []struct{ web, working application }{{earlier, present}, {present, earlier}} {
+		url := servers.SharedPostgres(t).Database(t)
+		web, working := pair.web.start(t, "web", url), pair.working.start(t, "begin", url)
+		db := installOutbox(t, today(t), url)
+		must(db.Exec(t.Context(), `SELECT reparto_outbox.enqueue('order', '"done"', '{"task_id":"committed"}')`))(t)
+		working.WaitLine("^effect committed ship")
+
+		web.enqueue(operator, &pb.EnqueueTask{TaskId: "handed", Function: "order", Payload: []byte(`"signal"`)})
+		working.WaitLine("^halts handed")
+		working.endHalt("handed", "signal") // by mail to the other replica
+		working.await("handed", succeeded)
+		web.Kill()
+		working.Kill()
+		wantEffects(t, working.Process, "committed", "charge ship")
+		wantEffects(t, working.Process, "handed", "charge ship")
 	}
 }

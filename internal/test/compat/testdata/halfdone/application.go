@@ -4,6 +4,7 @@
 //	begin    embeds a balancer that listens there, and runs each order up to its halt
 //	commit   leaves two equal unique jobs in the outbox
 //	finish   embeds a balancer again, and runs all jobs
+//	web      embeds a second balancer, without a worker
 package main
 
 import (
@@ -32,7 +33,7 @@ var (
 
 func main() {
 	phases := map[string]func(context.Context) error{
-		"enqueue": enqueue, "begin": begin, "commit": commit, "finish": finish,
+		"enqueue": enqueue, "begin": begin, "commit": commit, "finish": finish, "web": web,
 	}
 	if err := phases[phase](context.Background()); err != nil {
 		log.Fatal(err)
@@ -71,6 +72,17 @@ func begin(ctx context.Context) error {
 	}
 	fmt.Println("works")
 	return b.Work(ctx, order.Handlers(place), worker.Options{Slots: 8})
+}
+
+func web(ctx context.Context) error {
+	b, err := reparto.Start(ctx, reparto.Options{Store: store, Name: "web", Listen: address})
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	fmt.Println("works")
+	<-ctx.Done()
+	return nil
 }
 
 func commit(ctx context.Context) error {

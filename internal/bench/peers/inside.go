@@ -25,7 +25,8 @@ func insideTable(z scale) table {
 	return table{
 		name: "inside", head: "system",
 		columns: []column{
-			{"jobs a second", count}, {"without a transaction", count}, {"commit to handler", duration}, {"start", duration},
+			{"jobs a second", count}, {"without a transaction", count},
+			{"commit to handler", duration}, {"start", duration},
 			{"idle memory", megabytes}, {"idle connections", whole}, {"idle statements a second", whole},
 		},
 		rows: []row{inside("Reparto", "reparto"), inside("River", "river")},

@@ -53,7 +53,8 @@ func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []st
 		all = append(all, stall.Stall{
 			Kind:    stall.DistantRows,
 			Problem: fmt.Sprintf("rows that wait in the outbox because their time is too far ahead: %d", s.Distant),
-			Remedy:  `none is needed, since they arrive before their time; "reparto-outbox discard --from URL ID" withdraws one`,
+			Remedy: `none is needed, since they arrive before their time; ` +
+				`"reparto-outbox discard --from URL ID" withdraws one`,
 		})
 	}
 	return all, nil

@@ -50,7 +50,8 @@ func (w watched) wantProblems(texts ...string) {
 		w.awaitProblem(text, 1)
 	}
 	for _, flag := range []string{"--balancer=" + w.options.Listen, "--database=" + w.options.Store} {
-		out, _ := exec.CommandContext(w.t.Context(), binaries.Path(w.t, "client"), "doctor", "--json", flag).CombinedOutput()
+		doctor := exec.CommandContext(w.t.Context(), binaries.Path(w.t, "client"), "doctor", "--json", flag)
+		out, _ := doctor.CombinedOutput() // other findings may make it fail
 		for _, text := range texts {
 			if strings.Count(string(out), text) != 1 {
 				w.t.Errorf("doctor %s: want %q once in:\n%s", flag, text, out)

@@ -15,7 +15,8 @@ import (
 
 func TestConsole_PrefixIsTheNameOfAPage_ServesAllPagesAndPolls(t *testing.T) {
 	b := start(t, reparto.Options{Store: "memory:"})
-	_, err := b.Client().Enqueue(t.Context(), client.DurableTask{ID: "tasks", Function: "f", Payload: []byte("its payload")})
+	job := client.DurableTask{ID: "tasks", Function: "f", Payload: []byte("its payload")}
+	_, err := b.Client().Enqueue(t.Context(), job)
 	check(t, err)
 	for _, prefix := range []string{"/tasks/", "/workers/", "/console/", "/admin/tasks/"} {
 		firstPart := "/" + strings.Split(prefix, "/")[1]

@@ -30,7 +30,8 @@ func TestSteps_Shapes_IdentifyTheirVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := versionOfEmpty(t.Context(), conn); got != want {
-			t.Errorf("version %d has the shape %s, and is taken for %d: %v", want, selectText(t, conn, selectShape), got, err)
+			t.Errorf("version %d has the shape %s, and is taken for %d: %v",
+				want, selectText(t, conn, selectShape), got, err)
 			continue
 		}
 		execute(t, url, "TRUNCATE reparto.meta")

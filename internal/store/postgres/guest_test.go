@@ -30,7 +30,8 @@ func openGuest(t testing.TB, url, node string) *Store {
 // asLimitedRole returns the URL of a new database for a role with so many connections, and that for a superuser.
 func asLimitedRole(t *testing.T, role string, connections int) (url, unlimited string) {
 	unlimited = servers.SharedPostgres(t).Database(t)
-	execute(t, unlimited, "DROP ROLE IF EXISTS "+role, fmt.Sprint("CREATE ROLE ", role, " LOGIN CONNECTION LIMIT ", connections),
+	execute(t, unlimited, "DROP ROLE IF EXISTS "+role,
+		fmt.Sprint("CREATE ROLE ", role, " LOGIN CONNECTION LIMIT ", connections),
 		"CREATE SCHEMA reparto AUTHORIZATION "+role)
 	return strings.Replace(unlimited, "reparto@", role+"@", 1), unlimited
 }

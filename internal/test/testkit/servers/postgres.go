@@ -144,7 +144,10 @@ func StartPostgres() (*Postgres, error) { return startPostgres((*Postgres).init)
 func StartCountingPostgres() (*Postgres, error) {
 	return startPostgres(func(p *Postgres) error {
 		const settings = "shared_preload_libraries = pg_stat_statements\nfsync = off\n"
-		return errors.Join(p.initdb(), os.WriteFile(filepath.Join(p.data(), "postgresql.auto.conf"), []byte(settings), 0o600))
+		if err := p.initdb(); err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(p.data(), "postgresql.auto.conf"), []byte(settings), 0o600)
 	})
 }
 

@@ -11,8 +11,8 @@ const NO_INPUTS: readonly Input[] = Object.freeze([]);
 
 /**
  * Runs one task and returns its result. If it throws, the task fails with HANDLER_ERROR and is not
- * retried; see {@link Fail} and {@link Retry}. A task whose worker is lost runs again, so a handler
- * may see the same task twice.
+ * retried, unless it is a job; see {@link Fail} and {@link Retry}. A task whose worker is lost runs again, so a
+ * handler may see the same task twice.
  */
 export type Handler<In = unknown, Out = Data | void> = (
   task: Task<In>,

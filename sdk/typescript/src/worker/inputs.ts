@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { messageOf } from "../causes.js";
-import { Content, type Source, type Returning } from "../content.js";
+import { Content, noResult, type Source, type Returning } from "../content.js";
 import type { Reason } from "../errors.js";
 import { TaskState as State } from "../gen/reparto/v1/task_pb.js";
 import { schemaOf, valueOf } from "../schema.js";
@@ -45,6 +45,7 @@ export class Input<T = unknown> extends Content<T> {
 
   /** With a typed function, the value has the type of its results, and its `output` checks it. */
   override json<Out = T>(fn?: Returning<Out>): Out {
+    if (fn?.output === noResult && !this.failure) return undefined as Out;
     return this.#decode(() => (fn?.output ? fn.output(super.json()) : (super.json() as unknown as Out)));
   }
 

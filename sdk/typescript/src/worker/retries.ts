@@ -12,13 +12,14 @@ export type ErrorMatcher = (abstract new (...args: never[]) => Error) | ((error:
 export interface HandlerOptions {
   /**
    * The errors that ask for another attempt, like a `Retry`. A `Fail` never does, and the task's `maxAttempts`
-   * still applies. Default: none.
+   * still applies. Default: none, and for a job whatever is thrown.
    */
   retryOn?: ErrorMatcher | readonly ErrorMatcher[];
   /**
    * The waits after such errors, and after a `Retry` without `after`: `initial` (100 ms) after the first
    * failure, times `multiplier` (2) for each further one, up to `maximum` (10 s; if `initial` reaches that,
-   * `initial`, and with a `multiplier` at least an hour). `jitter` is 0 to 1. Default: the task's backoff.
+   * `initial`, and with a `multiplier` at least an hour). `jitter` is 0 to 1. A job has the defaults of `defineJob`
+   * for these fields. Default: the task's backoff.
    */
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
 }

@@ -1,0 +1,39 @@
+// The defaults of jobs, which are the same in all SDKs.
+
+import { milliseconds } from "../time.js";
+import { checkNames } from "./names.js";
+import type { EnqueueOptions, JobOptions } from "./options.js";
+
+type Backoff = NonNullable<EnqueueOptions["backoff"]>;
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+export const JOB_ATTEMPTS = 20;
+export const JOB_ATTEMPT_TIMEOUT_MS = HOUR_MS / 2;
+const FIRST_PAUSE_MS = 1000;
+const JITTER = 0.2;
+const FAILED_RETENTION_MS = 7 * DAY_MS;
+
+/** Completes the options that only an enqueued task has, from the job's definition and then the defaults. */
+export function withJobDefaults(job: JobOptions, options: EnqueueOptions): EnqueueOptions {
+  const retention = options.retention ?? job.retention;
+  const failedRetention = milliseconds("failedRetention", options.failedRetention ?? job.failedRetention);
+  return {
+    ...options,
+    retention,
+    failedRetention: failedRetention || Math.max(FAILED_RETENTION_MS, milliseconds("retention", retention)),
+    timeToLive: options.timeToLive ?? (options.expiresAt ? undefined : job.timeToLive),
+    onFinish: options.onFinish ?? job.onFinish,
+    backoff: jobBackoff(options.backoff ?? {}),
+  };
+}
+
+/** Completes the backoff of a job. Only one that sets nothing gets jitter. Throws if it is invalid. */
+export function jobBackoff(given: Backoff): Backoff {
+  checkNames.backoff(given);
+  const isEmpty = Object.values(given).every((value) => value === undefined);
+  const initial = milliseconds("backoff.initial", given.initial) || FIRST_PAUSE_MS;
+  const maximum = milliseconds("backoff.maximum", given.maximum) || (initial < HOUR_MS ? HOUR_MS : DAY_MS);
+  return { initial, maximum, multiplier: given.multiplier, jitter: isEmpty ? JITTER : given.jitter };
+}

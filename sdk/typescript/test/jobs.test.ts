@@ -1,0 +1,135 @@
+import { runInNewContext } from "node:vm";
+import {
+  defineJob,
+  Fail,
+  outboxRow,
+  Schedules,
+  Worker,
+  type Client,
+  type EnqueueOptions,
+  type JobOptions,
+} from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { all, balancer, client, logger } from "./setup.js";
+
+const DEFAULTS = {
+  task_id: "a",
+  max_attempts: 20,
+  attempt_timeout: "1800s",
+  failed_retention: "604800s",
+  backoff: { initial: "1s", maximum: "3600s", jitter: 0.2 },
+};
+
+test.each<[JobOptions, EnqueueOptions, object]>([
+  [{}, {}, {}],
+  [{ backoff: {}, failedRetention: 0 }, { maxAttempts: undefined }, {}],
+  [{ backoff: { initial: "5s" } }, {}, { backoff: { initial: "5s", maximum: "3600s" } }],
+  [{ backoff: { initial: "1h" } }, {}, { backoff: { initial: "3600s", maximum: "86400s" } }],
+  [
+    { backoff: { initial: "5s" } },
+    { backoff: { jitter: 0 } },
+    { backoff: { initial: "1s", maximum: "3600s" } },
+  ],
+  [{ retention: "1h" }, { retention: "10d" }, { retention: "864000s", failed_retention: "864000s" }],
+  [{ timeToLive: "1h" }, { expiresAt: new Date("2040-01-01") }, { expire_time: "2040-01-01T00:00:00Z" }],
+  [{ maxAttempts: 2, priority: 1 }, { maxAttempts: 4 }, { max_attempts: 4, priority: 1 }],
+])("a job with %j, enqueued with %j", (defined, called, differences) => {
+  const row = outboxRow(defineJob<number>("mail", defined), 1, { id: "a", ...called });
+  expect(JSON.parse(row.args[2])).toEqual({ ...DEFAULTS, ...differences });
+});
+
+test.each<[object, string]>([
+  [{ attempts: 3 }, "did you mean maxAttempts?"],
+  [{ delay: 5 }, "pass it when you enqueue the job"],
+  [{ maxAttempts: 0 }, "invalid maxAttempts"],
+  [{ backoff: 5000 }, "invalid options of backoff"],
+  [{ backoff: { type: "fixed" } }, 'backoff has no option "type"'],
+  [{ retention: "soon" }, "invalid retention"],
+])("defineJob refuses %j", (options, message) => {
+  expect(() => defineJob("mail", options)).toThrow(message);
+});
+
+describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) => {
+  const quick = defineJob("quick", { input: z.string(), maxAttempts: 4, backoff: { initial: 1 } });
+
+  async function serve(offer: (worker: Worker) => unknown): Promise<Client> {
+    if (kind === "fake") {
+      const worker = new Worker({ logger });
+      offer(worker);
+      return new FakeClient().serve(worker);
+    }
+    const ports = await balancer();
+    const worker = new Worker({ balancer: ports.grpc, logger, drainTimeout: 1 });
+    offer(worker);
+    worker.run().catch(() => undefined);
+    onTestFinished(() => worker.stop());
+    return client(ports[kind], kind);
+  }
+
+  test("every way to store a job gives it its options", async () => {
+    const mail = defineJob<number>("mail", { priority: 2, onFinish: { function: "ended" } });
+    const tasks = await serve((worker) => {
+      worker.task(mail, () => undefined);
+      worker.task("parent", async (_, { call }) => (await call("child", mail, 1)).json());
+    });
+    const step = { function: mail, input: 1 };
+    await tasks.run("parent", "");
+    await tasks.enqueue(mail, 1);
+    await tasks.enqueueAll([step]);
+    await tasks.chain([step, step]);
+    await tasks.mapJoin(mail, [1], step);
+    const schedules = new Schedules(tasks);
+    await schedules.put({ id: "rare", cron: "0 0 29 2 *", task: step });
+    await schedules.trigger("rare");
+
+    await expect.poll(() => all(tasks.list({ function: "ended" }))).toHaveLength(8);
+    const stored = await all(tasks.list({ function: "mail" }));
+    expect(stored).toMatchObject(Array(8).fill({ state: "succeeded", priority: 2 }));
+  });
+
+  test("a job retries whatever is thrown, also if it was submitted", async () => {
+    const thrown: unknown[] = [runInNewContext("new Error()"), { code: 57014 }, undefined];
+    const attempts: number[] = [];
+    const tasks = await serve((worker) =>
+      worker.task(quick, ({ attempt }) => {
+        attempts.push(attempt);
+        if (attempt <= thrown.length) throw thrown[attempt - 1];
+      }),
+    );
+    await tasks.run(quick, "");
+    await tasks.submit(quick, "");
+    expect(attempts).toEqual([1, 2, 3, 4, 1, 2, 3, 4]);
+  });
+
+  test("a Fail, an invalid payload, a failed child and an error outside retryOn are final", async () => {
+    const tasks = await serve((worker) => {
+      worker.task(quick, async (task, { call }) => {
+        if (task.json() === "parent") await call("child", quick, "");
+        throw new Fail("REFUSED");
+      });
+      worker.task(defineJob("narrow"), () => Promise.reject(new TypeError()), { retryOn: RangeError });
+    });
+    for (const [name, payload, reason] of [
+      ["quick", '""', "REFUSED"],
+      ["quick", "7", "INVALID_PAYLOAD"],
+      ["quick", '"parent"', "DEPENDENCY_FAILED"],
+      ["narrow", "", "HANDLER_ERROR"],
+    ] as const) {
+      await expect(tasks.run(name, payload, { id: reason })).rejects.toMatchObject({ reason });
+      const { attempts } = await tasks.get(reason);
+      expect(attempts.filter(({ failure }) => failure?.reason === reason)).toHaveLength(1);
+    }
+  });
+
+  test("what a job returns is dropped, even if JSON has no form for it", async () => {
+    const tasks = await serve((worker) => {
+      worker.task(quick, () => 7n);
+      worker.task("count", (task) => String(task.results(quick).length));
+    });
+    const result = await tasks.run(quick, "", { id: "a" });
+    expect([result.size, result.json()]).toEqual([0, undefined]);
+    expect((await tasks.run("count", "", { after: "a" })).text()).toBe("1");
+  });
+});

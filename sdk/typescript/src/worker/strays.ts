@@ -3,7 +3,7 @@
 // code nothing changes. All workers of a process share the hooks.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { syncBuiltinESMExports } from "node:module";
+import nodeModule from "node:module";
 import type { Logger } from "../log.js";
 
 export type StrayKind = "unhandled rejection" | "uncaught exception" | "exit";
@@ -81,6 +81,15 @@ export function wrap<T, K extends keyof T>(object: T, name: K, guard: (original:
   };
 }
 
+/** Lets `import { exit } from "node:process"` see the present function, where the runtime can. */
+function syncImports(): void {
+  try {
+    nodeModule.syncBuiltinESMExports();
+  } catch {
+    // Deno does not implement it, and has no export of that name.
+  }
+}
+
 /** Installs the hooks until the returned function is called. `mayExit` selects handlers that may end the process. */
 export function catchStrays(mayExit: (owner: Owner) => boolean = () => false): () => void {
   if (workers++ === 0) {
@@ -89,13 +98,13 @@ export function catchStrays(mayExit: (owner: Owner) => boolean = () => false): (
       wrap(globalThis, "queueMicrotask", guardMicrotasks),
       wrap(process, "exit", (exit) => guardExit(exit, mayExit)),
     ];
-    syncBuiltinESMExports(); // for `import { exit } from "node:process"`
+    syncImports();
   }
   return () => {
     if (--workers > 0) return;
     process.off("unhandledRejection", onRejection).off("uncaughtExceptionMonitor", onException);
     for (const undo of restore) undo();
-    syncBuiltinESMExports();
+    syncImports();
     owners.disable();
   };
 }

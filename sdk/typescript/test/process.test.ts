@@ -126,3 +126,20 @@ test("with stallTimeout, heartbeats continue while a handler blocks", async () =
   w.child.stdin.end("x");
   expect(await c.wait(first)).toMatchObject({ attempt: 1 });
 });
+
+test.each([
+  [0, 1],
+  [60_000, 2],
+])("workers share their threads and signal listeners (stallTimeout %i)", async (stallTimeout, threads) => {
+  const { grpc } = await balancer();
+  const w = node("test/queue-workers.mjs", json({ balancer: grpc, stallTimeout }));
+  await w.prints("threads");
+  expect(w.output()).toBe(`threads: ${threads}, listeners: 1.\n`);
+  const result = client(grpc).submit("queue7", "");
+  await w.prints("by the handler of queue7.");
+  w.child.kill("SIGTERM");
+  w.child.stdin.end("x");
+  await result;
+  expect(await w.ended).toBe(0);
+  expect(w.output().match(/has been blocked/g)).toHaveLength(1);
+});

@@ -10,9 +10,11 @@ import { Outbox } from "../grpc/outbox.js";
 import { Queue } from "../queue.js";
 import { directDialer, heartbeatMs, type RelayEvent, type RelayRequest } from "./stream.js";
 
-const addresses = new Addresses();
+const addressesByUrl = new Map<string, Addresses>();
 
 parentPort!.on("message", async ({ endpoint, stallTimeout, port }: RelayRequest) => {
+  const addresses = addressesByUrl.get(endpoint.url) ?? new Addresses();
+  addressesByUrl.set(endpoint.url, addresses);
   const post = (event: RelayEvent) => port.postMessage(event);
   const ended = new AbortController();
   const queue = new Queue<WorkRequest | null>();

@@ -30,7 +30,7 @@ export function wrappedIn(thrown: unknown): unknown[] {
   if (typeof thrown !== "object" || thrown === null) return [];
   try {
     const outer = thrown as Record<string, unknown>;
-    const isGroup = thrown instanceof AggregateError && Array.isArray(thrown.errors);
+    const isGroup = isOfClass(thrown, AggregateError) && Array.isArray(thrown.errors);
     const members: unknown[] = isGroup ? thrown.errors.slice(0, MAX_MEMBERS) : [];
     if (outer.name === "SuppressedError") members.push(outer.error, outer.suppressed);
     return [...members, outer.cause].filter((member) => member !== undefined && member !== null);
@@ -46,6 +46,21 @@ export function isInstance<T>(value: unknown, type: abstract new (...args: never
   } catch {
     return false;
   }
+}
+
+/** Like `instanceof`, but a built-in class such as TypeError also stands for that of another realm. */
+export function isOfClass<T>(value: unknown, type: abstract new (...args: never[]) => T): value is T {
+  if (value instanceof type) return true;
+  const isForeign = typeof value === "object" && !(value instanceof Object);
+  if (!isForeign || !isBuiltIn(type)) return false;
+  for (let each: object | null = value; each; each = Object.getPrototypeOf(each) as object | null) {
+    if (isBuiltIn(each.constructor) && each.constructor.name === type.name) return true;
+  }
+  return false;
+}
+
+function isBuiltIn(type: unknown): boolean {
+  return typeof type === "function" && Function.prototype.toString.call(type).includes("[native code]");
 }
 
 /** Describes any thrown value with what the errors inside it add. It never throws. */
@@ -89,5 +104,5 @@ export function ownMessage(error: unknown): string {
 
 /** Also knows an error of another realm, as Node's own are in Jest. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+  return isOfClass(value, Error) || Object.prototype.toString.call(value) === "[object Error]";
 }

@@ -1,5 +1,6 @@
 // The errors with which a handler fails its task.
 
+import { isError } from "../causes.js";
 import type { Reason } from "../errors.js";
 import { onlyNames } from "../names.js";
 import { milliseconds, unlessPassed, type Duration } from "../time.js";
@@ -20,7 +21,7 @@ export class Fail extends Error {
     options?: ErrorOptions,
   ) {
     super(message, options);
-    if (new.target === Fail && !(options instanceof Error)) checkFail(options);
+    if (new.target === Fail && !isError(options)) checkFail(options);
   }
 }
 
@@ -49,7 +50,7 @@ export class Retry extends Fail {
   constructor(message: string, options: RetryOptions = {}) {
     super(options.reason ?? "HANDLER_ERROR", message, options);
     // A subclass may pass on options of its own.
-    if (new.target === Retry && !(options instanceof Error)) checkRetry(options);
+    if (new.target === Retry && !isError(options)) checkRetry(options);
     this.after = milliseconds("after", unlessPassed(options.after, 1)); // 0 selects the backoff
   }
 }

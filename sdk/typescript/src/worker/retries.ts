@@ -1,6 +1,6 @@
 // The options `retryOn` and `backoff`, of a function and of a step.
 
-import { unwrap } from "../causes.js";
+import { isOfClass, unwrap } from "../causes.js";
 import { quote } from "../check.js";
 import { onlyNames } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
@@ -61,13 +61,13 @@ function matchesAny(matchers: readonly ((error: unknown) => boolean)[], thrown: 
 }
 
 export function isClass(matcher: ErrorMatcher): matcher is abstract new (...args: never[]) => Error {
-  return matcher === Error || matcher.prototype instanceof Error;
+  return matcher === Error || isOfClass(matcher.prototype, Error);
 }
 
 function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
   if (typeof matcher !== "function")
     throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
-  if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
+  if (isClass(matcher)) return (thrown) => [...unwrap(thrown)].some((error) => isOfClass(error, matcher));
   if (matcher.constructor.name === "AsyncFunction")
     throw new TypeError("invalid retryOn: it is async: pass a function that returns a boolean");
   return (thrown) => !!(matcher as (error: unknown) => unknown)(thrown);

@@ -72,6 +72,52 @@ test("each entry point works in Jest without any configuration", async () => {
   expect(jest.output()).toContain("3 passed");
 });
 
+test.each([
+  ["after the imports", "", "jest.useFakeTimers();"],
+  ["before the imports", "jest.useFakeTimers();", ""],
+  ["in their legacy form", "", "jest.useFakeTimers({ legacyFakeTimers: true });"],
+])("the fake runs jobs and workflows with Jest's fake timers %s", async (_, early, late) => {
+  const root = project(
+    "timers.test.js",
+    `${early}
+    const { defineJob } = require("@reparto/sdk/node");
+    const { FakeClient } = require("@reparto/sdk/testing");
+    ${late}
+    jest.setTimeout(30_000);
+    const job = defineJob("job");
+    const failsOnce = () => jest.fn().mockRejectedValueOnce(new Error("busy"));
+
+    test("more waits than a client has calls", async () => {
+      const handler = failsOnce();
+      const fake = new FakeClient().task(job, handler);
+      const ids = await fake.enqueueAll(Array(100).fill(job));
+      await Promise.all(ids.map((id) => fake.wait(id)));
+      expect(handler).toHaveBeenCalledTimes(101);
+    });
+    test.each([false, true])("a workflow, with checkReplay %s", async (checkReplay) => {
+      const charge = failsOnce();
+      const fake = new FakeClient({ checkReplay }).task(job, () => {}).task("order", async (_, context) => {
+        await context.step("charge", charge, { attempts: 2, backoff: 10 });
+        await context.step("gift", failsOnce()).catch(() => {});
+        await context.call("pack", job, 1);
+        await context.sleep("rest", "1d");
+        return (await context.receive("rating", "rating")).text();
+      });
+      const id = await fake.enqueue("order", "");
+      await fake.advance("25h");
+      await fake.send(id, "rating", "good");
+      expect((await fake.wait(id)).text()).toBe("good");
+    });
+    test("an error of Node is retried", async () => {
+      const handler = ({ attempt }) => (attempt === 1 ? require("node:fs").readFileSync("missing") : "");
+      expect((await new FakeClient().task("read", handler, { retryOn: Error }).run("read", "")).attempt).toBe(2);
+    });`,
+  );
+  const flags = [`--config=${root}/package.json`, `--cacheDirectory=${root}/.cache`];
+  const jest = node("node_modules/jest/bin/jest.js", ...flags);
+  expect(await jest.ended, jest.output()).toBe(0);
+});
+
 test("a CommonJS worker runs in processes, and shares its classes with import where Node can", async () => {
   const { grpc } = await balancer();
   const root = project(

@@ -73,7 +73,8 @@ export class Batcher {
     this.#queue.push(entry);
     if (this.#senders < MAX_REQUESTS) {
       this.#senders++;
-      queueMicrotask(async () => {
+      // Jest's fake timers hold back queueMicrotask.
+      void Promise.resolve().then(async () => {
         for (let batch; (batch = this.#take()).length > 0;) await this.#send(batch, this.shared);
         this.#senders--;
       });

@@ -1,7 +1,7 @@
 import type { BlobOptions } from "../blobs.js";
 import type { Reason } from "../errors.js";
 import { defaultLogger, type Logger } from "../log.js";
-import { milliseconds, type Duration } from "../time.js";
+import { after, milliseconds, type Duration } from "../time.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { beforeSendOf, type BeforeSend } from "./before-send.js";
 import type { TaskState } from "./info.js";
@@ -30,6 +30,8 @@ export interface Settings {
   logger: Logger;
   tracing?: Tracing;
   beforeSend?: BeforeSend;
+  /** The timer that gathers waits. That of a FakeClient also runs while a test fakes the time. */
+  after: typeof after;
 }
 
 export function settingsOf(
@@ -40,6 +42,7 @@ export function settingsOf(
   return {
     url,
     logger,
+    after,
     tracing: tracingOf(tracing),
     beforeSend: beforeSendOf(beforeSend),
     connectTimeout: ms || 20_000,

@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import { pause } from "../abort.js";
+import { pause } from "../real-time.js";
 import { SavedSchema, type AssignTask, type Saved } from "../gen/reparto/v1/worker_pb.js";
 import { Executor, type Equipment } from "../worker/executor.js";
 import { Cancelled } from "../worker/handler.js";

@@ -16,6 +16,7 @@ import { TaskService } from "../gen/reparto/v1/task_pb.js";
 import { AdminService } from "../gen/server_info_pb.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames } from "../names.js";
+import { after } from "../real-time.js";
 import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/retries.js";
@@ -82,6 +83,8 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
  * Unlike a balancer, it retries at once, unless the wait would outlast the task; a `Snooze`, a sleep, the timeout
  * of a wait and a pause above a second between tries wait for `advance`.
  *
+ * It also works with the fake timers of Jest and Vitest. Then timeouts and delays follow their clock.
+ *
  * It has no slots, limits of functions, rights or blob store, and refuses `includeDependents`. It runs
  * neither hooks nor `processes`. Its schedules run only by `trigger`, and their times are not checked.
  */
@@ -117,7 +120,7 @@ export class FakeClient extends Client {
         .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );
-    const caller = new Caller(settings, transport);
+    const caller = new Caller({ ...settings, after }, transport);
     const lent: Client = new Client({ caller, blobs });
     lend(lent);
     super({ caller, blobs });

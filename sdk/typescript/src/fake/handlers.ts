@@ -161,7 +161,8 @@ export class Handlers implements Host {
   #startSoon(): void {
     if (this.#starting) return;
     this.#starting = true;
-    queueMicrotask(() => {
+    // Jest's fake timers hold back queueMicrotask.
+    void Promise.resolve().then(() => {
       this.#starting = false;
       for (const entry of [...this.#queued].sort((a, b) => a.task.priority - b.task.priority)) {
         const worker = this.#queued.has(entry) && this.workerFor(entry.task.function);

@@ -1,8 +1,8 @@
 // Asks when waits have ended, without waiting; see ORDER in worker.proto.
 
-import { abortable, pause } from "../../abort.js";
+import { abortable } from "../../abort.js";
 import type { Suspend } from "../../gen/reparto/v1/worker_pb.js";
-import { after } from "../../time.js";
+import { after, pause } from "../../real-time.js";
 import type { Wait } from "./activity.js";
 import type { RunHost } from "./host.js";
 import { MAX_NAMES } from "./names.js";

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { runInNewContext } from "node:vm";
 import {
   defineJob,
@@ -121,6 +122,70 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
       const { attempts } = await tasks.get(reason);
       expect(attempts.filter(({ failure }) => failure?.reason === reason)).toHaveLength(1);
     }
+  });
+
+  test("a callback learns how its job has ended", async () => {
+    const tracked = defineJob<string>("tracked", {
+      maxAttempts: 1,
+      onFinish: { function: "ended", metadata: { table: "jobs" } },
+    });
+    const seen: Record<string, unknown> = {};
+    const tasks = await serve((worker) => {
+      worker.task(tracked, async (task, { signal }) => {
+        if (task.json() === "fail") throw new Fail("REFUSED", "no");
+        if (task.json() === "hang") await once(signal, "abort");
+      });
+      worker.task("parent", async (_, { start }) => (await start("child", tracked, "", { delay: "1h" })).id);
+      worker.task(defineJob("ended"), ({ id, metadata }) => {
+        seen[id.replace(/@finish-[\da-f]{16}$/, "")] = metadata;
+      });
+    });
+    const traceparent = `00-${"1".repeat(32)}-${"2".repeat(16)}-01`;
+    await tasks.enqueue(tracked, "", { id: "good", metadata: { traceparent, own: "x" } });
+    await tasks.enqueue(tracked, "fail", { id: "bad" });
+    await tasks.enqueue(tracked, "", { id: "next", after: "bad" });
+    await tasks.enqueue(tracked, "", { id: "last", after: "next" });
+    await tasks.enqueue(tracked, "hang", { id: "slow", attemptTimeout: 50 });
+    await tasks.enqueue(tracked, "hang", { id: "late", timeToLive: "1s" });
+    await tasks.cancel(await tasks.enqueue(tracked, "", { id: "unwanted", delay: "1h" }));
+    const child = (await tasks.run("parent", "", { id: "parent" })).text();
+    await expect.poll(() => Object.keys(seen)).toHaveLength(8);
+
+    const cause = {
+      "finished-cause-task-id": "bad",
+      "finished-cause-state": "FAILED",
+      "finished-cause-reason": "REFUSED",
+    };
+    const ends: [string, string, string?, unknown?, object?][] = [
+      ["good", "SUCCEEDED", undefined, undefined, { traceparent }],
+      ["bad", "FAILED", "REFUSED", "no"],
+      ["next", "CANCELLED", "DEPENDENCY_FAILED", "its dependency bad is FAILED: REFUSED: no", cause],
+      [
+        "last",
+        "CANCELLED",
+        "DEPENDENCY_FAILED",
+        "its dependency next did not run, because task bad is FAILED: REFUSED: no",
+        cause,
+      ],
+      ["slow", "FAILED", "ATTEMPT_TIMEOUT", expect.any(String)], // of the worker or the balancer, whichever is first
+      ["late", "EXPIRED", "TASK_EXPIRED", "the task's time to live has passed"],
+      ["unwanted", "CANCELLED", "TASK_CANCELLED", "the task was cancelled"],
+      [child, "CANCELLED", "PARENT_FINISHED", "its parent parent has ended"],
+    ];
+    for (const [id, state, reason, message, more] of ends)
+      expect(seen[id]).toEqual({
+        table: "jobs",
+        "finished-task-id": id,
+        "finished-function": "tracked",
+        "finished-state": state,
+        "finished-reason": reason,
+        "finished-message": message,
+        ...more,
+      });
+    const onFinish = { function: "ended", metadata: { "finished-state": "SUCCEEDED" } };
+    await expect(tasks.enqueue(tracked, "", { onFinish })).rejects.toMatchObject({
+      reason: "ON_FINISH_METADATA",
+    });
   });
 
   test("what a job returns is dropped, even if JSON has no form for it", async () => {

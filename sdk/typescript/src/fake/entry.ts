@@ -171,12 +171,15 @@ export class Entry {
         "cause-reason": cause.failure?.reason ?? "",
       }),
     };
+    const { traceparent } = this.spec.metadata;
     const added = Object.entries(finished).map(([name, value]) => [`finished-${name}`, value]);
     return create(EnqueueTaskSchema, {
       taskId: `${taskId.slice(0, 104)}@finish-${digest.slice(0, 16)}`,
       function: onFinish!.function,
-      metadata: { ...onFinish!.metadata, ...Object.fromEntries(added) },
+      metadata: { ...(traceparent && { traceparent }), ...onFinish!.metadata, ...Object.fromEntries(added) },
       payload: result,
+      backoff: this.spec.backoff,
+      timeToLive: msOf(this.spec.timeToLive) > DEFAULT_LIFE_MS ? this.spec.timeToLive : undefined,
       maxAttempts: Math.max(this.task.maxAttempts, 3),
       ...{ key, priority, retention: this.spec.retention, failedRetention: this.spec.failedRetention },
     });

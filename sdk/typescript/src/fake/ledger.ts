@@ -185,7 +185,12 @@ export class Ledger {
   cancel(entry: Entry, reason = "TASK_CANCELLED"): void {
     if (entry.finished) return;
     entry.interrupt(entry.live ? "CLIENT_GONE" : "CANCELLED");
-    this.#finish(entry, TaskState.CANCELLED, failureOf(reason, "the task was cancelled"));
+    const parent = `its parent ${entry.parent?.task.taskId}`;
+    const messages: Record<string, string> = {
+      PARENT_FINISHED: `${parent} has ended`,
+      PARENT_SUCCEEDED: `${parent} has succeeded`,
+    };
+    this.#finish(entry, TaskState.CANCELLED, failureOf(reason, messages[reason] ?? "the task was cancelled"));
   }
 
   expire(entry: Entry): void {
@@ -314,7 +319,14 @@ export class Ledger {
   /** Records the task at which a failure began, and returns the failure of its dependent. */
   #blame({ task }: Entry, { task: { taskId, state, failure, cause } }: Entry): Failure {
     task.cause = cause ?? create(CauseSchema, { taskId, state, failure });
-    return failureOf("DEPENDENCY_FAILED", `the dependency ${task.cause.taskId} did not succeed`);
+    const origin = task.cause;
+    const culprit = cause ? `${taskId} did not run, because task ${origin.taskId}` : taskId;
+    const parts = [
+      `its dependency ${culprit} is ${TaskState[origin.state]}`,
+      origin.failure?.reason,
+      origin.failure?.message,
+    ];
+    return failureOf("DEPENDENCY_FAILED", parts.filter(Boolean).join(": "));
   }
 
   #set(entry: Entry, state: TaskState): void {

@@ -38,9 +38,12 @@ const strays = {
 
 await new Worker(JSON.parse(process.argv[2]))
   .task("ping", () => "pong")
-  .task("float", () => new Promise(() => setTimeout(() => Promise.reject(new Error("secret")))))
+  .task("float", (_, { signal }) => {
+    setTimeout(() => Promise.reject(new Error("secret")));
+    return once(signal, "abort");
+  })
   .task("floatLater", () => void setTimeout(() => Promise.reject(new Error("secret"))))
-  .task("stray", (task, { signal }) => (strays[task.text()](signal), new Promise(() => {})))
+  .task("stray", (task, { signal }) => (strays[task.text()](signal), once(signal, "abort")))
   .task("echoSignal", async () => {
     process.kill(process.pid, "SIGINT");
     await new Promise((resolve) => process.prependOnceListener("SIGINT", resolve));

@@ -35,7 +35,11 @@ const places = {
     step("a", () => fail("no"))
       .catch(() => step("b", () => {}))
       .then(raise),
-  microtask: (raise) => new Promise(() => queueMicrotask(raise)),
+  microtask: (raise) =>
+    new Promise((resolve) => {
+      queueMicrotask(raise);
+      setImmediate(resolve);
+    }),
 };
 
 const [balancer, processes] = process.argv.slice(2);

@@ -44,6 +44,7 @@ export const WORKER_ONLY = {
   captureConsole: true,
   keepFailures: true,
   onError: true,
+  reportCancellations: true,
   errors: true,
 } as const;
 

@@ -1,6 +1,7 @@
 import { format } from "node:util";
 import type { Client } from "../client/client.js";
 import { EMPTY } from "../content.js";
+import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import type { AssignTask, Saved, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
 import type { TaskSpan } from "../tracing.js";
@@ -30,6 +31,10 @@ export class Job {
   proof?: Promise<void>;
   answer?: TaskResult;
   cancelled?: Cancelled;
+  /** Is called if the job is cancelled before it has an outcome. */
+  onCancelled?: () => void;
+  /** An error has escaped from the handler. The failure replaces whatever that returns or throws. */
+  crash?: { failure: Failure; cancelWait: () => void };
   /** The user's code has taken the signal, or `emit` or a stream has rejected because of it. */
   mayNoticeStop = false;
   /** Made when the handler first sends something. */
@@ -70,6 +75,7 @@ export class Job {
 
   /** Reports whether what its handler returns may be only a part of the work. */
   get cutShort(): boolean {
+    if (this.crash) return true;
     return !!this.cancelled && (this.mayNoticeStop || !!this.run?.interrupted || !!this.run?.suspended);
   }
 
@@ -82,10 +88,13 @@ export class Job {
     this.cancelled = cause;
     this.#cancelTimeout?.();
     if (this.state === "running") this.stragglers.cancelled(this);
+    if (!this.answer && !this.crash) this.onCancelled?.();
     guarded(this.owner, () => this.#controller?.abort(cause));
   }
 
-  finish(outcome: Outcome): void {
+  finish(given: Outcome): void {
+    const outcome: Outcome = this.crash ? { failure: this.crash.failure } : given;
+    this.crash?.cancelWait();
     const { result = EMPTY, resultRef = "", failure, suspend = [] } = outcome;
     const { taskId, attempt, token } = this.assigned;
     this.assigned.payload = EMPTY;
@@ -125,6 +134,8 @@ export interface Host {
     journals: boolean;
     features?: readonly string[];
   };
+  /** After a PANIC the process ends, and with it the handler. */
+  readonly endsProcess?: boolean;
   /** Only the first outcome of a job counts. */
   finish(job: Job, outcome: Outcome): void;
   sinkOf(job: Job): Sink;
@@ -160,11 +171,6 @@ export class JobContext implements TaskContext {
   /** Returns the run of a handler that has used steps or children. */
   static runOf(context: WorkerContext): Run | undefined {
     return #job in context ? context.#job.run : undefined;
-  }
-
-  /** Returns the signal for the SDK's own use, which does not count as the handler's. */
-  static signalOf(context: WorkerContext): AbortSignal {
-    return #job in context ? context.#job.signal : context.signal;
   }
 
   get client(): Client {

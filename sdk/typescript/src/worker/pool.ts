@@ -251,6 +251,7 @@ export class Pool implements Host {
 
   #cancel(job: Job, cause: Cancelled): void {
     if (job.state === "waiting") this.finish(job, { failure: failureOf(cause) });
+    else if (job.crash && !job.answer && this.#stopped) this.finish(job, { failure: job.crash.failure });
     else if (job.state === "running") job.cancel(cause);
     else job.output?.abandon(cause);
     if (!job.begun && this.#onHold.has(job)) this.finish(job, { failure: failureOf(cause) });

@@ -6,15 +6,18 @@ import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { countedAttempt, isLastAttempt } from "./attempts.js";
 import { cut } from "./cut.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
-import type { Task } from "./handler.js";
+import type { Cancelled, Task } from "./handler.js";
 import type { Job } from "./job.js";
 import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
 import { stackOf } from "./stack.js";
 import { track } from "./under-way.js";
 
+const FINAL_CANCELLATIONS = ["CANCELLED", "CLIENT_GONE", "DEADLINE", "SUPERSEDED"];
+
 /** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
+  if (job.crash) return job.crash.failure;
   if (performance.now() >= job.deadline) job.expire();
   if (job.cancelled) return failureOf(job.cancelled);
   if (!offer) return failureOf(error);
@@ -39,6 +42,20 @@ export function reportFailure(
     });
 }
 
+/** Reports whether an attempt was cancelled because its time, or that of its task, has run out. */
+export function isTimeout({ reason }: Cancelled): boolean {
+  return reason === "ATTEMPT_TIMEOUT" || reason === "DEADLINE";
+}
+
+/** Passes the cause of a cancelled job to `onError`, if that wants it. */
+export function reportCancelled(settings: Settings, job: Job, task: Task): void {
+  const cause = job.cancelled!;
+  if (!isTimeout(cause) && !settings.reportCancellations) return;
+  const endsTask =
+    cause.reason === "ATTEMPT_TIMEOUT" ? isLastAttempt(job) : FINAL_CANCELLATIONS.includes(cause.reason);
+  callOnError(settings, cause, task, { willRetry: !endsTask });
+}
+
 /** Logs the error of a last attempt, which would otherwise have been retried. */
 export function logIfUsedUp(settings: Settings, error: unknown, job: Job, failure: Failure): void {
   if (failure.retry && failure.reason !== "CANCELLED" && isLastAttempt(job))
@@ -60,7 +77,7 @@ export function callOnError(
   { onError, logger }: Settings,
   error: unknown,
   task: Task,
-  outlook: { willRetry: boolean; step?: string } = { willRetry: false },
+  outlook: { willRetry: boolean; step?: string },
 ): void {
   const warn = (thrown: unknown) => logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
   try {

@@ -1,10 +1,11 @@
 // Reports failed tasks to Sentry. The program passes its own SDK, so this package does not depend on one.
 
 import { AsyncResource } from "node:async_hooks";
+import { isInstance } from "../causes.js";
 import { Cancelled, type Task } from "./handler.js";
-import { JobContext } from "./job.js";
 import type { Middleware } from "./offer.js";
 import type { WorkerOptions } from "./options.js";
+import { isTimeout } from "./report.js";
 import { Events, keepStraysFromSentry, type Sender } from "./sentry-events.js";
 
 interface Scope {
@@ -45,17 +46,17 @@ export function sentryHooks(
   let isFirstTask = true;
 
   return {
-    middleware: (task, context, next) =>
+    middleware: (task, _context, next) =>
       inNewScope(task, (scope) => {
         if (isFirstTask) keepStraysFromSentry(); // the program may call `init` after sentryHooks
         isFirstTask = false;
         const inScope = AsyncResource.bind((action: (scope: Scope) => void) => action(scope));
         scopes.set(task, inScope);
-        if (task.lastAttempt) onTimeout(JobContext.signalOf(context), (error) => events.send(error, inScope));
         return next();
       }),
     onError(error, task, outlook) {
       if (outlook?.willRetry) return;
+      if (isInstance(error, Cancelled) && !isTimeout(error)) return;
       // A task has no scope if its process has died, or if its payload is invalid.
       const inScope = scopes.get(task) ?? ((action) => inNewScope(task, action));
       events.send(error, (capture) =>
@@ -66,11 +67,4 @@ export function sentryHooks(
       );
     },
   };
-}
-
-function onTimeout(signal: AbortSignal, action: (error: Cancelled) => void): void {
-  signal.addEventListener("abort", () => {
-    if (signal.reason instanceof Cancelled && signal.reason.reason === "ATTEMPT_TIMEOUT")
-      action(signal.reason);
-  });
 }

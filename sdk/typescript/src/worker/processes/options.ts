@@ -11,7 +11,7 @@ const UNITS = { kB: 1e3, MB: 1e6, GB: 1e9, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 **
  *
  * - If a process crashes, is killed or exits, its attempt fails with PROCESS_DIED, and has the end of its standard
  *   error as its stack. Above `maxMemory` (checked every 20 ms) or V8's limit for the heap, the reason is
- *   MEMORY_EXCEEDED. Both reach `onError` in the parent, and are retried only with `retryOn: ProcessDied`.
+ *   MEMORY_EXCEEDED. Both reach `onError` in the parent, and are retried for a job, or with `retryOn: ProcessDied`.
  * - While a process is replaced, a task waits for it, or is given back after a tenth of its `attemptTimeout`.
  * - A process ignores SIGTERM and Ctrl-C. It ends with its worker, also after `kill -9`, and so do the programs
  *   that it has started unless they are `detached`. One that is killed runs no stop hook.

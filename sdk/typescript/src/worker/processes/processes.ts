@@ -6,7 +6,7 @@ import { Task, type Cancelled } from "../handler.js";
 import type { Host, Job } from "../job.js";
 import type { Offer } from "../offer.js";
 import type { Settings } from "../options.js";
-import { callOnError, failureFor, logIfUsedUp, reportFailure } from "../report.js";
+import { failureFor, logIfUsedUp, reportCancelled, reportFailure } from "../report.js";
 import { Child, type ProcessDied } from "./child.js";
 import { REPORT_MS, type Event, type Role } from "./messages.js";
 
@@ -230,8 +230,8 @@ export class Processes {
     if (!job.cancelled) {
       Object.assign(failure, { reason: death.reason, stack: death.stderr });
       reportFailure(this.settings, death, { job, task }, failure);
-    } else if (job.cancelled.reason === "ATTEMPT_TIMEOUT" && task.lastAttempt && !aborted) {
-      callOnError(this.settings, job.cancelled, task); // nothing in the child could report that the task has failed
+    } else if (!aborted) {
+      reportCancelled(this.settings, job, task); // the child was blocked, and could not
     }
     if (job.cancelled) logIfUsedUp(this.settings, job.cancelled, job, failure);
     host.finish(job, { failure });

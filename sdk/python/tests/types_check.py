@@ -5,6 +5,7 @@ from typing import BinaryIO
 
 from typing_extensions import assert_type
 
+import reparto
 from reparto import Client, Context, Function, Step, SyncClient, TaskId, Worker
 
 worker = Worker()
@@ -141,3 +142,15 @@ def blocking_steps(ctx: Context) -> None:
     assert_type(ctx.sync.step("a", lambda: Job(1)), Job)
     assert_type(ctx.sync.wait_any("a", ctx.sync.start_all("b", half, [1])).result(), float)
     assert_type(ctx.sync.receive("a", "message", returns=Job), Job)
+
+
+@worker.job("greet", max_attempts=5)
+def greet(name: str) -> None:
+    pass
+
+
+async def jobs(client: Client) -> None:
+    count = reparto.Job[int]("count")
+    assert_type(await client.enqueue(greet, "Ada"), TaskId[None])
+    assert_type(await client.enqueue(count, 1), TaskId[None])
+    worker.task(count)(greet)  # type: ignore[arg-type]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar, Union, overload
 
 from .. import _codecs, _keywords
@@ -77,7 +77,9 @@ class Step(Generic[R_co]):
     ) -> None:
         self._target = target_of(function)
         _keywords.check(options, EnqueueOptions.__annotations__, ("payload",))
+        given = {name for name, value in options.items() if value is not None}
         self._target.complete(options)
+        self._implied = {name: value for name, value in options.items() if name not in given}
         self.function = self._target.name
         self.payload = payload
         self.options = options
@@ -100,6 +102,14 @@ class Step(Generic[R_co]):
         step: Step[Any] = Step(function, None, **options)
         step._before = self
         return step
+
+    def _options_with(self, others: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the options, overridden by `others`. Defaults that depend on these follow them."""
+        implied = self._implied
+        options = {name: v for name, v in self.options.items() if v is not implied.get(name)}
+        options.update((name, value) for name, value in others.items() if value is not None)
+        self._target.complete(options)
+        return options
 
     def _content(self) -> _codecs.Content:
         return b"" if self.payload is None else self._target.encode(self.payload)

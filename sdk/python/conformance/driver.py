@@ -22,7 +22,7 @@ import reparto
 Op = dict[str, Any]
 
 FEATURES = ["steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names"]
-FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe"]
+FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe", "jobs"]
 
 releases: dict[str, Callable[[], object]] = {}
 
@@ -53,6 +53,17 @@ def options(op: Op, *names: str) -> Op:
     """Return those of the named fields that are set, with milliseconds as seconds."""
     durations = {name: op[f"{name}_ms"] / 1000 for name in names if op.get(f"{name}_ms")}
     return {name: op[name] for name in names if op.get(name)} | durations
+
+
+def job_options(given: Op) -> Op:
+    times = "attempt_timeout", "time_to_live", "retention", "failed_retention"
+    found = options(given, "max_attempts", "priority", *times)
+    if "backoff" in given:
+        fields = options(given["backoff"], "initial", "maximum", "multiplier", "jitter")
+        found["backoff"] = reparto.Backoff(**fields)
+    if "on_finish" in given:
+        found["on_finish"] = reparto.Callback(given["on_finish"])
+    return found
 
 
 def credentials(op: Op) -> Op:
@@ -188,6 +199,9 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         await client.reschedule(op["id"], **options(op, "delay"))
         return {}
     function, payload = op["function"], op.get("payload", "")
+    if op["op"] == "enqueue_job":
+        job = reparto.Job[list[str]](function, **job_options(op.get("definition", {})))
+        return {"task": await client.enqueue(job, [payload], **job_options(op.get("options", {})))}
     if op["op"] == "chain":
         steps = [reparto.Step(function, payload), *[function] * (op["steps"] - 1)]
         return {"task": await client.chain(*steps, id=op["id"])}

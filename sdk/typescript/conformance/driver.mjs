@@ -7,6 +7,7 @@ import { createInterface } from "node:readline";
 import {
   createClient,
   defineFunction,
+  defineJob,
   Fail,
   json,
   outboxRow,
@@ -223,6 +224,24 @@ function describe(error) {
   };
 }
 
+function jobOptions({ backoff, ...given } = {}) {
+  return {
+    maxAttempts: given.max_attempts,
+    priority: given.priority,
+    attemptTimeout: given.attempt_timeout_ms,
+    timeToLive: given.time_to_live_ms,
+    retention: given.retention_ms,
+    failedRetention: given.failed_retention_ms,
+    onFinish: given.on_finish && { function: given.on_finish },
+    backoff: backoff && {
+      initial: backoff.initial_ms,
+      maximum: backoff.maximum_ms,
+      multiplier: backoff.multiplier,
+      jitter: backoff.jitter,
+    },
+  };
+}
+
 const operations = {
   start(op) {
     const { id, slots, prefetch, drain_timeout_ms: drainTimeout } = op;
@@ -242,6 +261,10 @@ const operations = {
     call(op, (options) =>
       client.enqueue(op.function, op.payload ?? "", { ...options, manual: op.manual, unique: op.unique }),
     ),
+  enqueue_job(op) {
+    const job = defineJob(op.function, jobOptions(op.definition));
+    return call(op, ({ signal }) => client.enqueue(job, [op.payload], { ...jobOptions(op.options), signal }));
+  },
   answer: (op) =>
     call(
       op,
@@ -294,7 +317,7 @@ const operations = {
 };
 
 const features =
-  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe";
+  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe jobs";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

@@ -34,6 +34,8 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs), Manual: op.Manual,
 			Unique: op.Unique,
 		})
+	case "enqueue_job":
+		out.TaskID, err = d.enqueueJob(ctx, op)
 	case "answer":
 		if op.Reason != "" {
 			_, err = d.client.Reject(ctx, op.ID, op.Reason, "")

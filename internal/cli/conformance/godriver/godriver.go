@@ -28,7 +28,7 @@ import (
 // features are the announced groups of rows.
 var features = []string{
 	"steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
-	"questions", "replay", "probe",
+	"questions", "replay", "probe", "jobs",
 }
 
 type driver struct {
@@ -76,7 +76,8 @@ func (d *driver) perform(ctx context.Context, op script.Op) error {
 		d.stop()
 	case "connect":
 		return d.connect(op.Connection)
-	case "submit", "enqueue", "answer", "reschedule", "chain", "map_join", "outbox_row", "wait", "output", "send", "retry":
+	case "submit", "enqueue", "answer", "reschedule", "chain", "map_join", "outbox_row", "wait", "output", "send", "retry",
+		"enqueue_job":
 		if d.client == nil {
 			return errors.New("there is no client: send connect first")
 		}

@@ -66,6 +66,10 @@ type Call struct {
 	DropSignal   bool     `json:"drop_signal,omitempty"`
 	KeepFailures bool     `json:"keep_failures,omitempty"`
 	DryRun       bool     `json:"dry_run,omitempty"`
+
+	// Only enqueue_job has these.
+	Definition JobOptions `json:"definition,omitzero"`
+	Options    JobOptions `json:"options,omitzero"`
 }
 
 // Action is a task's payload: what the handler does.

@@ -188,7 +188,7 @@ export class Ledger {
     const parent = `its parent ${entry.parent?.task.taskId}`;
     const messages: Record<string, string> = {
       PARENT_FINISHED: `${parent} has ended`,
-      PARENT_SUCCEEDED: `${parent} has succeeded`,
+      PARENT_SUCCEEDED: `${parent} has succeeded or begun again: nothing is undone`,
     };
     this.#finish(entry, TaskState.CANCELLED, failureOf(reason, messages[reason] ?? "the task was cancelled"));
   }

@@ -114,13 +114,37 @@ test("NestJS and Jest", async (t) => {
 test("Next.js", async (t) => {
   const { client, start } = await setUp(t);
   const next = join(here, "node_modules/.bin/next");
-  write("next.config.js", `module.exports = ${JSON.stringify({ turbopack: { root: sdk } })}`);
+  const config = fs.readFileSync(join(project, "next.config.mjs"), "utf8");
+  write("next.config.mjs", config.replace("{", `{ turbopack: ${JSON.stringify({ root: sdk })},`));
+  // A page, which is bundled apart from the route, and gets its client in the same way.
+  const [shared] = fs
+    .readFileSync(join(project, "app/api/welcome/route.js"), "utf8")
+    .match(/^const tasks.*/m);
+  write("app/layout.js", "export default ({ children }) => <html><body>{children}</body></html>;");
+  write(
+    "app/page.js",
+    `import { Admin, createClient, NoVerdict } from "@reparto/sdk/node";
+    ${shared}
+    export const dynamic = "force-dynamic";
+    export default async function Page() {
+      const known = await tasks.get("missing").catch((error) => error instanceof NoVerdict);
+      const functions = await new Admin(tasks).functions();
+      return "known: " + known + ", functions: " + functions.length;
+    }`,
+  );
+  write(
+    "app/api/probe/route.js",
+    `import Page from "../../page.js";
+    export const GET = async () => new Response(await Page());`,
+  );
   await start(next, "build").succeeds();
   const [url] = await start(next, "start", "-H", "127.0.0.1", "-p", "0").prints(/http:\S+(?=\n)/);
   const body = '{"email":"ada@example.com"}';
   const { id } = await (await fetch(`${url}/api/welcome`, { method: "POST", body })).json();
   const task = await client.get(id, { payload: true });
-  assert.deepEqual([task.function, task.maxAttempts, task.payload.text()], ["welcome", 15, body]);
+  assert.deepEqual([task.function, task.maxAttempts, task.payload.text()], ["welcome", 20, body]);
+  for (const path of ["/", "/api/probe"])
+    assert.match(await (await fetch(url + path)).text(), /known: true, functions: 1/);
 });
 
 for (const options of ["slots: 8", "slots: 1, processes: { module: import.meta.url }"])
@@ -209,7 +233,7 @@ function writeFailing(options) {
     worker.task("equal", () => Promise.reject(new Error("down")));
     worker.task("shared", () => Promise.reject(shared));
     worker.task("grouped", () => (Sentry.getIsolationScope().setFingerprint(["mail"]), Promise.reject(shared)));
-    worker.task("stray", () => new Promise(() => setTimeout(() => { throw new Error("down"); })));
+    worker.task("stray", () => new Promise((end) => setTimeout(() => { setImmediate(end); throw new Error("down"); })));
     worker.task("exit", () => process.kill(process.pid, "SIGKILL"));
     worker.task("block", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
     worker.task("ping", () => "pong");

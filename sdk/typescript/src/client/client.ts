@@ -114,7 +114,11 @@ export class Client {
   /** @internal For the calls that are not methods, so that a page without them does not load them. */
   static callerOf(client: Client): Caller {
     if (client instanceof Client) return client.#caller;
-    throw new TypeError("invalid client: pass the result of createClient");
+    const isOfOtherCopy = typeof (client as Partial<Client> | undefined)?.enqueue === "function";
+    const hint = isOfOtherCopy
+      ? " of the same copy of the SDK; if bundles share it, mark the SDK as external"
+      : "";
+    throw new TypeError(`invalid client: pass the result of createClient${hint}`);
   }
 
   /**

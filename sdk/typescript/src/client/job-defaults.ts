@@ -1,8 +1,9 @@
 // The defaults of jobs, which are the same in all SDKs.
 
+import type { JobOptions } from "../content.js";
 import { milliseconds } from "../time.js";
 import { checkNames } from "./names.js";
-import type { EnqueueOptions, JobOptions } from "./options.js";
+import type { EnqueueOptions } from "./options.js";
 
 type Backoff = NonNullable<EnqueueOptions["backoff"]>;
 

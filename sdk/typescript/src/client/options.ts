@@ -120,19 +120,6 @@ export interface EnqueueOptions extends TaskOptions {
   manual?: boolean;
 }
 
-/** The options that all tasks of a job share; see `defineJob`. Each one that a call sets replaces the job's. */
-export type JobOptions = Pick<
-  EnqueueOptions,
-  | "maxAttempts"
-  | "attemptTimeout"
-  | "priority"
-  | "backoff"
-  | "timeToLive"
-  | "retention"
-  | "failedRetention"
-  | "onFinish"
->;
-
 /**
  * The enqueued tasks that must finish before another one runs. Its handler gets their outcomes as `task.inputs`.
  * If one does not succeed, the task is cancelled with DEPENDENCY_FAILED. Its time to live includes the wait.

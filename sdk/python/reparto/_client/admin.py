@@ -14,6 +14,7 @@ from .._function import AnyFunction, target_of
 from .._proto import admin_pb2 as pb
 from .._switches import is_on
 from .._time import Duration, seconds
+from .._wait_for import wait_for
 from .admin_info import FunctionInfo, WorkerInfo, function_info, worker_info
 from .transport import Transport, pages
 
@@ -109,7 +110,7 @@ class Admin:
             return [page async for page in read]
 
         try:
-            return await asyncio.wait_for(read_all(), limit)
+            return await wait_for(read_all(), limit)
         except asyncio.TimeoutError:  # a class of its own before Python 3.11
             raise TimeoutError(f"the balancer has not answered within {limit} s") from None
 

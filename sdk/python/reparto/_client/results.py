@@ -11,6 +11,7 @@ from .. import _keywords
 from .._function import DECLARED, AsyncHandler, Returns, TaskId, declared_by, result_type
 from .._text import quote, shorten
 from .._time import Duration, seconds_left
+from .._wait_for import wait_for
 from .base import _Base
 
 R = TypeVar("R")
@@ -79,7 +80,7 @@ class _Results(_Base):
         limit = None if timeout is None else seconds_left("timeout", timeout)
         kind = result_type(returns, declared_by(id))
         try:
-            return await asyncio.wait_for(self._transport().wait(id, kind), limit)
+            return await wait_for(self._transport().wait(id, kind), limit)
         except asyncio.TimeoutError:
             raise TimeoutError(f"task {shorten(id, 200)} has no outcome after {limit} s") from None
 

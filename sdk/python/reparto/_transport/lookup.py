@@ -5,6 +5,7 @@ import re
 import socket
 
 from .._text import quote
+from .._wait_for import wait_for
 
 #: The seconds between two lookups of a worker, and the time limit of one.
 INTERVAL = 5.0
@@ -28,7 +29,7 @@ async def addresses(target: str) -> list[str]:
     host, port = split(target)
     lookup = asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     try:
-        found = await asyncio.wait_for(lookup, INTERVAL)
+        found = await wait_for(lookup, INTERVAL)
     except asyncio.TimeoutError:
         raise OSError("the name server does not answer") from None
     v4 = {f"{ip}:{port}" for family, *_, (ip, *_) in found if family == socket.AF_INET}

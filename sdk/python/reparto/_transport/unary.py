@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from .._errors import Code, NoVerdict
 from .._proto.server_info_pb2 import ServerInfo
 from .._time import ConnectTimeout, backoff
+from .._wait_for import wait_for
 from . import features as _features
 from . import status as _status
 from . import store_refusals as _store_refusals
@@ -154,7 +155,7 @@ class Unary:
             await self.channels.check()
             replace_at = time.monotonic() + (wait := next(waits))
             try:
-                return await asyncio.wait_for(send(), wait)
+                return await wait_for(send(), wait)
             except asyncio.TimeoutError:
                 pass
             except NoVerdict as error:
@@ -198,7 +199,7 @@ class Unary:
 
 async def _within(timeout: float | None, preparation: Coroutine[Any, Any, None]) -> None:
     try:
-        await asyncio.wait_for(preparation, timeout)
+        await wait_for(preparation, timeout)
     except asyncio.TimeoutError:
         raise _status.Unsent.of("the balancer does not answer") from None
 

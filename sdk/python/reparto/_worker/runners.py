@@ -80,7 +80,7 @@ class Runners:
 
     async def _follow(self) -> None:
         name, failing, due = self._settings.endpoint.address, False, -math.inf
-        while self._runners or not self._stopping.done():  # wait_for may swallow a cancellation
+        while self._runners or not self._stopping.done():
             if not self._runners or self._missing() or time.monotonic() >= due:
                 due = time.monotonic() + _lookup.INTERVAL
                 try:

@@ -14,6 +14,7 @@ from .._client.info import State, TaskInfo
 from .._client.sync import SyncClient
 from .._errors import Code, NoVerdict
 from .._transport import status as _status
+from .._wait_for import wait_for
 from ._outbox import Row
 
 T = TypeVar("T")
@@ -82,7 +83,7 @@ class Caller:
         self, timeout: float, call: Awaitable[T], late: Callable[[NoVerdict], NoVerdict]
     ) -> T:
         try:
-            return await asyncio.wait_for(call, timeout or None)
+            return await wait_for(call, timeout or None)
         except asyncio.TimeoutError:
             silence = NoVerdict(Code.DEADLINE_EXCEEDED, "", f"no answer within {timeout:g} s")
             raise late(silence) from None

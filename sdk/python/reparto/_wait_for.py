@@ -1,0 +1,28 @@
+"""A time limit that loses no cancellation.
+
+Before Python 3.12, `asyncio.wait_for` drops a cancellation that arrives together with the result.
+"""
+
+import asyncio
+import sys
+from collections.abc import Awaitable
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+async def wait_for(call: Awaitable[T], limit: float | None) -> T:
+    """Like `asyncio.wait_for`: after `limit` seconds, cancel the call and raise its TimeoutError."""
+    if limit is None or sys.version_info >= (3, 12):
+        return await asyncio.wait_for(call, limit)
+    running = asyncio.ensure_future(call)
+    # A cancelled caller does not read the error, and asyncio would log that.
+    running.add_done_callback(lambda _: running.cancelled() or running.exception())
+    try:
+        in_time, _ = await asyncio.wait([running], timeout=limit)
+    finally:
+        if running.cancel():
+            await asyncio.wait([running])
+    if running.cancelled() and not in_time:
+        raise asyncio.TimeoutError
+    return running.result()

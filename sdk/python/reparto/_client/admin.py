@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from .. import _keywords
 from .._errors import Code, NoVerdict
-from .._function import AnyFunction, target_of
+from .._function import NamedFunction, name_of
 from .._proto import admin_pb2 as pb
 from .._switches import is_on
 from .._time import Duration, seconds
@@ -54,10 +54,10 @@ class Admin:
 
     @_keywords.checked
     async def function(
-        self, function: AnyFunction, *, timeout: Duration | None = None, partial: bool = False
+        self, function: NamedFunction, *, timeout: Duration | None = None, partial: bool = False
     ) -> FunctionInfo:
         """Return one entry of `functions`, or counts of zero if the function is not in use."""
-        name = target_of(function).name
+        name = name_of(function, may_share=True)
         for each in await self.functions(timeout=timeout, partial=partial):
             if each.name == name:
                 return each
@@ -66,7 +66,7 @@ class Admin:
     @_keywords.checked
     async def workers(
         self,
-        function: AnyFunction | None = None,
+        function: NamedFunction | None = None,
         *,
         timeout: Duration | None = None,
         partial: bool = False,
@@ -76,7 +76,7 @@ class Admin:
         A worker has an entry for each balancer that it is connected to. For the options and the
         errors, see `functions`.
         """
-        name = "" if function is None else target_of(function).name
+        name = "" if function is None else name_of(function, may_share=True)
         request = pb.ListWorkersRequest(function=name, page_size=_PAGE_SIZE, cluster=True)
         read = await self._read("ListWorkers", request, pb.ListWorkersResponse, timeout)
         if not is_on("partial", partial):
@@ -84,19 +84,19 @@ class Admin:
         return [worker_info(each) for page in read for each in page.workers]
 
     @_keywords.checked
-    async def pause(self, function: AnyFunction) -> bool:
+    async def pause(self, function: NamedFunction) -> bool:
         """Stop giving a function's tasks to workers, and report whether it was paused already.
 
         The balancer still accepts new tasks, and workers finish the tasks that they hold.
         """
-        request = pb.PauseFunctionRequest(function=target_of(function).name)
+        request = pb.PauseFunctionRequest(function=name_of(function))
         method = "AdminService/PauseFunction"
         return (await self._transport().call(method, request, pb.PauseFunctionResponse)).was_paused
 
     @_keywords.checked
-    async def resume(self, function: AnyFunction) -> bool:
+    async def resume(self, function: NamedFunction) -> bool:
         """End the pause of a function, and report whether there was one."""
-        request = pb.ResumeFunctionRequest(function=target_of(function).name)
+        request = pb.ResumeFunctionRequest(function=name_of(function))
         method = "AdminService/ResumeFunction"
         return (await self._transport().call(method, request, pb.ResumeFunctionResponse)).was_paused
 

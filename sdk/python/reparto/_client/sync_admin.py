@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .. import _keywords
-from .._function import AnyFunction
+from .._function import NamedFunction
 from .._time import Duration
 from .admin import Admin
 from .admin_info import FunctionInfo, WorkerInfo
@@ -26,7 +26,7 @@ class SyncAdmin:
 
     @_keywords.checked
     def function(
-        self, function: AnyFunction, *, timeout: Duration | None = None, partial: bool = False
+        self, function: NamedFunction, *, timeout: Duration | None = None, partial: bool = False
     ) -> FunctionInfo:
         """Return the counts of one function; see `Admin.function`."""
         return self._block(lambda: self._admin.function(function, timeout=timeout, partial=partial))
@@ -34,7 +34,7 @@ class SyncAdmin:
     @_keywords.checked
     def workers(
         self,
-        function: AnyFunction | None = None,
+        function: NamedFunction | None = None,
         *,
         timeout: Duration | None = None,
         partial: bool = False,
@@ -43,11 +43,11 @@ class SyncAdmin:
         return self._block(lambda: self._admin.workers(function, timeout=timeout, partial=partial))
 
     @_keywords.checked
-    def pause(self, function: AnyFunction) -> bool:
+    def pause(self, function: NamedFunction) -> bool:
         """Stop giving a function's tasks to workers; see `Admin.pause`."""
         return self._block(lambda: self._admin.pause(function))
 
     @_keywords.checked
-    def resume(self, function: AnyFunction) -> bool:
+    def resume(self, function: NamedFunction) -> bool:
         """End the pause of a function; see `Admin.resume`."""
         return self._block(lambda: self._admin.resume(function))

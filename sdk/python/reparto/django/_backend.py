@@ -104,6 +104,16 @@ class Backend(Configured):
         except ImportError as error:
             raise InvalidTask(str(error)) from None
 
+    def _function_of(self, task: base.Task, *, may_share: bool) -> str:
+        function = _functions.of_task(self.config, task)
+        is_shared = function == _functions.of_queue(self.config, task.queue_name)
+        if is_shared and not may_share:
+            raise ValueError(
+                f"the task {task.module_path} shares a function with other tasks of its queue: "
+                f"to address them all, give the name {function!r}"
+            )
+        return function
+
     def _new(
         self, task: base.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
     ) -> tuple[TaskResult, Step[bytes]]:
@@ -139,7 +149,7 @@ class Backend(Configured):
             _note(result, outcome_of(variables.run(self._send, result, step, after)))
             self._announce(result)
 
-        _commit.after(databases, send)
+        _commit.after(databases, send, f"task {id} of {step.function}")
         return True
 
     def _check(self, step: Step[bytes]) -> str:

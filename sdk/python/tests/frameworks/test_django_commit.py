@@ -2,6 +2,8 @@
 
 import psycopg
 
+from reparto.testing import Balancer
+
 from .conftest import WORKER, Project
 
 IMPORTS = """
@@ -98,3 +100,55 @@ OPTIONS |= {"enqueue_on_commit": True, "middleware": [strip_key]}
 def test_fixed_limits_are_checked_before_the_commit(shop: Project) -> None:
     shop.append("settings.py", SETTINGS)
     shop.shell(IMPORTS + LIMITS)
+
+
+REFUSALS = """
+import contextlib
+from django.tasks.signals import task_enqueued
+
+def stored():
+    return {each.id for each in backend.client.list()}
+
+def failing_receiver(task_result, **kwargs):
+    if task_result.id == "announced":
+        raise KeyError
+
+task_enqueued.connect(failing_receiver)
+echo.using(id="taken").enqueue(1)
+with pytest.raises(NoVerdict, match="PAYLOAD"), transaction.atomic():
+    large = echo.enqueue("x" * 4_000_000)
+    echo.using(id="a").enqueue()
+    echo.enqueue(large)
+    echo.enqueue("x" * 9_000_000)
+    echo.using(id="taken").enqueue(2)
+    echo.using(id="announced").enqueue()
+    transaction.on_commit(transaction.atomic(lambda: echo.using(id="nested").enqueue()))
+    echo.using(id="b").enqueue()
+    with contextlib.suppress(KeyError), transaction.atomic():
+        echo.using(id="rolled-back").enqueue()
+        raise KeyError
+assert stored() == {"taken", "a", "announced", "nested", "b"}, stored()
+with transaction.atomic():
+    echo.enqueue()
+"""
+
+
+def test_refused_task_costs_its_commit_no_other(shop: Project) -> None:
+    shop.append("settings.py", "OPTIONS['enqueue_on_commit'] = True")
+    assert shop.shell(IMPORTS + REFUSALS).count("has failed after its commit") == 5
+
+
+OUTAGE = """
+import settings
+with pytest.raises(NoVerdict), transaction.atomic():
+    for _ in range(5):
+        echo.enqueue()
+assert 1 <= len(settings.sent) <= 2
+"""
+
+
+def test_commit_does_not_wait_for_each_task_in_an_outage(shop: Project, balancer: Balancer) -> None:
+    options = "{'enqueue_on_commit': True, 'call_timeout': 0.3, 'middleware': [sent.append]}"
+    shop.append("settings.py", f"sent = []; OPTIONS |= {options}")
+    balancer.process.kill()
+    shop.shell(IMPORTS + OUTAGE)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"reparto/client"
 	"reparto/repartotest"
@@ -82,5 +84,46 @@ func TestOnError_ResultTooLarge_GetsThatFailure(t *testing.T) {
 	failed, _ := errors.AsType[*client.TaskError](err)
 	if failed == nil || failed.Reason != "RESULT_TOO_LARGE" || len(got) != 1 || (<-got).Error() != failed.Message {
 		t.Errorf("the task ends with %v, and the hook did not get that", err)
+	}
+}
+
+func TestOnError_AttemptIsStopped_GetsAnError(t *testing.T) {
+	for name, task := range map[string]client.DurableTask{
+		"timeout":      {Function: "f", MaxAttempts: 1, AttemptTimeout: time.Minute},
+		"expiry":       {Function: "f", TTL: time.Minute},
+		"cancellation": {Function: "f"},
+		"late result":  {Function: "late", MaxAttempts: 1, AttemptTimeout: time.Minute},
+		"late expiry":  {Function: "late", TTL: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, got := repartotest.Start(t), make(chan error, 1)
+				wait := func(ctx context.Context, _ worker.Task) ([]byte, error) {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				late := func(context.Context, worker.Task) ([]byte, error) {
+					time.Sleep(2 * time.Minute)
+					return nil, nil
+				}
+				hook := func(_ context.Context, _ worker.Task, err error) { got <- err }
+				b.Work(worker.Handlers{"f": wait, "late": late}, worker.Options{OnError: hook})
+				id, err := b.Client().Enqueue(t.Context(), task)
+				synctest.Wait()
+				if err == nil && name == "cancellation" {
+					_, err = b.Client().CancelTask(t.Context(), id)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				select {
+				case err = <-got:
+				case <-time.After(5 * time.Minute):
+				}
+				if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("the hook got %v", err)
+				}
+			})
+		})
 	}
 }

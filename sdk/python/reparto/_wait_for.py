@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 async def wait_for(call: Awaitable[T], limit: float | None) -> T:
-    """Like `asyncio.wait_for`: after `limit` seconds, cancel the call and raise its TimeoutError."""
+    """Like `asyncio.wait_for`: after `limit` seconds, cancel the call and raise TimeoutError."""
     if limit is None or sys.version_info >= (3, 12):
         return await asyncio.wait_for(call, limit)
     running = asyncio.ensure_future(call)

@@ -19,8 +19,9 @@ import sentry_sdk
 from sentry_sdk.scope import add_global_event_processor
 from sentry_sdk.utils import event_from_exception
 
+from ._errors import ProcessDied
 from ._processes.relay import RelayedOutputs
-from ._worker.context import Context, current_context
+from ._worker.context import Context, current_context, reporting_stop
 from ._worker.failure import FAILED, ends_task, failure_of
 from ._worker.hooks import Next
 from ._worker.worker import Worker
@@ -43,7 +44,7 @@ def install(worker: Worker) -> None:
     hooks = worker._settings.hooks
     if not any(isinstance(each, _Reporter) for each in hooks.middleware):
         worker.on_error((reporter := _Reporter(worker)).on_error)
-        hooks.on_kill.append(reporter.on_error)
+        hooks.on_lost.append(reporter.on_lost)
         hooks.middleware.insert(0, reporter)  # the other middleware may set a user
 
 
@@ -66,7 +67,13 @@ class _Reporter:
 
     def on_error(self, ctx: Context, error: BaseException) -> None:
         """Report what middleware can't see: an invalid payload or result, or a dead process."""
-        if _seen.get(None) is not ctx:
+        if _seen.get(None) is not ctx and not reporting_stop.get():
+            with _scope(ctx):
+                self._report(ctx, error)
+
+    def on_lost(self, ctx: Context, error: BaseException) -> None:
+        """Report a process that was killed after its timeout."""
+        if ctx._reason and isinstance(error, ProcessDied):
             with _scope(ctx):
                 self._report(ctx, error)
 

@@ -124,9 +124,13 @@ class Attempt:
         current.set(ctx)
         try:
             outcome = await self._call_real()
+            if ctx._reason:
+                await self._settings.hooks.report_stop(ctx, None)
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
-            if not (ctx._reason or is_snooze(outcome) or ctx._will_resume()):
+            if ctx._reason:
+                await self._settings.hooks.report_stop(ctx, error)
+            elif not (is_snooze(outcome) or ctx._will_resume()):
                 await self._settings.hooks.report(ctx, error)
             if from_signal(error) and isinstance(error, KeyboardInterrupt):
                 raise

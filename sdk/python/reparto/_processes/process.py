@@ -196,6 +196,7 @@ class Process:
                 answer = ctx._sink.contact(ctx) or answered(pb.Saved())
             else:
                 answer = ctx._sink.save(ctx, save)
+                answer.add_done_callback(lambda done: _note_advance(ctx, save, done.result()))
             answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
         elif not ctx._reason:
             taken = "taken", ctx._assignment.token
@@ -240,3 +241,13 @@ class Process:
             prefix = os.path.join(tempfile.gettempdir(), inputs_prefix(self.pid))
             for directory in glob.glob(glob.escape(prefix) + "*"):
                 shutil.rmtree(directory, ignore_errors=True)
+
+
+def _note_advance(ctx: Context, save: pb.Save, saved: pb.Saved | None) -> None:
+    """Mirror the child's `Run.advanced`, so that `last_attempt` is right after its death."""
+    if saved is None or saved.HasField("error"):
+        return
+    has_step = any(not step.replace for step in save.steps)
+    has_child = any(not child.HasField("error") for child in saved.children)
+    has_receive = save.HasField("receive") and any(step.received for step in saved.steps)
+    ctx._relayed_advance |= has_step or has_child or has_receive

@@ -1,12 +1,13 @@
 """A worker's middleware and hooks."""
 
+import asyncio
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
 from typing import Any, Union
 
 from .._text import quote
-from .context import Context
+from .context import Context, reporting_stop
 from .failure import log_error
 from .handler import is_async
 
@@ -19,6 +20,8 @@ PlainNext = Callable[[Context, Any], Any]
 Middleware = Union[Callable[[Context, Any, Next], Any], Callable[[Context, Any, PlainNext], Any]]
 LifeHook = Callable[[], object]
 ErrorHook = Callable[[Context, BaseException], object]
+
+_TIME_LIMITS = {"ATTEMPT_TIMEOUT": "the attempt timed out", "DEADLINE": "the task has expired"}
 
 
 async def _call_here(hook: LifeHook) -> object:
@@ -60,8 +63,11 @@ class Hooks:
         self.middleware: list[Middleware] = []
         self.plain_middleware: list[Middleware] = []
         self.on_error: list[ErrorHook] = []
-        #: The SDK's own, for a process that has died after its task was cancelled.
-        self.on_kill: list[Callable[[Context, BaseException], None]] = []
+        #: Those of `on_error` that also get cancellations.
+        self.on_cancellation: list[ErrorHook] = []
+        #: The SDK's own, for an end that no middleware sees: the handler's process has died, or the
+        #: handler ignores its stop.
+        self.on_lost: list[ErrorHook] = []
         self.worker = Life()
         self.process = Life()
 
@@ -74,9 +80,11 @@ class Hooks:
         _check("middleware", middleware, "ctx", "payload", "call_next")
         (self.middleware if is_async(middleware) else self.plain_middleware).append(middleware)
 
-    def add_error_hook(self, hook: ErrorHook) -> None:
+    def add_error_hook(self, hook: ErrorHook, *, cancellations: bool) -> None:
         _check("error hook", hook, "ctx", "error")
         self.on_error.append(hook)
+        if cancellations:
+            self.on_cancellation.append(hook)
 
     def wrap(self, call: Next) -> Next:
         """Put the middleware around a call; the first is the outermost."""
@@ -95,12 +103,42 @@ class Hooks:
 
     async def report(self, ctx: Context, error: BaseException) -> None:
         """Call the error hooks. It raises nothing."""
-        for hook in self.on_error:
-            try:
-                if inspect.isawaitable(pending := hook(ctx, error)):
-                    await pending
-            except BaseException as own:
-                log_error(own, "an error hook failed for task %s of %s", ctx.task_id, ctx.function)
+        await _call_all(self.on_error, ctx, error)
+
+    async def report_stop(self, ctx: Context, raised: BaseException | None) -> None:
+        """Like `report`, for a time limit or a cancellation. `raised` is the handler's reaction."""
+        error = _error_of_stop(ctx, raised)
+        hooks = self.on_error if isinstance(error, TimeoutError) else self.on_cancellation
+        await _call_all_after_stop(hooks, ctx, error)
+
+    async def report_lost(self, ctx: Context, death: BaseException | None) -> None:
+        """Call `on_lost`. Without `death`, the handler ignores its stop."""
+        await _call_all_after_stop(self.on_lost, ctx, death or _error_of_stop(ctx, None))
+
+
+def _error_of_stop(ctx: Context, raised: BaseException | None) -> BaseException:
+    message = _TIME_LIMITS.get(ctx._reason or "")
+    error = TimeoutError(message) if message else asyncio.CancelledError(ctx._reason)
+    error.__cause__ = raised
+    return error
+
+
+async def _call_all_after_stop(hooks: list[ErrorHook], ctx: Context, error: BaseException) -> None:
+    before = reporting_stop.set(True)
+    try:
+        await _call_all(hooks, ctx, error)
+    finally:
+        reporting_stop.reset(before)
+
+
+async def _call_all(hooks: list[ErrorHook], ctx: Context, error: BaseException) -> None:
+    for hook in hooks:
+        try:
+            pending = hook(ctx, error)
+            if inspect.isawaitable(pending):
+                await pending
+        except BaseException as own:
+            log_error(own, "an error hook failed for task %s of %s", ctx.task_id, ctx.function)
 
 
 async def _innermost(call: Next, ctx: Context, payload: Any) -> Any:

@@ -26,10 +26,12 @@ from .failure import FAILED, STOPPING, cancellation, failure_of, is_snooze, log_
 from .handler import Handler
 from .handler_clients import HandlerClients
 from .handover import Handover
+from .hooks import Hooks
 from .isolation import reuse_check
 from .output import Outputs
 from .programs import Stopping
 from .settings import Settings
+from .stops import StopReports
 
 log = logging.getLogger("reparto")
 
@@ -75,6 +77,9 @@ class Pool:
         self._outliving: set[Context] = set()  # those of them that have been logged
         self._giving_back = False
         self._stopping = Stopping()
+        # A child process may be killed within a hook, so its parent reports its stops.
+        hooks = settings.hooks if outputs is None else Hooks()
+        self._stops = StopReports(hooks, self._variables.copy(), kills=bool(self.processes))
 
     @property
     def unfinished(self) -> int:
@@ -116,6 +121,7 @@ class Pool:
         elif (ctx := self._running.get(token)) and not ctx._reason:
             ctx._cancel(reason)  # only once, so that the handler can clean up
             self._cancelled[ctx] = time.monotonic()
+            self._stops.note_stop(ctx)
             self.outputs.cancel(token)
             if reason == "ATTEMPT_TIMEOUT" and ctx in self._executor.storing:
                 return  # the work is done, and its late result counts
@@ -208,6 +214,7 @@ class Pool:
             self._executor.close()
             if self.processes:
                 await self.processes.close()
+            await self._stops.close()
             await self._clients.close()
 
     def claims(self) -> Iterator[pb.RunningTask]:
@@ -330,6 +337,8 @@ class Pool:
                 else:
                     frame = _answers.frame_for(ctx, await self._executor.run(handler, ctx))
                 answers.add(token, self.outputs.finish(token, frame) if with_output else frame)
+                if ctx._reason:
+                    self._stops.note_end(ctx, None)
             except BaseException as error:
                 await self._fail(handler, ctx, error)
                 if from_signal(error) or self._loop.is_closed():
@@ -351,11 +360,15 @@ class Pool:
                 if await self._stopping.explains(error):
                     ctx._cancel(STOPPING)
         failure, token = failure_of(error, ctx, handler), ctx._assignment.token
-        if is_snooze(failure):
-            self.answers.note_snooze()
-        elif (ctx._exit or not ctx._reason) and not ended:
-            await self._settings.hooks.report(ctx, ctx._exit or error)
-        elif is_a(error, ProcessDied):
-            for hook in self._settings.hooks.on_kill:
-                hook(ctx, error)
+        is_stopped = bool(ctx._reason) and not ctx._exit
+        if is_stopped and not ended:
+            self._stops.note_end(ctx, error)
+        with self._stops.ignoring(ctx):
+            if is_snooze(failure):
+                self.answers.note_snooze()
+            elif not is_stopped and not ended:
+                await self._settings.hooks.report(ctx, ctx._exit or error)
+            if self.processes and is_a(error, ProcessDied):
+                ctx._interruptible = False
+                await self._settings.hooks.report_lost(ctx, error)
         self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dataclasses
 import logging
@@ -45,6 +46,7 @@ def for_command(start: Start) -> tuple[Worker, Offers]:
     in_threads = not worker._settings.limits
     attempts = Attempts(backend, catalog, start.flags["id"], in_threads=in_threads)
     offers = equip(worker, backend, offers, attempts, attempts.run)
+    _report_lost_attempts(worker, attempts)
     if serves_any_queue(start):
         _any_queue.accept(worker, backend.config)
     if "sentry_sdk" in sys.modules and hasattr(sys.modules["sentry_sdk"], "isolation_scope"):
@@ -55,6 +57,16 @@ def for_command(start: Start) -> tuple[Worker, Offers]:
     if in_threads:
         _pools.fit(worker._settings.slots)
     return worker, offers
+
+
+def _report_lost_attempts(worker: Worker, attempts: Attempts) -> None:
+    async def report(ctx: Context, error: BaseException) -> None:
+        handler = worker._handlers.get(ctx.function)
+        is_of_django = handler is not None and handler.policy is attempts.policy
+        if is_of_django:  # the ORM refuses to run on the event loop
+            await asyncio.to_thread(_like_a_request, ctx, error, attempts.report_lost)
+
+    worker._settings.hooks.on_lost.append(report)
 
 
 def serves_any_queue(start: Start) -> bool:

@@ -34,6 +34,7 @@ var jobGuides = []guide{
 	{"docs/guides/cancelling.md", []string{"importPage"}, checkCancelling},
 	{"docs/guides/results.md", []string{"wordsOn int", "showState"}, checkResults},
 	{"docs/guides/failed-jobs.md", []string{"alertTeam"}, checkFailedJobs},
+	{"docs/guides/job-table.md", []string{"insertJob", "saveOutcome", "writeExport"}, checkJobTable},
 	{"docs/guides/transactions.md", nil, checkTransactions},
 	{"docs/guides/middleware.md", []string{"trackError", "bookCourier", "recordDuration"}, checkMiddleware},
 	{"docs/guides/testing.md", nil, checkTests},
@@ -111,13 +112,13 @@ func checkQuickstartGo(e *example) {
 }
 
 func checkQuickstart(e *example) {
-	e.start("jobs.py", "worker.ts")
+	p := e.start("jobs.py", "worker.ts")
 	app := e.start("app.py", "app.ts")
 	e.equal(app.Exit(), 0)
-	e.equal(app.Stdout(), "mail to ada@example.com, attempt 2\n")
+	p.WaitLine("mail to ada@example.com, attempt 2")
 	daily := e.schedule("daily")
 	e.equal(daily.Next[0].UTC().Format("15:04"), "08:00")
-	e.equal(daily.Task.MaxAttempts, 10)
+	e.equal(daily.Task.MaxAttempts, 20)
 	e.contains(string(daily.Task.Payload), "team@example.com")
 	checkTests(e)
 }

@@ -132,7 +132,7 @@ func checkDigest(e *example) {
 	id := e.enqueue("digest", "7")
 	e.signal(id, "other", "paid")
 	payload := id
-	if e.language == "go" {
+	if e.language != "python" {
 		payload = strconv.Quote(id)
 	}
 	e.outcome(e.enqueue("announce", payload))

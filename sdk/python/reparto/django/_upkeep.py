@@ -9,6 +9,8 @@ from .._worker.worker import Worker
 
 log = logging.getLogger("reparto")
 
+_CANCEL_AGAIN = 1.0  # seconds
+
 
 def run_beside(worker: Worker, chore: Callable[[Client], Awaitable[None]]) -> None:
     """Start `chore` on the worker's loop once that has connected, and cancel it at its end."""
@@ -24,7 +26,9 @@ def run_beside(worker: Worker, chore: Callable[[Client], Awaitable[None]]) -> No
                 log.exception("%s has failed", chore.__qualname__)
 
     async def stop() -> None:
-        running[-1].cancel()
+        # Code that a chore calls may drop a cancellation.
+        while running[-1].cancel():
+            await asyncio.wait(running[-1:], timeout=_CANCEL_AGAIN)
         await asyncio.gather(running.pop(), return_exceptions=True)
 
     worker.on_start(lambda: running.append(asyncio.create_task(run())))

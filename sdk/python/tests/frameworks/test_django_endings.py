@@ -94,7 +94,8 @@ def site(project, database):
     options = "TASKS['default']['OPTIONS']"
     project.append("settings.py", f"{options}['configure_worker'] = 'shop.tasks.configure'")
     project.append("settings.py", f"del {options}['call_timeout']")
-    project.run("manage.py", "migrate", "--run-syncdb")
+    project.run("manage.py", "makemigrations", "shop")
+    project.run("manage.py", "migrate")
     with psycopg.connect(database, autocommit=True) as db:
         yield Site(project, db)
 

@@ -84,7 +84,7 @@ def test_flask_and_sqlalchemy(project, database, sync):
         assert db.execute("SELECT id FROM reparto_outbox.task").fetchall() == [(id,)]
         project.relay(database)
         project.start("-m", "reparto", "orders:worker")
-        assert sync.wait_for_arrival(id).max_attempts == 15
+        assert sync.wait_for_arrival(id).max_attempts == 20
         sync.wait(id)
         db.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "

@@ -182,10 +182,6 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
         "finished-message": message,
         ...more,
       });
-    const onFinish = { function: "ended", metadata: { "finished-state": "SUCCEEDED" } };
-    await expect(tasks.enqueue(tracked, "", { onFinish })).rejects.toMatchObject({
-      reason: "ON_FINISH_METADATA",
-    });
   });
 
   test("what a job returns is dropped, even if JSON has no form for it", async () => {

@@ -5,7 +5,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { adviceForFunction, quote } from "../check.js";
 import type { Reason } from "../errors.js";
 import { ErrorInfoSchema } from "../gen/error_details_pb.js";
-import type { Callback, EnqueueTask, Error as FrameError } from "../gen/reparto/v1/task_pb.js";
+import type { EnqueueTask, Error as FrameError } from "../gen/reparto/v1/task_pb.js";
 import { msOf } from "./entry.js";
 
 export const YEAR_MS = 365 * 86_400_000;
@@ -37,7 +37,7 @@ export function invalid(reason: Reason, message: string): ConnectError {
 export function checkTask(task: EnqueueTask, maxPayload: number): void {
   const { taskId, key, metadata, payload, onFinish, after } = task;
   checkFunction("FUNCTION", task.function);
-  if (onFinish) checkCallback(onFinish);
+  if (onFinish) checkFunction("ON_FINISH_FUNCTION", onFinish.function);
   if (!/^[\w.:@-]*$/.test(taskId) || /@finish-|@\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(taskId))
     throw invalid(
       "TASK_ID",
@@ -64,18 +64,6 @@ export function checkTask(task: EnqueueTask, maxPayload: number): void {
     throw invalid(
       "AFTER",
       "invalid after.pipe: it needs one dependency, and no payload, always or omitResults",
-    );
-}
-
-function checkCallback({ function: name, metadata }: Callback): void {
-  checkFunction("ON_FINISH_FUNCTION", name);
-  const entries = Object.entries(metadata);
-  if (entries.length > 32 || Buffer.byteLength(entries.flat().join("")) > 4 << 10)
-    throw invalid("ON_FINISH_METADATA", "invalid onFinish.metadata: pass at most 32 entries and 4 KiB");
-  if (entries.some(([key]) => key.startsWith("finished-")))
-    throw invalid(
-      "ON_FINISH_METADATA",
-      "invalid onFinish.metadata: the balancer sets the keys that begin with finished-",
     );
 }
 

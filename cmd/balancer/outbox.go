@@ -4,8 +4,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"reparto/internal/cli"
 	"reparto/internal/core/parse"
 	"reparto/internal/server"
 )
@@ -17,6 +19,15 @@ func (o *settings) addOutboxFlag(f *pflag.FlagSet) {
 	const usage = "with a postgres: store: relay the tasks that an application commits to the outbox of that database; " +
 		"with --auth, give --outbox=NAME, the principal that owns them"
 	f.VarPF((*outboxFlag)(&o.Outbox), "outbox", "", usage).NoOptDefVal = "true"
+}
+
+// checkNoArgs is cobra.NoArgs, with advice for "--outbox NAME".
+func (o *settings) checkNoArgs(cmd *cobra.Command, args []string) error {
+	isBare := o.Outbox == server.Outbox{Relay: true}
+	if len(args) > 0 && isBare {
+		return cli.Usagef("the balancer takes no arguments: to name a principal, write --outbox=NAME")
+	}
+	return cobra.NoArgs(cmd, args)
 }
 
 // String, Set and Type implement pflag.Value.

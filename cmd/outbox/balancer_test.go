@@ -30,6 +30,7 @@ func TestBalancer_WrongUseOfOutbox_NamesTheRemedy(t *testing.T) {
 	for want, flags := range map[string][]string{
 		"give --store postgres://": {"--store", "memory:", "--outbox"},
 		"give --outbox=NAME":       {"--store", s.url, "--outbox", "--auth", authFile(t)},
+		"write --outbox=NAME":      {"--store", s.url, "--outbox", "shop"},
 		"no such principal":        {"--store", s.url, "--outbox=nobody", "--auth", authFile(t)},
 		"run reparto-outbox":       {"--store", s.url, "--outbox=" + s.url},
 		"reparto-outbox install":   {"--store", s.url, "--outbox", "--migrate", "never"},
@@ -100,5 +101,23 @@ func TestBalancers_KilledInTurn_EachCommittedRowIsOneTask(t *testing.T) {
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
 		t.Errorf("%d orders are committed, and %d tasks exist, or others", len(want), len(got))
+	}
+}
+
+// With the store's settings, the server would compare each signal with each task.
+func TestBalancer_RelayOnAConnectionOfTheStore_HasTheUsualPlanner(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.exec(`CREATE TABLE seen (changed text);
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+	INSERT INTO public.seen SELECT coalesce(string_agg(name, ' '), '') FROM pg_settings
+	WHERE name ~ '^enable_' AND setting <> boot_val OR setting = 'force_generic_plan';
+	RETURN NULL;
+END $$;
+CREATE TRIGGER note AFTER DELETE ON reparto_outbox.task EXECUTE FUNCTION note()`)
+	s.startBalancer("--store", s.url, "--outbox").enqueue("f", "{}")
+	s.leaves("")
+	if changed := s.text("SELECT changed FROM seen"); changed != "" {
+		t.Errorf("the relay works with the store's %s", changed)
 	}
 }

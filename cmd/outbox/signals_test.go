@@ -214,3 +214,13 @@ func TestSend_IntegersUUIDsAndJSON_BecomeTexts(t *testing.T) {
 		}
 	}
 }
+
+func TestSignals_TheirTableFails_TasksAreNotSentAgain(t *testing.T) {
+	t.Parallel()
+	s := newShop(t).inProcess()
+	s.exec("ALTER TABLE reparto_outbox.signal ADD CHECK (refusal IS NULL); SELECT reparto_outbox.send('nobody', 'paid')")
+	s.enqueue("f", "{}")
+	log, _ := s.relay()
+	log.WaitFor(t, "violates check constraint")
+	s.leaves("")
+}

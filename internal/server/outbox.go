@@ -15,6 +15,7 @@ import (
 	"reparto/client"
 	"reparto/internal/border/httpport"
 	"reparto/internal/border/outbox"
+	"reparto/internal/store/postgres/pgdial"
 	"reparto/internal/wire/dial"
 )
 
@@ -31,12 +32,13 @@ const outboxPoll = 100 * time.Millisecond
 
 // checkOutbox validates the options of the relay.
 func (o *Options) checkOutbox() error {
+	namesDatabase := InPostgres(o.Outbox.Principal) || pgdial.HasKeywords(o.Outbox.Principal)
 	switch {
 	case !o.Outbox.Relay:
 		return nil
 	case !InPostgres(o.Store):
 		return errors.New("--outbox needs your application's database: give --store postgres://HOST/DATABASE")
-	case InPostgres(o.Outbox.Principal): // it would be ignored without Auth, and that database's rows would wait
+	case namesDatabase: // it would be ignored without Auth, and that database's rows would wait
 		return errors.New("--outbox takes no URL: it relays the database of --store; for another one, run reparto-outbox")
 	case o.Auth != "" && o.Outbox.Principal == "":
 		return errors.New("with --auth, the tasks of the outbox need an owner: " +

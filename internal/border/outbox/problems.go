@@ -27,9 +27,13 @@ const (
 
 func shorten(reason string) string { return fmt.Sprintf("%.*s", maxReason, reason) }
 
-// FindProblems describes the rows that are refused, late or distant. whyLate is what a relay knows; it may be empty.
+// FindProblems describes the rows that are locked, refused, late or distant. whyLate is what a relay knows, or empty.
 // The texts have no ages, so they are the same at all relays that see the same rows.
 func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []stall.Stall, _ error) {
+	locks, err := findLocks(ctx, conn)
+	if err != nil || len(locks) > 0 { // a count would wait for them
+		return locks, err
+	}
 	s, err := ReadStatus(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -46,7 +50,8 @@ func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []st
 			Kind: stall.Outbox,
 			Problem: fmt.Sprintf("rows that wait in the outbox: %d, the oldest since %s; %s", s.Rows,
 				s.Since.UTC().Format(time.RFC3339), cmp.Or(whyLate, "no relay keeps up with them")),
-			Remedy: "check that a relay runs, and remove the cause that it logs; the rows then follow by themselves",
+			Remedy: `check that a relay runs, such as your application or "reparto-balancer --outbox", ` +
+				"and remove the cause that it logs; the rows then follow by themselves",
 		})
 	}
 	if s.Distant > 0 {
@@ -58,6 +63,24 @@ func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []st
 		})
 	}
 	return all, nil
+}
+
+// findLocks describes the sessions whose locks keep a relay from the tables. Autovacuum, which has no user, gives way.
+func findLocks(ctx context.Context, conn *pgx.Conn) ([]stall.Stall, error) {
+	const query = `SELECT DISTINCT pid, usename::text FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE relation IN (to_regclass($1), to_regclass($2)) AND datname = current_database() AND usename IS NOT NULL
+		AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') ORDER BY pid LIMIT 3`
+	rows, _ := conn.Query(ctx, query, taskTable, signalTable) // rows has the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stall.Stall, error) {
+		var pid int
+		var user string
+		err := row.Scan(&pid, &user)
+		return stall.Stall{
+			Kind:    stall.Outbox,
+			Problem: fmt.Sprintf("session %d of the user %s locks the outbox", pid, user),
+			Remedy:  fmt.Sprintf("let its transaction finish, or end it with SELECT pg_terminate_backend(%d)", pid),
+		}, err
+	})
 }
 
 func refusedProblems(first []Refused, total int64) (all []stall.Stall) {

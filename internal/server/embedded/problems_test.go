@@ -129,3 +129,21 @@ func TestNotifications_ListenerIsStuck_IsAProblemUntilItsSessionEnds(t *testing.
 	w.execute(fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	w.awaitProblem("queue of notifications", 0)
 }
+
+func TestOutbox_TransactionLocksIt_ProblemNamesTheSession(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	w := watch(t, servers.SharedPostgres(t).Database(t))
+	work(t, w.Balancer, doubling)
+	w.log.WaitFor(t, "relaying")
+	locker, err := pgx.Connect(t.Context(), w.options.Store)
+	check(t, err)
+	defer locker.Close(t.Context())
+	_, err = locker.Exec(t.Context(), "BEGIN; LOCK reparto_outbox.task")
+	check(t, err)
+	remedy := fmt.Sprintf("SELECT pg_terminate_backend(%d)", locker.PgConn().PID())
+	w.wantProblems(remedy)
+	wantDoubled(t, w.Client())
+	w.execute(remedy)
+	wantRelayed(t, w.database, w.Balancer)
+}

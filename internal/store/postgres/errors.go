@@ -33,7 +33,7 @@ var remedies = map[string]string{
 	"42501":  "use the user that owns the schema reparto; if there is no such schema, let this one create it: GRANT CREATE ON DATABASE %s TO ...",
 	"28000":  "check the user in the store's URL and the server's pg_hba.conf",
 	"28P01":  "check the password: in the store's URL, PGPASSWORD or ~/.pgpass",
-	"53300":  "raise max_connections of the server, or lower --pg-connections",
+	"53300":  "end stale sessions, raise max_connections or the CONNECTION LIMIT of the role or database, or lower --pg-connections",
 	"53100":  "free space on the server's disk",
 	readOnly: "the server is a standby or read-only: use the address of the primary, or those of all servers",
 	"57P03":  "the server is starting or stopping; the balancer tries again",

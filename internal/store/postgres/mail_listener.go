@@ -118,7 +118,7 @@ func (l *MailListener) read(ctx context.Context) ([]task.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := s.reads.Acquire(withoutPing(ctx))
+	conn, err := s.reads.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func (b *Binaries) Path(t testing.TB, program string) string {
 	if b.err != nil {
 		t.Fatalf("build %q: %v\n%s", b.Programs, b.err, b.log)
 	}
-	return filepath.Join(b.dir, program)
+	return filepath.Join(b.dir, program+exe)
 }
 
 func (b *Binaries) build() {
@@ -47,14 +47,14 @@ func (b *Binaries) build() {
 	}
 	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", b.dir}
 	for _, p := range programs {
-		kept.Get(filepath.Join(b.dir, p)) // go build links it again only if it is out of date
+		kept.Get(filepath.Join(b.dir, p+exe)) // go build links it again only if it is out of date
 		args = append(args, "reparto/cmd/"+p)
 	}
 	if b.log, b.err = exec.Command("go", args...).CombinedOutput(); b.err != nil {
 		return
 	}
 	for _, p := range programs {
-		kept.Put(filepath.Join(b.dir, p))
+		kept.Put(filepath.Join(b.dir, p+exe))
 	}
 }
 

@@ -1,5 +1,3 @@
-//go:build unix
-
 package testkit
 
 import (
@@ -34,10 +32,10 @@ type Process struct {
 }
 
 // Start starts a program in a process group of its own. It kills the group when the program
-// or the test ends. If the test has failed, it logs the output.
+// or the test ends. If the test has failed, it logs the output. On Windows it kills only the program.
 func Start(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = ownGroup()
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -170,9 +168,14 @@ func (p *Process) hasEnded() bool {
 	}
 }
 
-// Signal sends a signal to the process, unless it has ended.
+// Signal sends a signal to the process, unless it has ended. On Windows, each signal but SIGKILL skips the test.
 func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
+	if s == syscall.SIGKILL && !IsUnix {
+		p.Kill()
+		return
+	}
+	Unix(p.t, "signals")
 	if err := p.Cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		p.t.Errorf("signal %v to %s: %v", s, p.Cmd.Path, err)
 	}
@@ -196,8 +199,4 @@ func (p *Process) Kill() {
 		p.killGroup()
 	}
 	<-p.Done
-}
-
-func (p *Process) killGroup() {
-	_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
 }

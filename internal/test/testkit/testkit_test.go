@@ -93,6 +93,7 @@ func TestMissing_ListedInEnvironment_Fails(t *testing.T) {
 }
 
 func TestProcess_Output_IsReadByLine(t *testing.T) {
+	Unix(t, "sh")
 	p := Start(t, exec.Command("sh", "-c", "echo one; echo error >&2; echo two; exit 3"))
 	if got := p.WaitLine("^t(.*)"); got[1] != "wo" {
 		t.Errorf("matched %q", got)
@@ -105,6 +106,7 @@ func TestProcess_Output_IsReadByLine(t *testing.T) {
 }
 
 func TestProcess_EndsWithoutTheLine_FailsAtOnce(t *testing.T) {
+	Unix(t, "sh")
 	got := endOf(t, func(t testing.TB) { Start(t, exec.Command("echo", "one")).WaitLine("two") })
 	if !strings.HasPrefix(got, "failed: ") || !strings.Contains(got, "ended") {
 		t.Errorf("the test %s", got)
@@ -112,6 +114,7 @@ func TestProcess_EndsWithoutTheLine_FailsAtOnce(t *testing.T) {
 }
 
 func TestProcess_Kill_EndsChildren(t *testing.T) {
+	Unix(t, "sh")
 	p := Start(t, exec.Command("sh", "-c", "sleep 3600 & echo started; wait"))
 	p.WaitLine("started")
 	p.Kill() // returns only after the child has closed its output

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,6 +124,9 @@ func needPostgres(t T) {
 // postgresPrograms returns the directory of PostgreSQL's programs, or "". Debian does not
 // put it on the PATH.
 func postgresPrograms() string {
+	if runtime.GOOS == "windows" {
+		return "" // this package needs sh to run the server
+	}
 	if path, err := exec.LookPath("initdb"); err == nil {
 		if path, err = filepath.EvalSymlinks(path); err == nil {
 			return filepath.Dir(path)

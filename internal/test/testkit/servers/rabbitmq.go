@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -69,6 +70,9 @@ func startedRabbitMQ(t T, start func() (*RabbitMQ, error)) *RabbitMQ {
 // rabbitMQPrograms returns the directory of RabbitMQ's programs, or "". It prefers those on
 // the PATH, except Debian's wrappers in /usr/sbin, which ignore the environment.
 func rabbitMQPrograms() string {
+	if runtime.GOOS == "windows" {
+		return "" // this package needs sh to run the server
+	}
 	if path, err := exec.LookPath("rabbitmq-server"); err == nil && filepath.Dir(path) != "/usr/sbin" && filepath.Dir(path) != "/sbin" {
 		return filepath.Dir(path)
 	}

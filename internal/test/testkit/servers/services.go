@@ -16,6 +16,7 @@ import (
 	"errors"
 	"os"
 	"os/user"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,9 @@ func missing(t T, program string) {
 	t.Helper()
 	if slices.Contains(strings.Split(os.Getenv("REPARTO_TEST_NEED"), ","), program) {
 		t.Fatalf("%s is not installed, and REPARTO_TEST_NEED lists it", program)
+	}
+	if runtime.GOOS == "windows" {
+		t.Skipf("SKIPPED: it needs Unix, to start %s", program)
 	}
 	t.Skipf("SKIPPED: %s is not installed", program)
 }

@@ -1,0 +1,63 @@
+package testkit
+
+import (
+	"io/fs"
+	"net"
+	"os"
+	"runtime"
+	"testing"
+)
+
+// IsUnix is false on Windows. Use it where one case of a test needs Unix.
+const IsUnix = runtime.GOOS != "windows"
+
+// Unix skips the test on Windows. The text names what the test needs, such as "sh" or "symbolic links".
+func Unix(t testing.TB, what string) {
+	t.Helper()
+	if !IsUnix {
+		t.Skipf("SKIPPED: it needs Unix, for %s", what)
+	}
+}
+
+// Linux skips the test on other systems. The text names what the test needs, such as "/proc".
+func Linux(t testing.TB, what string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skipf("SKIPPED: it needs Linux, for %s", what)
+	}
+}
+
+// HasMode reports whether a file has these permissions. It returns true on Windows, where files have no such mode.
+func HasMode(file fs.FileInfo, mode fs.FileMode) bool {
+	return !IsUnix || file.Mode().Perm() == mode
+}
+
+// SocketDir is like t.TempDir, but returns a path that is short enough for Unix sockets. On macOS, a socket's path
+// may have 103 bytes, of which the temporary directory takes 48. On Windows, SocketDir skips the test.
+func SocketDir(t testing.TB) string {
+	t.Helper()
+	Unix(t, "its sockets")
+	dir, err := os.MkdirTemp("/tmp", "reparto-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
+// Loopback ends the test as Missing does, unless the machine has an address such as 127.0.0.2. By default, macOS has
+// only 127.0.0.1.
+func Loopback(t testing.TB, ip string) {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(ip, "0"))
+	if err != nil {
+		Missing(t, ip, err)
+	}
+	if err := listener.Close(); err != nil {
+		t.Fatal(err)
+	}
+}

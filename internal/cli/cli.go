@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/internal/host/errno"
 	"reparto/internal/host/smallfile"
 )
 
@@ -188,7 +189,7 @@ func codeOf(err error) int {
 // IsClosedOutput reports whether err means that the reader of the output has gone, such
 // as head at the end of a pipe. The command should then end without an error message.
 func IsClosedOutput(err error) bool {
-	return errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrClosed)
+	return errno.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrClosed)
 }
 
 // CheckNoneNegative returns an error if a number or duration is below 0. It is for

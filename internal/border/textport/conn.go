@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"reparto/internal/host/errno"
 )
 
 // writeLine writes one message with a single write, which TCP sends at once because Go
@@ -60,5 +62,5 @@ func broken(err error) error {
 // peerGone reports whether err means that the peer has disconnected.
 func peerGone(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ETIMEDOUT)
+		errno.Is(err, syscall.ECONNRESET) || errno.Is(err, syscall.EPIPE) || errno.Is(err, syscall.ETIMEDOUT)
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"reparto/internal/host/errno"
 )
 
 // SocketMode is the mode of a socket's file: the owner and the group may connect.
@@ -72,7 +74,7 @@ func Open(address string) (net.Listener, error) {
 		return net.Listen("tcp", address)
 	}
 	l, err := net.Listen("unix", path)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errno.Is(err, syscall.EADDRINUSE) {
 		if why := removeStale(path); why != nil {
 			return nil, fmt.Errorf("%w: %w", err, why)
 		}
@@ -117,7 +119,7 @@ func removeStale(path string) error {
 	case err == nil:
 		_ = conn.Close() // no data was sent on it
 		return errors.New("another program listens there")
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		return os.Remove(path)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

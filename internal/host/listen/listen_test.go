@@ -11,6 +11,9 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"reparto/internal/host/errno"
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -43,7 +46,7 @@ func TestCheck_Addresses(t *testing.T) {
 }
 
 func TestOpen_Socket_HasItsModeAndIsRemovedAtClose(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testkit.SocketDir(t), "s")
 	for _, address := range []string{"unix:" + path, "unix://" + path} {
 		l := open(t, address)
 		info, err := os.Stat(path)
@@ -57,7 +60,7 @@ func TestOpen_Socket_HasItsModeAndIsRemovedAtClose(t *testing.T) {
 }
 
 func TestOpen_StaleSocket_IsReplaced(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testkit.SocketDir(t), "s")
 	l := open(t, "unix:"+path)
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // as if the program had been killed
 	_ = l.Close()
@@ -73,7 +76,7 @@ func TestOpen_StaleSocket_IsReplaced(t *testing.T) {
 }
 
 func TestOpen_PathInUse_IsAnError(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	open(t, "unix:"+dir+"/live")
 	if err := os.WriteFile(dir+"/file", []byte("data"), 0o600); err != nil {
 		t.Fatal(err)
@@ -81,7 +84,7 @@ func TestOpen_PathInUse_IsAnError(t *testing.T) {
 	for name, want := range map[string]string{"live": "another program listens there", "file": "the file is no socket"} {
 		_, err := Open("unix:" + dir + "/" + name)
 		_, network := errors.AsType[*net.OpError](err)
-		if !network || !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), dir+"/"+name) || !strings.Contains(err.Error(), want) {
+		if !network || !errno.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), dir+"/"+name) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !exists(dir + "/" + name) {
@@ -91,7 +94,7 @@ func TestOpen_PathInUse_IsAnError(t *testing.T) {
 }
 
 func TestOpen_LongPath_IsAnErrorThatSaysSo(t *testing.T) {
-	_, err := Open("unix:" + t.TempDir() + "/" + strings.Repeat("x", 150))
+	_, err := Open("unix:" + testkit.SocketDir(t) + "/" + strings.Repeat("x", 150))
 	if err == nil || !strings.Contains(err.Error(), "too long") {
 		t.Error(err)
 	}

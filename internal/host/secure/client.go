@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"reparto/internal/host/errno"
 )
 
 // ClientOptions configure TLS for the side that dials. The zero value means no TLS.
@@ -203,7 +205,7 @@ func (l *firstReadConn) Read(p []byte) (int, error) {
 
 // explainHangUp explains the error if a server closes a connection without TLS at once.
 func explainHangUp(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	if errors.Is(err, io.EOF) || errno.Is(err, syscall.ECONNRESET) {
 		return fmt.Errorf("%w: the balancer hung up without a word; if it wants TLS there, give --tls or --tls-ca FILE", err)
 	}
 	return err

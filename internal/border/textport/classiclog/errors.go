@@ -1,14 +1,25 @@
 package classiclog
 
 import (
-	"fmt"
 	"strings"
 	"syscall"
+
+	"reparto/internal/host/errno"
 )
 
-// networkErrors are the errors of connections. gRPC keeps only their texts.
-var networkErrors = []syscall.Errno{
-	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENOENT,
+// networkErrors are the errors of connections, which are printed as on Linux on every system. gRPC keeps only their
+// texts.
+var networkErrors = []struct {
+	unix    syscall.Errno
+	printed string
+}{
+	{syscall.ECONNREFUSED, "[Errno 111] Connection refused"},
+	{syscall.ECONNRESET, "[Errno 104] Connection reset by peer"},
+	{syscall.EPIPE, "[Errno 32] Broken pipe"},
+	{syscall.ETIMEDOUT, "[Errno 110] Connection timed out"},
+	{syscall.EHOSTUNREACH, "[Errno 113] No route to host"},
+	{syscall.ENETUNREACH, "[Errno 101] Network is unreachable"},
+	{syscall.ENOENT, "[Errno 2] No such file or directory"},
 }
 
 // grpcDescription comes before the text for people in an error of gRPC.
@@ -18,9 +29,11 @@ const grpcDescription = "desc = "
 // "[Errno 111] Connection refused".
 func (e event) networkError() string {
 	text := e.get("error")
-	for _, errno := range networkErrors {
-		if name := errno.Error(); strings.Contains(text, name) {
-			return fmt.Sprintf("[Errno %d] %s", int(errno), strings.ToUpper(name[:1])+name[1:])
+	for _, known := range networkErrors {
+		for _, form := range errno.Forms(known.unix) {
+			if strings.Contains(text, form.Error()) {
+				return known.printed
+			}
 		}
 	}
 	for _, timeout := range []string{"deadline exceeded", "i/o timeout", "does not answer"} {

@@ -157,10 +157,19 @@ func (s *Store) removeOldCheckpoints() {
 		if err != nil {
 			continue // in use by an export
 		}
-		if err := errors.Join(s.o.FS.RemoveAll(old), lock.Close()); err != nil {
+		if err := removeLocked(s.o.FS, old, lock); err != nil {
 			s.o.Log.Warn("an old checkpoint can't be removed", "directory", old, "error", err)
 		}
 	}
+}
+
+// removeLocked removes a directory, and closes its lock. The content goes first, so that no export reads a part of
+// it. The lock's file goes last, since Windows can't remove it while it is open.
+func removeLocked(fs vfs.FS, dir string, lock io.Closer) error {
+	if err := errors.Join(removeContent(fs, dir), lock.Close()); err != nil {
+		return err
+	}
+	return fs.RemoveAll(dir)
 }
 
 // checkpoints returns the names of all complete checkpoints, oldest first.

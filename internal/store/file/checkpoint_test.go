@@ -15,6 +15,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // isCheckpoint selects operations on checkpoints.
@@ -48,7 +49,7 @@ func TestCheckpoint_StoreGoesOn_HasThatMoment(t *testing.T) {
 	}
 	storetest.Want(t, open(t, dir, nil), "later", queued("later"))
 	info, err := os.Stat(copied)
-	if err != nil || info.Mode().Perm() != 0o700 || !filepath.IsAbs(copied) {
+	if err != nil || !testkit.HasMode(info, 0o700) || !filepath.IsAbs(copied) {
 		t.Errorf("%s is %v, %v; want an absolute path, and mode 0700", copied, info.Mode(), err)
 	}
 	for _, readOnly := range []bool{true, false} {

@@ -7,5 +7,5 @@ import "syscall"
 // The errors for a full disk or quota, and for a lock that another process holds.
 var (
 	fullErrors = []error{syscall.ENOSPC, syscall.EDQUOT}
-	errLocked  = syscall.EAGAIN
+	lockErrors = []error{syscall.EAGAIN}
 )

@@ -7,8 +7,8 @@ import (
 )
 
 // The errors for a full disk or quota, and for a lock that another process holds. ENOSPC comes
-// from this package. Pebble locks a file by opening it without sharing.
+// from this package, and EAGAIN from a file system in memory. Pebble locks a file by opening it without sharing.
 var (
 	fullErrors = []error{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
-	errLocked  = windows.ERROR_SHARING_VIOLATION
+	lockErrors = []error{syscall.EAGAIN, windows.ERROR_SHARING_VIOLATION}
 )

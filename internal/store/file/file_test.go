@@ -85,7 +85,7 @@ func TestOpen_Directory_IsLockedAndPrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "data")
 	s := open(t, dir, nil)
 	info, err := os.Stat(dir)
-	if err != nil || info.Mode().Perm() != 0o700 {
+	if err != nil || !testkit.HasMode(info, 0o700) {
 		t.Errorf("the directory is %v, %v", info.Mode(), err)
 	}
 	_, err = Open(t.Context(), dir, Options{})

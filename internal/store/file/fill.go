@@ -101,8 +101,17 @@ func checkComplete(dir string, o Options) error {
 // lost+found is in the root of each volume and does not count.
 func isContent(name string) bool { return name != lockFile && name != "lost+found" }
 
-// empty deletes the content of dir. It removes the mark of an unfinished import last.
+// empty deletes the content of dir. It removes the mark of an unfinished import last. Until then the mark keeps other
+// processes out, so the caller closes the lock and all other files first: Windows can't remove an open file.
 func empty(fs vfs.FS, dir string) error {
+	if err := removeContent(fs, dir); err != nil {
+		return err
+	}
+	return errors.Join(fs.Remove(fs.PathJoin(dir, fillingFile)), fs.Remove(fs.PathJoin(dir, lockFile)))
+}
+
+// removeContent removes the files of a store, except its lock and the mark of an unfinished import.
+func removeContent(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
 		return err
@@ -112,8 +121,5 @@ func empty(fs vfs.FS, dir string) error {
 			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(dir, name)))
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(fs.Remove(fs.PathJoin(dir, fillingFile)), fs.Remove(fs.PathJoin(dir, lockFile)))
+	return err
 }

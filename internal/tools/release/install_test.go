@@ -12,6 +12,7 @@ import (
 )
 
 func TestMakeInstall_PrefixAndDestdir_InstallsProgramsUnderTheirNames(t *testing.T) {
+	testkit.Unix(t, "make and sh")
 	testkit.Long(t)
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("SKIPPED: make is not installed")

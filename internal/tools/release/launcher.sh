@@ -5,6 +5,7 @@ set -e
 
 self=$(readlink -f -- "$0")
 name=${self##*/}
+name=${name%.bin}
 
 system=$(uname -s)
 case $system in

@@ -5,6 +5,8 @@
 // same bytes on any machine with the same version of Go.
 //
 //	go run ./internal/tools/release -version v1.2.3 -out dist
+//
+// With -local pip or -local npm, it builds only those packages, for this machine.
 package main
 
 import (
@@ -61,9 +63,19 @@ func main() {
 	flag.StringVar(&r.out, "out", "dist", "directory for the archives; it must be empty or not be there")
 	only := flag.String("platforms", strings.Join(platforms, ","), "which of them to build")
 	flag.BoolVar(&r.sdks, "sdks", true, "also build the SDKs' wheel and the npm tarball; needs Python with pip, and npm")
+	local := flag.String("local", "", "build only the packages for `pip or npm`, for this machine")
 	flag.Parse()
 	r.platforms = strings.Split(*only, ",")
-	if err := r.build(ctx); err != nil {
+	var err error
+	switch {
+	case *local == "":
+		err = r.build(ctx)
+	case !r.sdks || !slices.Equal(r.platforms, platforms):
+		err = errors.New("-local builds an SDK and this machine's programs: leave out -platforms and -sdks")
+	default:
+		err = r.buildLocal(ctx, *local)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
@@ -98,7 +110,7 @@ func (r *release) build(ctx context.Context) error {
 	}
 	defer func() { _ = os.RemoveAll(work) }() // a leftover in the temporary directory does no harm
 	if r.sdks {
-		if err := r.packSDKs(ctx, work); err != nil {
+		if err := r.packSDKs(ctx, work, r.out, []string{"pip", "npm"}); err != nil {
 			return fmt.Errorf("%w; to build only the programs, pass -sdks=false, or SDKS=false to make", err)
 		}
 	}
@@ -165,17 +177,23 @@ func (r *release) identify(ctx context.Context) error {
 
 // compile builds all programs for a platform into a directory, under their installed names.
 func (r *release) compile(ctx context.Context, goos, goarch, dir string) error {
+	return r.compileCommands(ctx, target{goos: goos, goarch: goarch, dir: dir}, programs, "-trimpath")
+}
+
+// compileCommands builds some commands of cmd/ into the target's directory, under their installed names.
+func (r *release) compileCommands(ctx context.Context, t target, commands []string, buildFlags ...string) error {
 	flags := "-s -w -buildid= -X reparto/internal/cli.version=" + r.version + " -X reparto/internal/cli.commit=" + r.commit
-	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", dir + string(filepath.Separator)}
-	for _, p := range programs {
+	args := []string{"build", "-buildvcs=false", "-ldflags", flags, "-o", t.dir + string(filepath.Separator)}
+	args = append(args, buildFlags...)
+	for _, p := range commands {
 		args = append(args, "./cmd/"+p)
 	}
-	_, err := output(ctx, []string{"GOOS=" + goos, "GOARCH=" + goarch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}, "go", args...)
+	_, err := output(ctx, []string{"GOOS=" + t.goos, "GOARCH=" + t.goarch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}, "go", args...)
 	if err != nil {
 		return err
 	}
-	for _, p := range programs {
-		if err := os.Rename(filepath.Join(dir, executable(p, goos)), filepath.Join(dir, executable(installedName(p), goos))); err != nil {
+	for _, p := range commands {
+		if err := os.Rename(filepath.Join(t.dir, executable(p, t.goos)), filepath.Join(t.dir, executable(installedName(p), t.goos))); err != nil {
 			return err
 		}
 	}
@@ -264,11 +282,15 @@ func (a *archive) addTree(from, to string) error {
 func output(ctx context.Context, env []string, name string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), env...)
+	return outputOf(cmd)
+}
+
+func outputOf(cmd *exec.Cmd) (string, error) {
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
 		_, _ = io.Copy(os.Stderr, io.MultiReader(&out, &errs)) // best effort: the exit code reports the failure
-		return "", fmt.Errorf("%s %s: %w", name, strings.Join(args, " "), err)
+		return "", fmt.Errorf("%s: %w", strings.Join(cmd.Args, " "), err)
 	}
 	return out.String(), nil
 }

@@ -68,7 +68,9 @@ func (p packager) writeNPMForAll(targets []target) error {
 	}
 	m := p.newManifest("all")
 	for _, program := range packaged {
-		m.Bin[program] = "bin/" + program
+		a.addBytes([]byte(launcher), "bin/"+program, 0o755) // for scripts that name this path
+		// Yarn 4 gives a script to Node, unless its name ends with .bin or .exe.
+		m.Bin[program] = "bin/" + program + ".bin"
 		a.addBytes([]byte(launcher), m.Bin[program], 0o755)
 	}
 	return p.saveNPM(&a, m)

@@ -102,13 +102,14 @@ func TestPackages_WrittenTwice_HaveTheSameBytes(t *testing.T) {
 }
 
 func TestLauncher_EachSystem_BecomesItsProgram(t *testing.T) {
+	testkit.Unix(t, "sh")
 	dir := filepath.Join(t.TempDir(), "my project")
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "tar", "-xzf", filepath.Join(smallRelease(t), "reparto-bin-all-1.2.3.tgz"), "-C", dir)
 	for _, program := range packaged {
-		run(t, "ln", "-s", "package/bin/"+program, dir)
+		run(t, "ln", "-s", "package/bin/"+program+".bin", filepath.Join(dir, program))
 	}
 	writeScript(t, filepath.Join(dir, "uname"), `[ "$1" = -s ] && echo "${UNAME% *}" || echo "${UNAME#* }"`)
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -121,6 +122,7 @@ func TestLauncher_EachSystem_BecomesItsProgram(t *testing.T) {
 	} {
 		t.Setenv("UNAME", uname)
 		checkPrograms(t, platform, func(program string) string { return filepath.Join(dir, program) })
+		checkPrograms(t, platform, func(program string) string { return filepath.Join(dir, "package/bin", program) })
 	}
 	t.Setenv("UNAME", "Linux riscv64")
 	out, err := exec.CommandContext(t.Context(), filepath.Join(dir, "reparto")).CombinedOutput()
@@ -130,6 +132,7 @@ func TestLauncher_EachSystem_BecomesItsProgram(t *testing.T) {
 }
 
 func TestWheels_EachPlatform_PipChoosesItsPrograms(t *testing.T) {
+	testkit.Unix(t, "sh")
 	testkit.BeforeRelease(t)
 	const python = "/usr/bin/python3"
 	if err := exec.CommandContext(t.Context(), python, "-c", "import pip, wheel").Run(); err != nil {
@@ -156,6 +159,7 @@ func TestWheels_EachPlatform_PipChoosesItsPrograms(t *testing.T) {
 }
 
 func TestNPMPackages_EachPlatform_InstallOfflineWithoutScripts(t *testing.T) {
+	testkit.Unix(t, "sh")
 	testkit.BeforeRelease(t)
 	testkit.Program(t, "npm")
 	dist := smallRelease(t)

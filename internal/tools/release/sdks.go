@@ -6,31 +6,23 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// packSDKs writes the wheel of the Python SDK and the tarball of the TypeScript SDK. Both are
+// packSDKs writes the SDK for each package manager, pip or npm, into the directory out. Each is
 // built in a copy below work, so that no leftover of an earlier build gets in.
-func (r *release) packSDKs(ctx context.Context, work string) error {
-	out, err := filepath.Abs(r.out)
-	if err != nil {
-		return err
-	}
+func (r *release) packSDKs(ctx context.Context, work, out string, managers []string) error {
 	if err := copyTracked(ctx, "sdk", work); err != nil {
 		return err
 	}
-	pip := append(pipWheel(ctx), "--no-deps", "--wheel-dir", out, filepath.Join(work, "sdk", "python"))
-	if _, err := output(ctx, []string{fmt.Sprint("SOURCE_DATE_EPOCH=", r.date.Unix())}, pip[0], pip[1:]...); err != nil {
-		return err
+	if slices.Contains(managers, "pip") {
+		if err := r.packPython(ctx, filepath.Join(work, "sdk", "python"), out); err != nil {
+			return err
+		}
 	}
-	typescript := filepath.Join(work, "sdk", "typescript")
-	for _, args := range [][]string{
-		{"ci", "--prefix", typescript, "--ignore-scripts", "--no-audit", "--no-fund"},
-		{"run", "--prefix", typescript, "prepare"},
-		{"pkg", "delete", "--prefix", typescript, "scripts.prepare"}, // npm 11 warns about it at each install
-		{"pack", "--ignore-scripts", "--pack-destination", out, typescript},
-	} {
-		if _, err := output(ctx, nil, "npm", args...); err != nil {
+	if slices.Contains(managers, "npm") {
+		if err := packTypeScript(ctx, filepath.Join(work, "sdk", "typescript"), out); err != nil {
 			return err
 		}
 	}
@@ -41,15 +33,26 @@ func (r *release) packSDKs(ctx context.Context, work string) error {
 	return err
 }
 
-// pipWheel returns the command that builds a wheel. It prefers a Python that has the tools for
-// that, and so needs no network.
-func pipWheel(ctx context.Context) []string {
-	for _, python := range []string{"python3", "/usr/bin/python3"} {
-		if exec.CommandContext(ctx, python, "-c", "import setuptools, wheel, pip").Run() == nil {
-			return []string{python, "-m", "pip", "wheel", "--no-build-isolation"}
+// packTypeScript builds the tarball of the TypeScript SDK from a copy of its source, and writes it into the directory
+// out. npm gets no absolute path: on macOS that has a symbolic link, and on Windows it may have spaces.
+func packTypeScript(ctx context.Context, source, out string) error {
+	const built = "tarball"
+	if err := os.Mkdir(filepath.Join(source, built), 0o750); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"ci", "--ignore-scripts", "--no-audit", "--no-fund"},
+		{"run", "prepare"},
+		{"pkg", "delete", "scripts.prepare"}, // npm 11 warns about it at each install
+		{"pack", "--ignore-scripts", "--pack-destination", built},
+	} {
+		npm := exec.CommandContext(ctx, "npm", args...)
+		npm.Dir = source
+		if _, err := outputOf(npm); err != nil {
+			return err
 		}
 	}
-	return []string{"python3", "-m", "pip", "wheel"}
+	return os.CopyFS(out, os.DirFS(filepath.Join(source, built)))
 }
 
 // copyTracked copies the files below dir that git tracks to the same path below to.

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+)
+
+// packagePatterns matches the files that -local writes for each package manager.
+var packagePatterns = map[string]string{"pip": "reparto*.whl", "npm": "reparto-*.tgz"}
+
+// buildLocal writes the SDK and this machine's programs as packages for pip or npm. It needs no tool of the other
+// language. If a build fails, it writes nothing.
+func (r *release) buildLocal(ctx context.Context, manager string) error {
+	if err := r.checkLocal(manager); err != nil {
+		return err
+	}
+	if err := r.identify(ctx); err != nil {
+		return err
+	}
+	work, err := os.MkdirTemp("", "reparto-release-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(work) }() // a leftover in the temporary directory does no harm
+
+	packages := packager{out: filepath.Join(work, "packages"), version: r.version, date: r.date.UTC()}
+	if err := r.packSDKs(ctx, work, packages.out, []string{manager}); err != nil {
+		return err
+	}
+	here := target{goos: runtime.GOOS, goarch: runtime.GOARCH, dir: filepath.Join(work, "programs")}
+	commands := slices.DeleteFunc(slices.Clone(programs), func(command string) bool {
+		return !slices.Contains(packaged, installedName(command))
+	})
+	// Without -trimpath, the build shares Go's cache with the demo and the tests.
+	if err := r.compileCommands(ctx, here, commands); err != nil {
+		return err
+	}
+	if manager == "pip" {
+		err = packages.writeWheel(here)
+	} else {
+		err = errors.Join(packages.writeNPM(here), packages.writeNPMForAll([]target{here}))
+	}
+	if err != nil {
+		return err
+	}
+	return os.CopyFS(r.out, os.DirFS(packages.out))
+}
+
+// checkLocal refuses a directory that has packages for this manager, since the patterns in the manual's commands
+// would match two versions.
+func (r *release) checkLocal(manager string) error {
+	pattern, known := packagePatterns[manager]
+	if !known {
+		return fmt.Errorf("-local %q: want pip or npm", manager)
+	}
+	platform := runtime.GOOS + "/" + runtime.GOARCH
+	if !slices.Contains(platforms, platform) {
+		return fmt.Errorf("there are no packages for %s: build the programs with make install", platform)
+	}
+	earlier, err := fs.Glob(os.DirFS(r.out), pattern)
+	if len(earlier) > 0 {
+		return fmt.Errorf("%s already has packages for %s: use them, or remove %s to build new ones",
+			r.out, manager, filepath.Join(r.out, pattern))
+	}
+	return err
+}

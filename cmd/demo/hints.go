@@ -1,0 +1,67 @@
+package main
+
+import (
+	"net"
+	"strings"
+)
+
+const unixHints = `
+Try next, in another terminal:
+  go run ./cmd/client submit{flag} sum 1,2,3,4,5
+  seq 1 100000 | go run ./cmd/client submit{flag} sum - | tail -1
+  curl --data 1,2,3,4,5 {http}/v1/functions/sum
+  printf 'TASK|t1|1,2,3,4,5\n' | {nc} {host} {port}
+  grpcurl -plaintext -d '{"function":"sum","text":"1,2,3,4,5"}' \
+    {grpc} reparto.v1.TaskService/Submit
+  grpcurl -plaintext -d '{"name":"Ana"}' \
+    {grpc} helloworld.Greeter/SayHello
+
+Add a worker that runs a command, and submit a task to it:
+  go run ./cmd/worker{flag} --exec 'rev=rev'
+  go run ./cmd/client submit{flag} rev hola
+
+Ctrl-C ends the demo.
+`
+
+// powerShellHints passes JSON through a pipe, because PowerShell before 7.3 drops the quotes inside an argument.
+const powerShellHints = `
+Try next, in another PowerShell:
+  go run ./cmd/client submit{flag} sum '1,2,3,4,5'
+  1..100000 | go run ./cmd/client submit{flag} sum - | Select-Object -Last 1
+  curl.exe --data '1,2,3,4,5' {http}/v1/functions/sum
+  $s = [Net.Sockets.TcpClient]::new('{host}', {port}).GetStream()
+  $w = [IO.StreamWriter]::new($s); $w.WriteLine('TASK|t1|1,2,3,4,5'); $w.Flush()
+  [IO.StreamReader]::new($s).ReadLine(); $s.Close()
+  '{"function":"sum","text":"1,2,3,4,5"}' |
+    grpcurl -plaintext -d '@' {grpc} reparto.v1.TaskService/Submit
+  '{"name":"Ana"}' |
+    grpcurl -plaintext -d '@' {grpc} helloworld.Greeter/SayHello
+
+Add a worker that runs a command, and submit a task to it:
+  go run ./cmd/worker{flag} --exec 'host=hostname'
+  go run ./cmd/client submit{flag} host hola
+
+Ctrl-C ends the demo.
+`
+
+// ports has the addresses at which the demo listens.
+type ports struct{ grpc, http, text string }
+
+// hints returns commands to try next, for the shell and the tools of a system.
+func (p ports) hints(goos string) string {
+	host, port, _ := net.SplitHostPort(p.text) // the address of a listener is valid
+	flag := ""
+	if p.grpc != "127.0.0.1:9090" && p.grpc != "[::1]:9090" {
+		flag = " --balancer " + p.grpc
+	}
+	text, netcat := unixHints, "nc -N"
+	switch goos {
+	case "windows":
+		text = powerShellHints
+	case "darwin":
+		netcat = "nc" // Apple's ends its half of the connection by default, and -N has another meaning
+	}
+	return strings.NewReplacer(
+		"{flag}", flag, "{grpc}", p.grpc, "{http}", p.http, "{host}", host, "{port}", port, "{nc}", netcat,
+	).Replace(text)
+}

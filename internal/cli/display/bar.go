@@ -3,8 +3,11 @@ package display
 import (
 	"io"
 	"os"
+	"runtime"
+	"strings"
 	"time"
 
+	"github.com/charmbracelet/x/ansi"
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/term"
 )
@@ -13,6 +16,8 @@ import (
 // ignored.
 type Bar struct {
 	b       *progressbar.ProgressBar
+	out     io.Writer
+	width   int       // of the widest drawing
 	shared  bool      // results are printed on a terminal too
 	pending int       // tasks since the bar was last drawn
 	drawn   time.Time // time of the last drawing
@@ -50,7 +55,7 @@ func IsPipe(w io.Writer) bool {
 }
 
 func drawBar(w io.Writer, shared bool, function string, total int) *Bar {
-	return &Bar{shared: shared, b: progressbar.NewOptions(total,
+	return &Bar{out: w, shared: shared, b: progressbar.NewOptions(total,
 		progressbar.OptionSetWriter(w),
 		progressbar.OptionSetDescription(function),
 		progressbar.OptionShowCount(),
@@ -73,6 +78,7 @@ func (b *Bar) Add() {
 
 func (b *Bar) draw() {
 	_ = b.b.Add(b.pending)
+	b.width = max(b.width, ansi.StringWidth(b.b.String()))
 	b.pending, b.drawn, b.visible = 0, time.Now(), true
 }
 
@@ -80,6 +86,9 @@ func (b *Bar) draw() {
 func (b *Bar) Hide() {
 	if b != nil && b.visible {
 		_ = b.b.Clear()
+		if runtime.GOOS == "windows" { // there, Clear only returns to the start of the line
+			_, _ = io.WriteString(b.out, strings.Repeat(" ", b.width)+"\r")
+		}
 		b.visible = false
 	}
 }

@@ -22,6 +22,7 @@ func (twoAddresses) LookupNetIP(context.Context, string, string) ([]netip.Addr, 
 }
 
 func TestRunAll_TwoAddresses_ServesBothUnderOneID(t *testing.T) {
+	testkit.Loopback(t, "127.0.0.2")
 	one := grpconly.Start(t, "127.0.0.1:0", dispatch.Options{})
 	_, port, _ := net.SplitHostPort(one.Address)
 	two := grpconly.Start(t, "127.0.0.2:"+port, dispatch.Options{})

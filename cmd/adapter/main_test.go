@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -200,7 +201,7 @@ func TestAdapter_PortInUse_HasExitCode(t *testing.T) {
 	defer l.Close()
 	var stdout, stderr bytes.Buffer
 	code := run(t.Context(), []string{"--legacy-clients", l.Addr().String()}, strings.NewReader(""), &stdout, &stderr)
-	if code != cli.NoConnection || strings.Count(stderr.String(), "\n") != 1 || !strings.Contains(stderr.String(), "in use") {
+	if code != cli.NoConnection || strings.Count(stderr.String(), "\n") != 1 || !strings.Contains(stderr.String(), testkit.ErrorText(syscall.EADDRINUSE)) {
 		t.Errorf("exit code %d, stderr %q", code, &stderr)
 	}
 }

@@ -48,7 +48,7 @@ func TestRelay_AnythingKilled_EachCommittedRowIsOneTask(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	rounds := testkit.Scale(6, 45)
-	server, dir := servers.NewPostgres(t), t.TempDir()
+	server, dir := servers.NewPostgres(t), testkit.SocketDir(t)
 	s := &shop{t: t, url: server.Database(t), address: "unix:" + filepath.Join(dir, "grpc")}
 	command(t, cli.OK, "installed", "install", s.url)
 	s.db = s.connect()

@@ -20,6 +20,7 @@ func (twoAddresses) LookupNetIP(context.Context, string, string) ([]netip.Addr, 
 }
 
 func TestWorker_AllAddresses_ServesEach(t *testing.T) {
+	testkit.Loopback(t, "127.0.0.2")
 	one := startBalancer(t, "127.0.0.1:0")
 	_, port, _ := net.SplitHostPort(one.address)
 	two := startBalancer(t, "127.0.0.2:"+port)

@@ -20,6 +20,7 @@ import (
 // execTask starts a worker for the command, and enqueues the task a for it.
 func execTask(t *testing.T, command, payload string, flags ...string) (context.Context, *client.Client) {
 	t.Helper()
+	testkit.Unix(t, "sh")
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	t.Cleanup(cancel)
 	b := repartotest.Start(t)

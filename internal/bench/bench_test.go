@@ -209,6 +209,7 @@ func median(samples []sample, value func(int, sample) float64) float64 {
 
 // TestRoles_EachRow_AnswersAllTasks checks that all kinds of processes work. It checks no times.
 func TestRoles_EachRow_AnswersAllTasks(t *testing.T) {
+	testkit.Linux(t, "/proc")
 	testkit.Long(t)
 	hs := houses{}
 	for _, r := range rows {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"reparto/internal/test/testkit"
 )
 
 var (
@@ -82,6 +84,7 @@ func BenchmarkIdleSessions(b *testing.B) {
 
 // TestSessions_Idle_RegisterAndGetTasks checks that idle sessions register, get tasks, and leave.
 func TestSessions_Idle_RegisterAndGetTasks(t *testing.T) {
+	testkit.Linux(t, "/proc")
 	h := startHouse(t, "balancer", "raw", 0, "")
 	crowd := start(t, "sessions", config{Address: h.address, Sessions: 20, PerConn: 7})
 	var ready any

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"reparto/internal/test/testkit"
 )
 
 // process is a child process in one of the roles.
@@ -98,6 +100,7 @@ const tick = 10 * time.Millisecond
 // cpu returns the CPU time that the child has used so far.
 func (p *process) cpu() time.Duration {
 	p.t.Helper()
+	testkit.Linux(p.t, "/proc")
 	raw, err := os.ReadFile("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/stat")
 	if err != nil {
 		p.t.Fatal(err)
@@ -119,6 +122,7 @@ func (p *process) cpu() time.Duration {
 // value.
 func (p *process) resident() (now, peak uint64) {
 	p.t.Helper()
+	testkit.Linux(p.t, "/proc")
 	raw, err := os.ReadFile("/proc/" + strconv.Itoa(p.cmd.Process.Pid) + "/status")
 	if err != nil {
 		p.t.Fatal(err)

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"reparto/internal/test/testkit"
 )
 
 // printed returns what --print-config, or the error, says after one setting was given in each of three ways.
@@ -49,14 +52,14 @@ func saved(t *testing.T, text string) string {
 }
 
 func TestRun_TypedForms_MeanTheSameAsFlagVariableAndKey(t *testing.T) {
-	t.Setenv("HOME", "/home/u")
+	testkit.SetHome(t, "/home/u")
 	for _, c := range []struct{ name, typed, want string }{
 		{"attempts", "010", "attempts: 10 #"}, {"attempts", "1kB", "want a whole number"},
 		{"largest", "10MiB", "largest: 10485760 #"}, {"largest", "10 MB", "largest: 10000000 #"}, {"largest", "10M", "want 10MiB for"},
 		{"quiet", "off", "quiet: false #"}, {"quiet", "maybe", "want true or false"},
 		{"wait", "1d 30m", "wait: 24h30m #"}, {"caller-rate", "30/min", "caller-rate: 0.5 #"},
-		{"store", "file:~/data", "store: file:/home/u/data #"}, {"store", "POSTGRES://H/D", "store: postgres://H/D #"}, {"store", "file://d3", "two slashes"},
-		{"tls-ca", "~/ca.pem", "tls-ca: /home/u/ca.pem #"}, {"note", "~/Yes", "note: ~/Yes #"},
+		{"store", "file:~/data", filepath.FromSlash("store: file:/home/u/data #")}, {"store", "POSTGRES://H/D", "store: postgres://H/D #"}, {"store", "file://d3", "two slashes"},
+		{"tls-ca", "~/ca.pem", filepath.FromSlash("tls-ca: /home/u/ca.pem #")}, {"note", "~/Yes", "note: ~/Yes #"},
 		{"choice", "QUEUE_ONE", "choice: queue-one #"}, {"log-level", "WARN", "log-level: warn #"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

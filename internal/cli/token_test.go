@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -25,6 +26,7 @@ import (
 
 	"reparto/internal/host/secure"
 	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
 )
 
 // bouncer is a server that records the credentials of its callers.
@@ -108,7 +110,8 @@ func TestToken_ChangedFile_IsReadAgain(t *testing.T) {
 		}
 	}
 	b.shows(t, conn)
-	if out := logged.String(); !strings.Contains(out, file) || strings.Contains(out, "second") || strings.Contains(out, "words") {
+	quoted := strings.ReplaceAll(file, `\`, `\\`)
+	if out := logged.String(); !strings.Contains(out, quoted) || strings.Contains(out, "second") || strings.Contains(out, "words") {
 		t.Errorf("the log has\n%s", out)
 	}
 	securetest.Write(dir, "token", []byte("third"))
@@ -192,10 +195,10 @@ func TestToken_Invalid_IsRefused(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "missing")
 	for want, c := range map[string]struct{ file, value string }{
-		"no such file":             {missing, ""},
-		"there is no token":        {securetest.Write(dir, "empty", []byte(" \n")), ""},
-		"character 7 is":           {securetest.Write(dir, "two", []byte("secret other\n")), ""},
-		"variable REPARTO_TOKEN: ": {"", "sécret"},
+		testkit.ErrorText(syscall.ENOENT): {missing, ""},
+		"there is no token":               {securetest.Write(dir, "empty", []byte(" \n")), ""},
+		"character 7 is":                  {securetest.Write(dir, "two", []byte("secret other\n")), ""},
+		"variable REPARTO_TOKEN: ":        {"", "sécret"},
 	} {
 		if tok, err := openToken(t.Context(), c.file, c.value, nil); tok != nil || err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cret ") {
 			t.Errorf("%+v: %v, %v", c, tok, err)

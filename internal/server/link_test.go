@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -247,7 +248,7 @@ func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
 		close(g.open)
 		testkit.Eventually(t, "the reason is named", func() bool {
 			err := a.s.LinkError()
-			return err != nil && strings.Contains(err.Error(), "connection refused")
+			return err != nil && strings.Contains(err.Error(), testkit.ErrorText(syscall.ECONNREFUSED))
 		})
 		r.Start(t)
 		succeeded()

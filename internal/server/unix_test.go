@@ -17,12 +17,13 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/textport"
+	"reparto/internal/test/testkit"
 )
 
 // A balancer needs no TCP port: each of its ports can be a Unix socket, without TLS and
 // without Insecure.
 func TestServer_UnixSockets_ServeEachPort(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	at := func(name string) string { return "unix:" + dir + "/" + name }
 	o := Options{Address: at("grpc"), HTTP: HTTP{Address: at("http")}, Legacy: textport.Options{ClientAddress: at("clients"), WorkerAddress: at("workers"), AckGap: -1}}
 	o.RPC = grpcport.Options{MaxStreams: 100}

@@ -4,7 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+
+	"reparto/internal/test/testkit"
 )
 
 // example returns the file that docs/operate/auth.md shows.
@@ -131,7 +134,7 @@ func TestFile_Invalid_SaysWhy(t *testing.T) {
 func TestFile_Unreadable_SaysWhy(t *testing.T) {
 	dir := t.TempDir()
 	for path, want := range map[string]string{
-		filepath.Join(dir, "none.yaml"): "no such file",
+		filepath.Join(dir, "none.yaml"): testkit.ErrorText(syscall.ENOENT),
 		dir:                             "is no regular file",
 		write(t, dir, "large.yaml", strings.Repeat("#", maxFile+1)): "is larger than 16777216 bytes",
 	} {

@@ -6,9 +6,12 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"reparto/internal/test/testkit"
 )
 
 // watched is a Directory that checks its files only when the test asks for it.
@@ -134,7 +137,7 @@ func TestWatch_ChangedFile_TakesEffect(t *testing.T) {
 	found = w.files.Check()
 	w.write(t, "principals: [{name: d}]\n")
 	w.take(found)
-	if w.Principal("d") != nil || w.logged("no such file") != 1 {
+	if w.Principal("d") != nil || w.logged(testkit.ErrorText(syscall.ENOENT)) != 1 {
 		t.Errorf("a file that was not there took effect: %s", &w.log)
 	}
 	if !w.looks(2) || w.Principal("d") == nil {
@@ -158,7 +161,7 @@ func TestWatch_InvalidFile_ChangesNothing(t *testing.T) {
 	if err := os.Remove(w.dir + "/auth.yaml"); err != nil {
 		t.Fatal(err)
 	}
-	if w.looks(10) || w.Principal("a") == nil || w.logged("no such file") != 1 {
+	if w.looks(10) || w.Principal("a") == nil || w.logged(testkit.ErrorText(syscall.ENOENT)) != 1 {
 		t.Errorf("without a file: %s", &w.log)
 	}
 	w.write(t, "principals: [{name: b}]\n")

@@ -3,7 +3,10 @@ package textport
 import (
 	"net"
 	"strings"
+	"syscall"
 	"testing"
+
+	"reparto/internal/test/testkit"
 )
 
 func TestListen_PortInUse_Fails(t *testing.T) {
@@ -17,7 +20,7 @@ func TestListen_PortInUse_Fails(t *testing.T) {
 	for _, o := range []Options{{ClientAddress: address}, {ClientAddress: "127.0.0.1:0", WorkerAddress: address}} {
 		a, err := Listen(o)
 		if a != nil || err == nil || strings.Contains(err.Error(), "\n") ||
-			!strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), "address already in use") {
+			!strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), testkit.ErrorText(syscall.EADDRINUSE)) {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -33,7 +34,7 @@ func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
 	nobody.address = testkit.FreePort(t)
 	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "sum", "1")
 	if code != cli.NoConnection || out != "" || !strings.HasPrefix(errs, "no balancer listens at "+nobody.address+"; trying for 2s: start it, ") ||
-		!strings.Contains(errs, "connection refused") || strings.Count(errs, "\n") != 2 || strings.Contains(errs, "desc =") {
+		!strings.Contains(errs, testkit.ErrorText(syscall.ECONNREFUSED)) || strings.Count(errs, "\n") != 2 || strings.Contains(errs, "desc =") {
 		t.Errorf("closed: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "--log", "classic", "sum", "1")
@@ -57,9 +58,12 @@ func TestSubmit_WrongAddress_HasDocumentedExitCode(t *testing.T) {
 		"a b:9090":                      {cli.Usage, "such as localhost:9090 "},
 		"tcp://localhost:7070":          {cli.Usage, "such as localhost:7070 "},
 		"dns:///":                       {cli.Usage, "such as localhost:9090 "},
-		"dns:///" + testkit.FreePort(t): {cli.NoConnection, "connection refused"},
+		"dns:///" + testkit.FreePort(t): {cli.NoConnection, testkit.ErrorText(syscall.ECONNREFUSED)},
 		"unix:/nowhere/socket":          {cli.NoConnection, "no such file"},
 	} {
+		if strings.HasPrefix(address, "unix:") && !testkit.IsUnix {
+			continue
+		}
 		code, out, errs := submit(t, &balancer{address: address}, "", "--connect-timeout", "1s", "sum", "1")
 		lines := 1
 		if c.code == cli.NoConnection { // the first is written at once

@@ -4,9 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 )
 
 func TestSubmit_PayloadFromFile_IsOneTaskAndItsResultIsUnchanged(t *testing.T) {
@@ -40,15 +42,15 @@ func TestSubmit_WrongFiles_IsWrongUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, args := range map[string][]string{
-		"no such file":              {"--file", "/nowhere/f", "echo"},
-		"more than 4194304 bytes":   {"--file", large, "--file", large, "echo"},
-		"take the place of PAYLOAD": {"--payload", "a", "echo", "b"},
-		"of a single task":          {"-o", "-", "echo", "a", "b"},
-		"a single task: give":       {"-o", "-", "echo", "-"},
-		"overwrite the payload":     {"--file", large, "-o", large, "echo"},
-		"-o: open":                  {"-o", "/nowhere/f", "echo", "a"},
-		"leave out --output json":   {"-o", "-", "--output", "json", "echo", "a"},
-		"name of the file is empty": {"--payload", "@", "echo"},
+		testkit.ErrorText(syscall.ENOENT): {"--file", large + ".missing", "echo"},
+		"more than 4194304 bytes":         {"--file", large, "--file", large, "echo"},
+		"take the place of PAYLOAD":       {"--payload", "a", "echo", "b"},
+		"of a single task":                {"-o", "-", "echo", "a", "b"},
+		"a single task: give":             {"-o", "-", "echo", "-"},
+		"overwrite the payload":           {"--file", large, "-o", large, "echo"},
+		"-o: open":                        {"-o", "/nowhere/f", "echo", "a"},
+		"leave out --output json":         {"-o", "-", "--output", "json", "echo", "a"},
+		"name of the file is empty":       {"--payload", "@", "echo"},
 	} {
 		code, stdout, stderr := submit(t, b, "", args...)
 		if code != cli.Usage || stdout != "" || !strings.Contains(stderr, want) {

@@ -5,9 +5,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 )
 
 func wantOnly(t *testing.T, name, content string, files int) {
@@ -28,12 +30,13 @@ func TestOutputFile_NoResult_StaysAsItWas(t *testing.T) {
 	b.want(t, cli.Failed, `.*invalid.*`, "enqueue", "-o", out, "sum", "x")
 	b.want(t, cli.Failed, `.+`, "wait", "-o", out, "mistyped")
 	b.want(t, cli.Failed, `.+`, "wait", "-o", out, "--timeout", "1ms", "idle")
-	b.want(t, cli.Usage, `.*no such file.*`, "submit", "-o", out, "--file", out+".missing", "echo")
+	b.want(t, cli.Usage, `.*`+testkit.ErrorText(syscall.ENOENT)+`.*`, "submit", "-o", out, "--file", out+".missing", "echo")
 	wantOnly(t, out, "report", 1)
-	b.want(t, cli.Usage, `.*-o: open \S+/none/out: no such file.*`, "submit", "-o", filepath.Join(filepath.Dir(out), "none", "out"), "echo", "x")
+	b.want(t, cli.Usage, `.*-o: open .+[/\\]none[/\\]out: .+`, "submit", "-o", filepath.Join(filepath.Dir(out), "none", "out"), "echo", "x")
 }
 
 func TestWriteOutput_ExistingFile_KeepsItsModeAndLinks(t *testing.T) {
+	testkit.Unix(t, "modes and symbolic links")
 	dir := t.TempDir()
 	name, link := filepath.Join(dir, "out"), filepath.Join(dir, "link")
 	if err := errors.Join(os.WriteFile(name, []byte("old"), 0o600), os.Symlink("out", link)); err != nil {

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/charmbracelet/x/ansi"
-	"github.com/creack/pty"
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
@@ -25,13 +24,7 @@ import (
 // so far.
 func openTerminal(t *testing.T, columns, rows uint16) (keyboard, terminal *os.File, screen func() string) {
 	t.Helper()
-	keyboard, terminal, err := pty.Open()
-	if err != nil {
-		t.Skipf("SKIPPED: there are no pseudo-terminals here: %v", err)
-	}
-	if err := pty.Setsize(keyboard, &pty.Winsize{Rows: rows, Cols: columns}); err != nil {
-		t.Fatal(err)
-	}
+	keyboard, terminal = openPTY(t, columns, rows)
 	seen := &text{}
 	var reading sync.WaitGroup
 	reading.Go(func() { _, _ = io.Copy(seen, keyboard) }) // ends with an error when the terminal is closed

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 
 	"reparto/internal/api"
@@ -15,7 +16,7 @@ import (
 func TestAddress_NothingListens_IsReported(t *testing.T) {
 	b := &balancer{address: testkit.FreePort(t), way: new(net.Dialer).DialContext}
 	r := b.examine(t, Options{})
-	r.want(t, "connect", Fail, "connection refused", "start the balancer")
+	r.want(t, "connect", Fail, testkit.ErrorText(syscall.ECONNREFUSED), "start the balancer")
 	if r.Reached || len(r.Findings) != 1 {
 		t.Errorf("reached %v: %+v", r.Reached, r.Findings)
 	}

@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 func TestAttach_InvalidRegistration_IsRejected(t *testing.T) {
@@ -239,6 +240,7 @@ func TestTask_TooManyLostWorkers_Fails(t *testing.T) {
 		if a := assigned(t, ses); a.Attempt != i+1 {
 			t.Fatalf("attempt %d, want %d", a.Attempt, i+1)
 		}
+		testkit.NextTick()
 		ses.Heard() // so it may have started the task
 		ses.Detach(ErrLeft)
 	}

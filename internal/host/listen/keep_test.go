@@ -11,6 +11,7 @@ import (
 
 func replaceListener(t *testing.T, address string) {
 	t.Helper()
+	testkit.Unix(t, "a duplicate of a socket that is in use")
 	first, err := Open(address)
 	if err != nil {
 		t.Fatal(err)

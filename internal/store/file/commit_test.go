@@ -3,6 +3,7 @@ package file
 import (
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -93,5 +94,5 @@ func TestCheckpoint_WritesOvertakeTheCopy_CanBeOpened(t *testing.T) {
 	if err != nil || steps.Load() < 2 {
 		t.Fatal(err, steps.Load())
 	}
-	storetest.Want(t, open(t, dir[strings.LastIndex(dir, "data"):], mem), "old", old)
+	storetest.Want(t, open(t, filepath.ToSlash(dir[strings.LastIndex(dir, "data"):]), mem), "old", old)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -207,7 +208,7 @@ func TestCheckpoint_SegmentsCollectedLater_KeepsThem(t *testing.T) {
 	collectNow(t, s)
 	wantSegments(t, s, "[]")
 	o := Options{FS: mem.CrashClone(vfs.CrashCloneCfg{}), ReadOnly: true}
-	wantMembers(t, openWith(t, dir[strings.LastIndex(dir, "data"):], o), 0, 4, 5, 8)
+	wantMembers(t, openWith(t, filepath.ToSlash(dir[strings.LastIndex(dir, "data"):]), o), 0, 4, 5, 8)
 }
 
 func TestSegment_Damaged_AffectsOnlyOneTask(t *testing.T) {

@@ -2,10 +2,7 @@ package postgres
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -42,29 +39,6 @@ func (c *comparison) measure(b *testing.B, bare bool, f func()) {
 	} else {
 		c.inStore, c.cpuStore = append(c.inStore, took), c.cpuStore+cpu
 	}
-}
-
-// cpu returns the processor time that this process and the sessions have used. It changes
-// less than the time on the clock if other programs run.
-func (c *comparison) cpu(b *testing.B) (total time.Duration) {
-	b.Helper()
-	var self syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
-		b.Fatal(err)
-	}
-	total = time.Duration(self.Utime.Nano() + self.Stime.Nano())
-	for _, pid := range c.pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", pid))
-		if err != nil {
-			b.Fatal(err)
-		}
-		var nanos int64
-		if _, err := fmt.Sscan(string(stat), &nanos); err != nil {
-			b.Fatal(err)
-		}
-		total += time.Duration(nanos)
-	}
-	return total
 }
 
 // report reports the median rates, "ratio" of these, and "cpu-ratio" of the processor time.

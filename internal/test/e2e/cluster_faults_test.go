@@ -281,7 +281,7 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ begin, end func(*remote) }{
 		"cut off":   {func(a *remote) { a.database.Set(servers.Hang) }, func(a *remote) { a.database.Set(servers.None) }},
-		"suspended": {func(a *remote) { a.Signal(syscall.SIGSTOP) }, func(a *remote) { a.Signal(syscall.SIGCONT) }},
+		"suspended": {func(a *remote) { a.Signal(testkit.SIGSTOP) }, func(a *remote) { a.Signal(testkit.SIGCONT) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

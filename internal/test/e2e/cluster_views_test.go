@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"reparto/internal/api/auth"
@@ -77,7 +76,7 @@ func TestCluster_BalancerHangs_ViewsAndDrainNameIt(t *testing.T) {
 	a, b := startNode(t, database, "a", "--lease", "1m"), startNode(t, database, "b", "--lease", "1m")
 	startWorker(t, a, "w")
 	testkit.Eventually(t, "a knows b", func() bool { return strings.Contains(a.client("nodes"), b.grpc) })
-	b.Signal(syscall.SIGSTOP)
+	b.Signal(testkit.SIGSTOP)
 	workers := start(t, "client", "workers", "--cluster", "--balancer", a.grpc)
 	a.says("drain w", cli.Failed, `drained at a only; no answer came from b`)
 	workers.WaitLine(`did not answer: b\.`)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -58,6 +59,7 @@ func TestDemo_RunsUntilInterrupted(t *testing.T) {
 }
 
 func TestClientSubmit_PrintsResults(t *testing.T) {
+	testkit.Unix(t, "rev")
 	t.Parallel()
 	b := startBalancer(t)
 	startWorker(t, b, "w1")
@@ -158,7 +160,11 @@ func TestNetcat_TextProtocol_GetsResult(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{host, port}, {"-N", host, port}} {
+	forms := [][]string{{host, port}}
+	if runtime.GOOS == "linux" { // on macOS, -N has another meaning
+		forms = append(forms, []string{"-N", host, port})
+	}
+	for _, args := range forms {
 		ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 		cmd := exec.CommandContext(ctx, nc, args...)
 		cmd.Stdin = strings.NewReader("TASK|t1|1,2,3,4,5\n")

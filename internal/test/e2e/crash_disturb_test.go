@@ -117,9 +117,9 @@ func (c *cluster) moment(most time.Duration) { time.Sleep(randomTime(c.rng, most
 func (c *cluster) worker() *testkit.Process { return c.workers[c.rng.IntN(len(c.workers))].process() }
 
 func (c *cluster) suspend(p *testkit.Process) {
-	p.Signal(syscall.SIGSTOP)
+	p.Signal(testkit.SIGSTOP)
 	c.moment(time.Second) // a worker is lost after three heartbeats, 600 ms
-	p.Signal(syscall.SIGCONT)
+	p.Signal(testkit.SIGCONT)
 }
 
 func (c *cluster) killInStart() {

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -60,7 +59,7 @@ func TestCrashLoop_WorkerIsGone_HealthyBalancerRunsTheTask(t *testing.T) {
 	healthy := startNode(t, url, "healthy")
 	startWorker(t, healthy, "second")
 	c := startCrasher(t, url)
-	c.Signal(syscall.SIGSTOP) // so that it does not notice the end of its worker
+	c.Signal(testkit.SIGSTOP) // so that it does not notice the end of its worker
 	c.runner.Kill()
 	c.crash(t)
 	c.crash(t)
@@ -84,7 +83,7 @@ func TestCrashLoop_NoOtherBalancer_ReportsAStall(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	c := startCrasher(t, servers.SharedPostgres(t).Database(t))
-	c.Signal(syscall.SIGSTOP)
+	c.Signal(testkit.SIGSTOP)
 	c.runner.Kill()
 	c.crash(t)
 	c.crash(t)

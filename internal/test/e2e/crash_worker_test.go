@@ -137,7 +137,11 @@ func (w *work) do(ctx context.Context, attempt int) ([]byte, error) {
 	case w.Behavior == panics:
 		panic("as asked")
 	case w.Behavior == killsOnce && attempt == 1, w.Behavior == killsWorkers:
-		if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
+		self, err := os.FindProcess(os.Getpid())
+		if err == nil {
+			err = self.Kill()
+		}
+		if err != nil {
 			return nil, err
 		}
 		select {} // until the signal arrives

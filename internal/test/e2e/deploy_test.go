@@ -34,7 +34,7 @@ func TestBalancer_RestartBesideALongDurableTask_ChargesNoTask(t *testing.T) {
 	if code := b.Exit(); code != 0 || status.Code(<-waited) != codes.Unavailable {
 		t.Fatalf("the balancer ended with %d", code)
 	}
-	w.Signal(syscall.SIGSTOP)
+	w.Signal(testkit.SIGSTOP)
 	b = startBalancerAt(t, b.grpc, flags...)
 	tasks, early := pb.NewTaskServiceClient(b.conn), make(chan error, 1)
 	go func() {
@@ -45,7 +45,7 @@ func TestBalancer_RestartBesideALongDurableTask_ChargesNoTask(t *testing.T) {
 	if _, err := tasks.Submit(t.Context(), &pb.SubmitRequest{Function: "unknown", FailFast: true, Timeout: durationpb.New(50 * time.Millisecond)}); reason(err) != "NO_WORKER" {
 		t.Errorf("a task without a worker ended with %v", err)
 	}
-	w.Signal(syscall.SIGCONT)
+	w.Signal(testkit.SIGCONT)
 	if err := <-early; err != nil {
 		t.Errorf("a task right after the start ended with %v", err)
 	}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
 	"time"
 
@@ -67,9 +66,9 @@ func TestBalancer_SuspendedForThreeHeartbeats_NothingRunsTwice(t *testing.T) {
 	for range 6 { // a worker that answers a later task has received its earlier ones
 		outcome(t, submit(t.Context(), b.conn, "echo", "x"))
 	}
-	b.Signal(syscall.SIGSTOP)
+	b.Signal(testkit.SIGSTOP)
 	time.Sleep(3500 * time.Millisecond) // the length of the suspension is what the test is about
-	b.Signal(syscall.SIGCONT)
+	b.Signal(testkit.SIGCONT)
 	b.WaitLine("the balancer stood still")
 	m.check()
 }

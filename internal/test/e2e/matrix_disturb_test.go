@@ -226,12 +226,12 @@ func (r *round) strike() {
 	case aWorker:
 		p, keyed := r.worker(), r.keyed.workers[r.rng.IntN(len(r.keyed.workers))].process()
 		if r.how == suspend {
-			p.Signal(syscall.SIGSTOP)
-			keyed.Signal(syscall.SIGSTOP)
+			p.Signal(testkit.SIGSTOP)
+			keyed.Signal(testkit.SIGSTOP)
 			r.holder.relay.Set(servers.None)
 			time.Sleep(beyondLease)
-			p.Signal(syscall.SIGCONT)
-			keyed.Signal(syscall.SIGCONT)
+			p.Signal(testkit.SIGCONT)
+			keyed.Signal(testkit.SIGCONT)
 			return
 		}
 		r.end(p, r.how)
@@ -256,11 +256,11 @@ func (r *round) strikeNode(n *node) {
 	case kill, stop:
 		r.end(p, r.how)
 	case suspend:
-		p.Signal(syscall.SIGSTOP)
+		p.Signal(testkit.SIGSTOP)
 		r.holder.relay.Set(servers.None) // data in transit arrives
 		time.Sleep(beyondLease)
 		r.probes.awaitSuccess() // the end of the fault must not be what helps them
-		p.Signal(syscall.SIGCONT)
+		p.Signal(testkit.SIGCONT)
 	case cut:
 		// Either the connections break, or nothing arrives any more.
 		if r.holder != n {

@@ -27,6 +27,7 @@ func (b *balancer) running(id string) int {
 }
 
 func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
+	testkit.Unix(t, "sh")
 	t.Parallel()
 	b := startBalancer(t)
 	doomed := startWorker(t, b, "doomed", "--slots", "20", "--exec", "f=exec sleep 600")
@@ -59,11 +60,11 @@ func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
 		outcomes = append(outcomes, submit(t.Context(), b.conn, "hold", fmt.Sprint(i)))
 	}
 	testkit.Eventually(b.t, "the worker holds them all", func() bool { return b.running("frozen") == 10 })
-	frozen.Signal(syscall.SIGSTOP)
+	frozen.Signal(testkit.SIGSTOP)
 	makeFile(t, dir, "go")
 	startWorker(t, b, "heir", hold...)
 	testkit.Eventually(b.t, "the frozen worker is gone", func() bool { return b.worker("frozen") == nil })
-	frozen.Signal(syscall.SIGCONT)
+	frozen.Signal(testkit.SIGCONT)
 	for i, done := range outcomes {
 		if got, want := outcome(t, done).GetText(), fmt.Sprint(i); got != want {
 			t.Errorf("task %d: got %s, want %s", i, got, want)

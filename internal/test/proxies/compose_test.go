@@ -28,7 +28,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 	if err := yaml.Unmarshal(raw, &file); err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{t: t, program: "haproxy", dir: t.TempDir(), address: testkit.FreePort(t)}
+	p := &proxy{t: t, program: "haproxy", dir: testkit.SocketDir(t), address: testkit.FreePort(t)}
 	text := file.Configs["haproxy"].Content
 	change = append(change, " bind :9090 ", " bind "+p.address+" ", "inter 1s", "inter 100ms",
 		"global\n    log", "global\n    stats socket "+filepath.Join(p.dir, "admin.sock")+"\n    log")

@@ -3,7 +3,6 @@ package proxies
 import (
 	"context"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -46,7 +45,7 @@ func TestProxy_BalancerHangs_NewCallsSucceedAtTheOther(t *testing.T) {
 		if submitted(t, addresses[0]) == 0 {
 			hung = balancers[1]
 		}
-		hung.Signal(syscall.SIGSTOP)
+		hung.Signal(testkit.SIGSTOP)
 		<-time.After(time.Second) // for so long, a client relies on its balancer's last sign of life
 		var calling sync.WaitGroup
 		for name, call := range calls {

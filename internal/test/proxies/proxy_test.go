@@ -138,7 +138,7 @@ func enable(text, mark string) string {
 
 func startRewritten(t *testing.T, program, balancer1, balancer2 string, rewrite func(string) string, more ...string) *proxy {
 	t.Helper()
-	p := &proxy{t: t, program: program, dir: t.TempDir(), address: testkit.FreePort(t), web: testkit.FreePort(t), direct: [2]string{testkit.FreePort(t), testkit.FreePort(t)}}
+	p := &proxy{t: t, program: program, dir: testkit.SocketDir(t), address: testkit.FreePort(t), web: testkit.FreePort(t), direct: [2]string{testkit.FreePort(t), testkit.FreePort(t)}}
 	file := map[string]string{"haproxy": "haproxy.cfg", "nginx": "nginx.conf"}[program]
 	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", program, file))
 	if err != nil {

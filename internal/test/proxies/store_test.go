@@ -38,6 +38,7 @@ func startPair(t *testing.T) *pair {
 	p, database := &pair{}, store.Host
 	_, p.webPort, _ = net.SplitHostPort(testkit.FreePort(t))
 	for i, host := range []string{"127.0.0.11", "127.0.0.12"} {
+		testkit.Loopback(t, host)
 		p.relays[i] = servers.NewRelay(t, database)
 		store.Host = p.relays[i].Address
 		_, p.grpc[i] = testkit.StartBalancer(t, binaries.Path(t, "balancer"), "--grpc", host+":0", "--http", host+":"+p.webPort, "--node", host, "--store", store.String())

@@ -5,7 +5,11 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"syscall"
 	"testing"
+	"time"
+
+	"reparto/internal/host/errno"
 )
 
 // IsUnix is false on Windows. Use it where one case of a test needs Unix.
@@ -59,5 +63,31 @@ func Loopback(t testing.TB, ip string) {
 	}
 	if err := listener.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// ErrorText returns this system's words for an error of Unix, such as syscall.ECONNREFUSED. On Windows, ENOENT means
+// that a file is missing from a directory that exists.
+func ErrorText(unix syscall.Errno) string {
+	forms := errno.Forms(unix)
+	if len(forms) > 1 {
+		return forms[1].Error()
+	}
+	return unix.Error()
+}
+
+// SetHome makes dir the user's home directory until the test ends.
+func SetHome(t testing.TB, dir string) {
+	t.Helper()
+	t.Setenv("HOME", dir)
+	t.Setenv("USERPROFILE", dir)
+}
+
+// NextTick returns when the clock shows a later time than at the call. On Windows, the clock stands still for up to
+// 16 ms, so two events may have the same time.
+func NextTick() {
+	began := time.Now()
+	for time.Since(began) == 0 || time.Now().UnixNano() == began.UnixNano() {
+		time.Sleep(time.Microsecond)
 	}
 }

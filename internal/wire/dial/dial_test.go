@@ -15,6 +15,7 @@ import (
 
 // A name server that does not answer must not delay a connection to localhost.
 func TestOptions_Localhost_AsksNoNameServer(t *testing.T) {
+	testkit.Unix(t, "a hosts file that lists localhost")
 	var asked, dialed atomic.Bool
 	resolver := net.DefaultResolver
 	defer func() { net.DefaultResolver = resolver }()

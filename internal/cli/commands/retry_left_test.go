@@ -35,7 +35,7 @@ func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *test
 		_, _ = c.Wait(t.Context(), fmt.Sprint("second-", i))
 	}
 	_, _, said := b.asked(t, "", "retry", "--all", "--key", "mine")
-	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: reparto retry --dependents --balancer \S+ - < (\S+)\n`).FindStringSubmatch(said)
+	printed := regexp.MustCompile(`left cancelled: 100 dependents; to continue: reparto retry --dependents --balancer \S+ - < '?(.+?)'?\n`).FindStringSubmatch(said)
 	if printed == nil {
 		t.Fatal(said)
 	}

@@ -1,4 +1,4 @@
-// Runs a worker and both clients with a real balancer. .ci/versions starts it with Bun.
+// Runs a worker and both clients with a real balancer. .ci/versions starts it with Bun and with Deno.
 
 import assert from "node:assert/strict";
 import { createClient as createHttpClient } from "@reparto/sdk";

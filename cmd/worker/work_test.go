@@ -217,7 +217,8 @@ func TestWorker_LogClassicAndNoBalancer_PrintsWhatTheOldWorkerDid(t *testing.T) 
 		t.Errorf("exit code %d", code)
 	}
 	// A balancer that closes a connection with unread input resets it.
-	got := regexp.MustCompile(`\[WORKER w\] Conexión cerrada: \[Errno 104\] Connection reset by peer\n`).ReplaceAllString(p.stdout.String(), "")
+	got := testkit.LinuxErrnos(p.stdout.String())
+	got = regexp.MustCompile(`\[WORKER w\] Conexión cerrada: \[Errno 104\] Connection reset by peer\n`).ReplaceAllString(got, "")
 	got = regexp.MustCompile(`(\[WORKER w\] Error al conectar: \[Errno 111\] Connection refused\n)+`).ReplaceAllString(got, "[WORKER w] Error al conectar: [Errno 111] Connection refused\n")
 	want := `[WORKER w] Conectado al balanceador en ` + b.address + `
 [WORKER w] Registrado como disponible

@@ -78,7 +78,7 @@ func TestSubmit_LogClassicAndInterrupt_PrintsWhatTheOldClientDid(t *testing.T) {
 func TestSubmit_LogClassicAndLostBalancer_PrintsWhatTheOldClientDid(t *testing.T) {
 	t.Parallel()
 	// The client's last try may reach the port while the balancer is closing it, or afterwards.
-	const reason = `\[Errno (104\] Connection reset by peer|111\] Connection refused)`
+	const reason = `\[Errno \d+\] Connection (reset by peer|refused)`
 	for _, flag := range []string{"--idempotent", "--idempotent=false"} {
 		var b *balancer
 		hanging := make(chan struct{})

@@ -38,6 +38,7 @@ func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
 		t.Errorf("closed: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "--log", "classic", "sum", "1")
+	out = testkit.LinuxErrnos(out)
 	if code != cli.NoConnection || out != "[CLIENT] Error al conectar: [Errno 111] Connection refused\n[CLIENT] No se pudo conectar al balanceador. Asegúrese de que esté corriendo.\n" || errs != "" {
 		t.Errorf("classic: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}

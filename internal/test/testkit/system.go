@@ -1,10 +1,12 @@
 package testkit
 
 import (
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -74,6 +76,16 @@ func ErrorText(unix syscall.Errno) string {
 		return forms[1].Error()
 	}
 	return unix.Error()
+}
+
+// LinuxErrnos replaces this system's numbers in the classic log, as in "[Errno 61]", with those of Linux.
+func LinuxErrnos(log string) string {
+	for unix, linux := range map[syscall.Errno]int{syscall.ECONNREFUSED: 111, syscall.ECONNRESET: 104, syscall.EPIPE: 32} {
+		for _, form := range errno.Forms(unix) {
+			log = strings.ReplaceAll(log, fmt.Sprintf("[Errno %d]", int(form)), fmt.Sprintf("[Errno %d]", linux))
+		}
+	}
+	return log
 }
 
 // SetHome makes dir the user's home directory until the test ends.

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -18,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func play(o Options, say func(*slog.Logger)) string {
 	var b bytes.Buffer
 	say(slog.New(New(&b, o)))
-	return b.String()
+	return testkit.LinuxErrnos(b.String())
 }
 
 func expect(t *testing.T, got, want string) {

@@ -1,25 +1,16 @@
 package classiclog
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 
 	"reparto/internal/host/errno"
 )
 
-// networkErrors are the errors of connections, which are printed as on Linux on every system. gRPC keeps only their
-// texts.
-var networkErrors = []struct {
-	unix    syscall.Errno
-	printed string
-}{
-	{syscall.ECONNREFUSED, "[Errno 111] Connection refused"},
-	{syscall.ECONNRESET, "[Errno 104] Connection reset by peer"},
-	{syscall.EPIPE, "[Errno 32] Broken pipe"},
-	{syscall.ETIMEDOUT, "[Errno 110] Connection timed out"},
-	{syscall.EHOSTUNREACH, "[Errno 113] No route to host"},
-	{syscall.ENETUNREACH, "[Errno 101] Network is unreachable"},
-	{syscall.ENOENT, "[Errno 2] No such file or directory"},
+// networkErrors are the errors of connections. gRPC keeps only their texts.
+var networkErrors = []syscall.Errno{
+	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENOENT,
 }
 
 // grpcDescription comes before the text for people in an error of gRPC.
@@ -29,10 +20,11 @@ const grpcDescription = "desc = "
 // "[Errno 111] Connection refused".
 func (e event) networkError() string {
 	text := e.get("error")
-	for _, known := range networkErrors {
-		for _, form := range errno.Forms(known.unix) {
+	for _, unix := range networkErrors {
+		name := unix.Error()
+		for _, form := range errno.Forms(unix) {
 			if strings.Contains(text, form.Error()) {
-				return known.printed
+				return fmt.Sprintf("[Errno %d] %s", int(form), strings.ToUpper(name[:1])+name[1:])
 			}
 		}
 	}

@@ -3302,7 +3302,7 @@ func (x *AuthWarning) GetRemedy() string {
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives", "link",
-	// "isolation" or "restarts".
+	// "isolation", "restarts", "notifications", "outbox", or "distant-rows", which is no fault.
 	// Later versions may add others.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The only function that it concerns; empty: any.

@@ -1719,7 +1719,7 @@ export const AuthWarningSchema: GenMessage<AuthWarning> = /*@__PURE__*/
 export type Stall = Message<"reparto.v1.Stall"> & {
   /**
    * "adoption", "memory", "backlog", "home", "payloads", "dependencies", "mail", "runs", "relatives", "link",
-   * "isolation" or "restarts".
+   * "isolation", "restarts", "notifications", "outbox", or "distant-rows", which is no fault.
    * Later versions may add others.
    *
    * @generated from field: string kind = 1;

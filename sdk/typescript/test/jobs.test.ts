@@ -184,6 +184,14 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
       });
   });
 
+  test("a job that returns its error fails, and a generator is refused", async () => {
+    const tasks = await serve((worker) => {
+      expect(() => worker.task(quick, async function* () {})).toThrow("remove the *");
+      worker.task(quick, () => new Fail("NO_STOCK", "sold out"));
+    });
+    await expect(tasks.run(quick, "")).rejects.toThrow("throw it");
+  });
+
   test("what a job returns is dropped, even if JSON has no form for it", async () => {
     const tasks = await serve((worker) => {
       worker.task(quick, () => 7n);

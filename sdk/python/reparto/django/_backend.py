@@ -143,10 +143,16 @@ class Backend(Configured):
         _result.update(result, id=_provisional.id_for(step, id), _uncommitted=True)
         variables = contextvars.copy_context()  # for middleware and traces
 
-        def send() -> None:
+        def send(unsent: set[str]) -> None:
             _result.update(result, _uncommitted=False)
             _provisional.note_commit(id)
+            missing = unsent.intersection(after)
+            unsent.add(id)
+            if missing:  # their IDs may be those of other tasks
+                message = f"its dependency {min(missing)} was not enqueued"
+                raise NoVerdict(Code.NOT_FOUND, "DEPENDENCY_NOT_FOUND", message, task_id=id)
             _note(result, outcome_of(variables.run(self._send, result, step, after)))
+            unsent.remove(id)
             self._announce(result)
 
         _commit.after(databases, send, f"task {id} of {step.function}")

@@ -26,17 +26,18 @@ def open_transactions() -> list[str]:
     return [each.alias for each in connections.all(initialized_only=True) if each.in_atomic_block]
 
 
-def after(databases: list[str], action: Callable[[], object], label: str) -> None:
+def after(databases: list[str], action: Callable[[set[str]], object], label: str) -> None:
     """Call `action` at the last of their commits, and never if one of them rolls back.
 
     The commit raises the first error of its actions. `label` names the action's task in the log.
+    The actions of a commit share their argument, for the IDs of the tasks that were not stored.
     """
     uncommitted = set(databases)
 
-    def committed(database: str) -> None:
+    def committed(database: str, unsent: set[str]) -> None:
         uncommitted.discard(database)
         if not uncommitted:
-            action()
+            action(unsent)
 
     for database in databases:
         transaction.on_commit(_Hook(database, committed, label).run, database)
@@ -45,9 +46,12 @@ def after(databases: list[str], action: Callable[[], object], label: str) -> Non
 class _Hook:
     """Django skips all hooks after one that raises, so each leaves its errors to the next."""
 
-    def __init__(self, database: str, committed: Callable[[str], None], label: str) -> None:
+    def __init__(
+        self, database: str, committed: Callable[[str, set[str]], None], label: str
+    ) -> None:
         self._database, self._committed, self._label = database, committed, label
         self._errors: list[Exception] = []  # of this commit so far
+        self._unsent: set[str] = set()  # likewise
         self._number = next(_numbers)
         self._peers = _pending.setdefault(connections[database], weakref.WeakValueDictionary())
         self._peers[self._number] = self
@@ -55,7 +59,7 @@ class _Hook:
     def run(self) -> None:
         self._peers.pop(self._number, None)
         try:
-            self._committed(self._database)
+            self._committed(self._database, self._unsent)
         except Exception as error:
             self._errors.append(error)
             if _shows_outage(self._errors):
@@ -67,7 +71,7 @@ class _Hook:
         successor = next(later, None)
         if successor is None:
             raise self._errors[0]
-        successor._errors = self._errors
+        successor._errors, successor._unsent = self._errors, self._unsent
 
 
 def _shows_outage(errors: list[Exception]) -> bool:

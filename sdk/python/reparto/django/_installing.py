@@ -3,6 +3,7 @@
 import importlib
 import logging
 import pkgutil
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -34,6 +35,17 @@ def install_missing(*, using: str, **_: object) -> None:
                 cursor.execute(outbox_schema())
     except DatabaseError as error:  # another role may install it, and this one fake the migration
         log.warning("can't install the outbox before the migrations: %s", error)
+
+
+def is_installed(database: str) -> bool:
+    """Report whether the outbox has this version or a later one. Another role may own it."""
+    wanted = int(re.findall(r"Installs version (\d+)", outbox_schema())[0])
+    with connections[database].cursor() as cursor:
+        cursor.execute("SELECT to_regprocedure('reparto_outbox.schema_version()')")
+        if cursor.fetchone()[0] is None:
+            return False
+        cursor.execute("SELECT reparto_outbox.schema_version()")
+        return int(cursor.fetchone()[0]) >= wanted
 
 
 def is_depended_on() -> bool:

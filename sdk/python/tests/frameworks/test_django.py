@@ -3,7 +3,7 @@ import re
 import psycopg
 import pytest
 
-from reparto import State, Step
+from reparto import State, Step, outbox_schema
 
 from .backport import ported
 from .conftest import WORKER, eventually
@@ -112,6 +112,17 @@ def test_outbox_can_be_switched_on_later(shop, database):
     shop.relay(database)
     shop.start(*WORKER)
     shop.shell(f"from shop import tests; tests.with_relay{ids}")
+
+
+def test_migrate_accepts_the_outbox_of_another_role(shop, database):
+    with psycopg.connect(database) as db:
+        db.execute(outbox_schema())
+        db.execute("CREATE ROLE web LOGIN; GRANT ALL ON SCHEMA public TO web")
+        db.execute("GRANT USAGE ON SCHEMA reparto_outbox TO web")
+    shop.append(
+        "settings.py", "OPTIONS['outbox'] = 'default'; DATABASES['default']['USER'] = 'web'"
+    )
+    assert "0001_outbox... OK" in shop.run("manage.py", "migrate")
 
 
 MISTAKES = [

@@ -120,7 +120,7 @@ with pytest.raises(NoVerdict, match="PAYLOAD"), transaction.atomic():
     echo.using(id="a").enqueue()
     echo.enqueue(large)
     echo.enqueue("x" * 9_000_000)
-    echo.using(id="taken").enqueue(2)
+    echo.enqueue(echo.using(id="taken").enqueue(2))
     echo.using(id="announced").enqueue()
     transaction.on_commit(transaction.atomic(lambda: echo.using(id="nested").enqueue()))
     echo.using(id="b").enqueue()
@@ -135,7 +135,7 @@ with transaction.atomic():
 
 def test_refused_task_costs_its_commit_no_other(shop: Project) -> None:
     shop.append("settings.py", "OPTIONS['enqueue_on_commit'] = True")
-    assert shop.shell(IMPORTS + REFUSALS).count("has failed after its commit") == 5
+    assert shop.shell(IMPORTS + REFUSALS).count("has failed after its commit") == 6
 
 
 OUTAGE = """

@@ -15,7 +15,10 @@ class InstallOutbox(migrations.RunSQL):
         super().__init__(self.noop, self.noop)
 
     def database_forwards(self, app_label: str, schema_editor: Any, *states: Any) -> None:
-        if schema_editor.connection.alias in _installing.databases():
+        database = schema_editor.connection.alias
+        if database not in _installing.databases():
+            return
+        if schema_editor.collect_sql or not _installing.is_installed(database):
             schema_editor.execute(outbox_schema(), None)
 
 

@@ -192,7 +192,8 @@ func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	h.deliveries[attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}] = d
 	s := h.byID[a.GetTaskId()]
 	for _, in := range a.GetInputs() {
-		if s != nil && in.GetName() != "" {
+		isAnchor := a.GetJournalOutdated() && in.GetTaskId() == "" && in.GetDigest() == 0 // see task.Anchors
+		if s != nil && in.GetName() != "" && !isAnchor {
 			s.digests = append(s.digests, childDigest{in.GetName(), in.GetDigest()})
 		}
 	}

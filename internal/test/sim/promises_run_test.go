@@ -98,6 +98,10 @@ func (f *findings) checkOneChild(s *story) {
 		return
 	}
 	for _, d := range s.digests {
+		if len(s.children[d.name]) == 0 {
+			f.report(oneChild, []*story{s}, "an assignment has the child %s, which no attempt has started", d.name)
+			continue
+		}
 		if t := &s.children[d.name][0].task; d.digest != task.ChildDigest(t.Function, t.Payload) {
 			f.report(oneChild, []*story{s}, "an assignment has another digest for the child %s", d.name)
 		}

@@ -24,7 +24,7 @@ func nextBalancer(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := strings.Replace(string(source), last, "\n\t{\"ALTER TABLE reparto.task ADD note text\", 1},"+last, 1)
+	next := strings.Replace(string(source), last, "\n\t{\"ALTER TABLE reparto.task ADD note text\", 1, \"\"},"+last, 1)
 	if next == string(source) {
 		t.Fatalf("%s has no list of steps", file)
 	}

@@ -105,6 +105,8 @@ func refusedProblems(first []Refused, total int64) (all []stall.Stall) {
 
 const (
 	surveyPause = 3 * time.Second
+	// longestSurveyPause keeps the problems current after a survey that has waited for a lock or a connection.
+	longestSurveyPause = 20 * time.Second
 	// surveyShare is how many times as long as it took a survey is good for. It reads all rows.
 	surveyShare = 50
 )
@@ -130,7 +132,7 @@ func (s *survey) reportIfDue(ctx context.Context) {
 		return err
 	})
 	err = cmp.Or(r.Ready(), err)
-	pause := min(max(surveyPause, surveyShare*time.Since(began)), time.Minute)
+	pause := min(max(surveyPause, surveyShare*time.Since(began)), longestSurveyPause)
 	if err != nil {
 		pause = surveyPause
 		all = append(all, stall.Stall{

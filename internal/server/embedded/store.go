@@ -58,7 +58,7 @@ func (o *Options) checkDatabase(ctx context.Context, database pgdial.Server) err
 	return nil
 }
 
-// unusedName returns the host's name, with the lowest number that tells it from the given ones.
+// unusedName returns the host's name, with the lowest number that makes it differ from the given ones.
 func unusedName(used []string) string {
 	host, _ := os.Hostname() // empty after an error
 	host = cmp.Or(host, "replica")

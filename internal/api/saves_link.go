@@ -51,6 +51,9 @@ func (s *Tasks) DecodeSave(request, refusals []byte) (dispatch.Save, error) {
 	return saves[0], nil
 }
 
+// EncodeEmptySave implements link.SaveCodec.
+func (*Tasks) EncodeEmptySave(number uint32) []byte { return encodeForLink(&pb.Save{Number: number}) }
+
 // EncodeSaved implements link.SaveCodec.
 func (*Tasks) EncodeSaved(s dispatch.Saved) []byte {
 	return encodeForLink(SavedToWire([]dispatch.Saved{s})[0])

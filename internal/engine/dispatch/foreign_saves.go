@@ -22,8 +22,13 @@ type ForeignSave struct {
 	held   account.Holding
 }
 
-// Answer passes the owner's answer on to the worker.
+// Answer passes the owner's answer on to the worker. If the save has a Refusal, the owner has only stored its
+// number, and the worker gets that refusal.
 func (s *ForeignSave) Answer(encoded []byte) {
+	if s.Refusal != nil {
+		s.Refuse(s.Refusal)
+		return
+	}
 	s.Drop()
 	s.worker.putSaved(Saved{Token: s.Token, Number: s.Number, Encoded: encoded})
 }
@@ -44,10 +49,7 @@ func (s *session) saveWaiter(token uint64) (_ SaveWaiter, number uint64) {
 	return w, to.Number
 }
 
-func (s *session) forwardSave(w SaveWaiter, number uint64, save *Save) error {
-	held, err := s.holdSave(save)
-	if err == nil {
-		w.Save(number, &ForeignSave{*save, &s.sendQueue, held})
-	}
-	return err
+func (s *session) forwardSave(w SaveWaiter, number uint64, save *Save) {
+	admitted, held := s.admitSave(save)
+	w.Save(number, &ForeignSave{admitted, &s.sendQueue, held})
 }

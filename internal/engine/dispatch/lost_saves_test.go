@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/wire/feature"
 )
 
@@ -18,6 +19,7 @@ func TestSaves_NothingToSave_AnswerWaitsUntilTheNumberIsStored(t *testing.T) {
 	cases := map[string]struct {
 		save    Save
 		refused bool
+		full    bool // other calls have taken all memory
 	}{
 		"empty, as after reconnecting": {save: Save{}},
 		"repeated step":                {save: manySteps(1)},
@@ -30,9 +32,12 @@ func TestSaves_NothingToSave_AnswerWaitsUntilTheNumberIsStored(t *testing.T) {
 		"step that is too large":       {save: stepSave(task.PlainStep, "large", string(tooLarge)), refused: true},
 		"child with a step's name":     {save: childSave("child", "s0"), refused: true},
 		"payload that is too large":    {save: Save{BeginAgain: &task.BeginAgain{Payload: tooLarge}}, refused: true},
+		"no memory":                    {save: stepSave(task.PlainStep, "new", ""), refused: true, full: true},
+		"refused by a peer":            {save: Save{Refusal: errNoSaves}, refused: true},
 		"missing feature":              {save: Save{Wait: &task.Suspend{Signals: stop}, ListsSignals: true}, refused: true},
 	}
 	options := Options{MaxPayload: maxPayload, RunFeatures: func() feature.Set { return RunFeatures &^ feature.ReceiveAny }}
+	options.Balance.MaxMemory = 1 << 20
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			withRun(t, options, func(t *testing.T, w *stepper) {
@@ -42,6 +47,11 @@ func TestSaves_NothingToSave_AnswerWaitsUntilTheNumberIsStored(t *testing.T) {
 				writes := w.store.Writes()
 				gate := w.store.Gate()
 				opens := time.AfterFunc(time.Second, func() { close(gate) })
+
+				others := w.d.account.Open(account.Calls, "")
+				if c.full {
+					others.Overdraw(1 << 30)
+				}
 
 				_, err := w.try(c.save)
 
@@ -53,12 +63,37 @@ func TestSaves_NothingToSave_AnswerWaitsUntilTheNumberIsStored(t *testing.T) {
 					t.Errorf("got the error %v; want a refusal: %v", err, c.refused)
 				}
 				synctest.Wait()
-				if got := w.store.Writes() - writes; got != 1 {
+				if got := w.store.Writes() - writes; got != 1 && !c.full { // a full memory also abridges the task
 					t.Errorf("the save took %d writes, want 1", got)
+				}
+				others.Release()
+				if held := w.d.account.Usage()[account.Calls]; held != 0 {
+					t.Errorf("the save still holds %d bytes", held)
 				}
 				w.restart(Claim{TaskID: w.TaskID, Attempt: w.Attempt, Token: w.Token})
 				w.save(stepSave(task.PlainStep, "was running", ""))
 			})
 		})
 	}
+}
+
+func TestSaves_FloodWithoutMemory_RefusalsThatWaitAreBounded(t *testing.T) {
+	var options Options
+	options.Balance.MaxMemory = 1 << 20
+	withRun(t, options, func(t *testing.T, w *stepper) {
+		others := w.d.account.Open(account.Calls, "")
+		others.Overdraw(1 << 30)
+		defer close(w.store.Gate())
+		flood := make([]Save, 2*MaxOpenSaves)
+		for i := range flood {
+			flood[i] = Save{Token: w.Token, Number: uint32(i + 1)}
+		}
+
+		w.ses.Saves(flood)
+
+		others.Release()
+		if held := w.d.account.Usage()[account.Calls]; held != MaxOpenSaves*saveBytes {
+			t.Errorf("the refusals hold %d bytes, want %d", held, MaxOpenSaves*saveBytes)
+		}
+	})
 }

@@ -35,3 +35,13 @@ func (s *session) holdSave(save *Save) (account.Holding, error) {
 	}
 	return held, err
 }
+
+// admitSave counts the memory of a save. If there is none, it returns the refused save instead.
+func (s *session) admitSave(save *Save) (Save, account.Holding) {
+	held, err := s.holdSave(save)
+	if err != nil {
+		held.Overdraw(saveBytes)
+		return save.Refused(err), held
+	}
+	return *save, held
+}

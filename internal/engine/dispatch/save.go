@@ -40,7 +40,17 @@ type Save struct {
 	Traceparent string
 	// Encode returns the save, and the errors of its children, for the owner of a foreign task.
 	Encode func() (request, refusals []byte)
+	// Refusal is set if the save was refused on its way; see Refused.
+	Refusal error
 }
+
+// Refused returns what remains of a save that is refused before it is applied. Its number must be stored before the
+// worker gets err. Otherwise the next save could look like one after lost saves, and running steps would run twice.
+func (s *Save) Refused(err error) Save { return Save{Token: s.Token, Number: s.Number, Refusal: err} }
+
+// MaxOpenSaves bounds the memory of refusals: if an attempt has so many unanswered saves, a further refusal is
+// sent at once.
+const MaxOpenSaves = task.MaxSteps
 
 // Child is a task that a handler starts.
 type Child struct {

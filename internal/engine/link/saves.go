@@ -13,13 +13,16 @@ import (
 
 // The saves of a foreign task go to its owner, and the owner's answers to its worker. For the owner, a
 // new conversation is a worker that reconnects: the peer repeats what has no answer, which changes
-// nothing that was saved.
+// nothing that was saved. If the peer refuses a save, it sends an empty one in its place, so that the owner
+// sees no gap in the numbers.
 
 // SaveCodec converts the messages of the public contract, which the engine does not know. Its methods
 // must not block.
 type SaveCodec interface {
 	// DecodeSave is the reverse of dispatch.Save.Encode. Its error can be that of a dispatch.Saved.
 	DecodeSave(request, refusals []byte) (dispatch.Save, error)
+	// EncodeEmptySave returns the request of a save that has only its number.
+	EncodeEmptySave(number uint32) []byte
 	// EncodeSaved returns what becomes dispatch.Saved.Encoded at the peer.
 	EncodeSaved(s dispatch.Saved) []byte
 }
@@ -34,13 +37,13 @@ func refusalOfSaves(h *linkpb.Hello) error {
 	return task.StepErrorf(reason.FeatureMissing, "balancer %.128s holds the task, and lacks the feature steps: update it", h.Name)
 }
 
-// refusalOf returns an error if the owner would ignore a part of the save.
-func (o *owner) refusalOf(s *dispatch.Save) error {
-	if missing := (s.Needs() &^ o.features).List(); o.noSaves == nil && len(missing) > 0 {
-		return task.StepErrorf(reason.FeatureMissing,
-			"the balancer that holds the task lacks the feature %s: update it", missing[0].Name)
+// refuseUnsupported gives a save a Refusal if the owner would ignore a part of it.
+func (o *owner) refuseUnsupported(s *dispatch.ForeignSave) {
+	missing := (s.Needs() &^ o.features).List()
+	if len(missing) > 0 {
+		s.Save = s.Refused(task.StepErrorf(reason.FeatureMissing,
+			"the balancer that holds the task lacks the feature %s: update it", missing[0].Name))
 	}
-	return o.noSaves
 }
 
 // request is a save of a foreign task's handler, or else what accompanies its result.
@@ -95,11 +98,19 @@ func (l *Link) keepRequests(all []request) {
 
 func (f *foreign) keepSave(s *dispatch.ForeignSave) {
 	o := f.owner
-	if err := o.refusalOf(&s.Save); err != nil {
-		s.Refuse(err)
+	if o.noSaves != nil {
+		s.Refuse(o.noSaves)
+		return
+	}
+	o.refuseUnsupported(s)
+	if s.Refusal != nil && len(f.saves) >= dispatch.MaxOpenSaves {
+		s.Refuse(s.Refusal)
 		return
 	}
 	if first := f.saves[s.Number]; first != nil { // the worker has reconnected, and needs the answer in its new session
+		if first.Refusal != nil { // the owner's answer will be that to an empty save
+			s.Save = s.Refused(first.Refusal)
+		}
 		first.Drop()
 	} else {
 		o.unsent = append(o.unsent, saveKey{f.token, s.Number})
@@ -113,12 +124,11 @@ func (f *foreign) keepSave(s *dispatch.ForeignSave) {
 // resendSaves sends all unanswered saves again.
 func (f *foreign) resendSaves() {
 	o := f.owner
+	if o.noSaves != nil { // an older balancer has adopted the task
+		f.refuseSaves(o.noSaves)
+	}
 	for _, number := range slices.Sorted(maps.Keys(f.saves)) {
-		if err := o.refusalOf(&f.saves[number].Save); err != nil { // an older balancer has adopted the task
-			f.saves[number].Refuse(err)
-			delete(f.saves, number)
-			continue
-		}
+		o.refuseUnsupported(f.saves[number])
 		o.unsent = append(o.unsent, saveKey{f.token, number})
 	}
 }
@@ -154,7 +164,7 @@ func (o *owner) fillSaves(m *linkpb.Results) int {
 			continue
 		}
 		x := &linkpb.Save{Token: key.token, Offer: f.share.offer.Id, Number: key.number}
-		x.Request, x.Refusals = f.saves[key.number].Encode()
+		x.Request, x.Refusals = o.l.encodeSave(f.saves[key.number])
 		x.Reporting = f.saves[key.number].Reporting
 		if size += len(x.Request) + len(x.Refusals); len(m.Saves) == dispatch.MaxLinkTasks || len(m.Saves) > 0 && size > dispatch.MaxFrameBytes {
 			return n
@@ -162,6 +172,13 @@ func (o *owner) fillSaves(m *linkpb.Results) int {
 		m.Saves = append(m.Saves, x)
 	}
 	return len(o.unsent)
+}
+
+func (l *Link) encodeSave(s *dispatch.ForeignSave) (request, refusals []byte) {
+	if s.Refusal != nil {
+		return l.opt.Saves.EncodeEmptySave(s.Number), nil
+	}
+	return s.Encode()
 }
 
 // savesAnswered passes the owner's answers on to the workers.
@@ -183,12 +200,12 @@ func (r *remote) applySaves() {
 	}
 	saves := make([]dispatch.Save, 0, len(all))
 	for _, x := range all {
-		if save, err := codec.DecodeSave(x.Request, x.Refusals); err != nil {
-			r.send(&dispatch.Frame{Saved: []dispatch.Saved{{Token: x.Token, Number: x.Number, Err: err}}})
-		} else {
-			save.Token, save.Reporting = x.Token, x.Reporting
-			saves = append(saves, save)
+		save, err := codec.DecodeSave(x.Request, x.Refusals)
+		if err != nil {
+			save = dispatch.Save{Number: x.Number, Refusal: err}
 		}
+		save.Token, save.Reporting = x.Token, x.Reporting
+		saves = append(saves, save)
 		x.Request, x.Refusals = nil, nil // l.reader keeps the message
 	}
 	r.ses.Saves(saves)

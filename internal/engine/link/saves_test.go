@@ -18,8 +18,16 @@ import (
 type stepCodec struct{}
 
 func (stepCodec) DecodeSave(request, _ []byte) (dispatch.Save, error) {
+	switch string(request) {
+	case "":
+		return dispatch.Save{Number: 1}, nil
+	case "unreadable":
+		return dispatch.Save{}, errors.New("refused")
+	}
 	return dispatch.Save{Number: 1, Steps: []task.Step{{Name: "step", Kind: task.PlainStep, Value: request}}}, nil
 }
+
+func (stepCodec) EncodeEmptySave(uint32) []byte { return nil }
 
 func (stepCodec) EncodeSaved(s dispatch.Saved) []byte { return fmt.Append(nil, s.Err) }
 

@@ -122,11 +122,12 @@ func (ad *admission) admitDependencies(t *task.Task) error {
 }
 
 // fitsForeignReserve reports whether a foreign task gets in whatever the limits and quotas are. The tasks
-// that fill these may wait for it, and its owner may have no other worker. One task of any size fits.
-func (ad *admission) fitsForeignReserve(bytes int) bool {
+// that fill these may wait for it, and its owner may have no other worker. Slots limit the number of foreign
+// tasks, so only the content that is on its way to a worker counts here. One task of any size fits.
+func (ad *admission) fitsForeignReserve(t *task.Task) bool {
 	most := ad.core.opt.MaxBytes
 	if ad.core.opt.MaxMemory > 0 {
 		most = min(most, ad.core.opt.MaxMemory)
 	}
-	return ad.core.counts.foreignBytes == 0 || ad.core.counts.foreignBytes+bytes <= most/16
+	return ad.core.counts.foreignBytes == 0 || ad.core.counts.foreignBytes+foreignContent(t) <= most/16
 }

@@ -36,7 +36,7 @@ func (c *recount) addEntry(e *entry) {
 	c.quotas.Add(e.task.Owner, 1, e.bytes)
 	if e.d == nil {
 		c.bytes += e.bytes
-		c.foreignBytes += btoi(e.foreign()) * e.bytes
+		c.foreignBytes += btoi(e.foreign()) * foreignContent(&e.task)
 	}
 	switch e.state {
 	case task.Queued:

@@ -39,7 +39,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	f := e.fn
 	f.tasks--
 	if e.foreign() {
-		s.counts.foreignBytes -= e.bytes
+		s.counts.foreignBytes -= foreignContent(&e.task)
 	} else {
 		f.finished.Add(now)
 		f.totals.CountOutcome(o.State, e.task.Parent())

@@ -19,6 +19,24 @@ var ErrNoFreeSlot = errors.New("no worker here has a free slot for the task")
 
 func (e *entry) foreign() bool { return e.task.Foreign > 0 }
 
+// foreignContent returns the bytes that a foreign task keeps only until it is sent to its worker.
+func foreignContent(t *task.Task) int { return len(t.Payload) + task.MetadataBytes(t.Metadata) }
+
+// ForeignSent frees the content of a foreign task whose assignment has left the send queue. Only its owner
+// can assign it again.
+func (ho *Handovers) ForeignSent(ses *Session, token uint64) {
+	e := ho.core.running(ses, token)
+	if e == nil || !e.foreign() {
+		return
+	}
+	freed := foreignContent(&e.task)
+	e.task.Payload, e.task.Metadata = nil, nil
+	e.bytes -= freed
+	ho.core.counts.bytes -= freed
+	ho.core.counts.foreignBytes -= freed
+	ho.core.Quotas.Add(e.task.Owner, 0, -freed)
+}
+
 // HoldsForeign reports whether the session has an assignment of a foreign task.
 func (ses *Session) HoldsForeign() bool {
 	return slices.ContainsFunc(ses.assignments, func(a *assignment) bool { return a.entry != nil && a.entry.foreign() })

@@ -41,7 +41,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if t.Foreign > 0 && free == nil {
 		return Ref{}, ErrNoFreeSlot
 	}
-	if t.Foreign == 0 || !s.admission.fitsForeignReserve(bytes) {
+	if t.Foreign == 0 || !s.admission.fitsForeignReserve(t) {
 		if err := s.admission.checkLimits(now, t, f, bytes, free); err != nil {
 			return Ref{}, err
 		}
@@ -71,7 +71,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	f.tasks++
 	if t.Foreign > 0 {
 		e.attempt = t.Foreign - 1
-		s.counts.foreignBytes += bytes
+		s.counts.foreignBytes += foreignContent(t)
 	} else {
 		f.totals.Submitted++
 		s.measures.All.Submitted++

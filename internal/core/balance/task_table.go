@@ -167,7 +167,7 @@ type taskCounts struct {
 	queued, scheduled, running int
 	queuedSubmitted            int // the queued tasks that are not durable
 	bytes                      int // of all tasks without an outcome that are not durable
-	foreignBytes               int // the part of bytes that belongs to other balancers
+	foreignBytes               int // the foreignContent among bytes
 
 	durables        int // durable tasks that have no outcome on disk
 	unsettled       int // those of them that have an outcome

@@ -46,6 +46,8 @@ type Assignment struct {
 	AttemptMargin time.Duration
 	// Fetched means that payload and metadata were read from the store for this attempt.
 	Fetched bool
+	// Foreign means that the task belongs to another balancer.
+	Foreign bool
 	// Origin is set if the worker is another balancer. Do not modify it.
 	Origin *Origin
 }
@@ -84,6 +86,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	if e.Foreign {
 		seed := d.delivery.seeds[e.Ref]
 		a.KeySeed, a.EnqueuedMicros = seed.key, seed.enqueuedMicros
+		a.Foreign = true
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
@@ -117,4 +120,22 @@ func (d *Dispatcher) putDurable(ses *session, a Assignment) {
 	d.state.Posted(d.now(), ses.core, a.Token)
 	ses.stagedReserved++
 	d.delivery.addAssignment(ses, a)
+}
+
+// releaseForeign frees the content of the foreign tasks in a frame that was taken from the send queue.
+func (s *session) releaseForeign(f *Frame) {
+	for i := range f.Assign {
+		if f.Assign[i].Foreign {
+			s.foreignSent(f.Assign[i:])
+			return
+		}
+	}
+}
+
+func (s *session) foreignSent(all []Assignment) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	for i := range all {
+		s.d.state.Handovers.ForeignSent(s.core, all[i].Token)
+	}
 }

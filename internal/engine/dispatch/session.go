@@ -267,6 +267,7 @@ func (s *session) ResultsAndNext(results []Result, f *Frame) bool {
 		return false
 	}
 	s.d.releaseFetched(s, f)
+	s.releaseForeign(f)
 	s.withdrawExpired(f)
 	return true
 }
@@ -309,6 +310,7 @@ func (s *session) Next(f *Frame) error {
 		runtime.Gosched()
 		if s.take(f) {
 			s.d.releaseFetched(s, f)
+			s.releaseForeign(f)
 			s.withdrawExpired(f)
 			return nil
 		}

@@ -140,21 +140,25 @@ func TestSlot_ThreeBalancersWantIt_ReturnsTasksUncounted(t *testing.T) {
 // tasks of this principal once its reserve is used.
 func TestTask_PeerRefusesIt_IsOfferedOnceAReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, small := newNetwork(), dispatch.Options{}
+		n, small := newNetwork(), dispatch.Options{Heartbeat: time.Minute, SendLimit: time.Hour}
 		small.Balance.MaxBytes = 16 * new(newTask("f")).Bytes()
 		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", small, Options{})
 		b.LimitOwners(dispatch.OwnerLimits{}, map[string]dispatch.OwnerLimits{"x": {Tasks: 1}})
-		w := b.work(t, "w", 2, nil, "f")
+		// The worker reads nothing, so its first payload stays in the reserve.
+		if _, err := b.Attach(dispatch.Registration{WorkerID: "w", Slots: 2, Functions: []string{"f"}}); err != nil {
+			t.Fatal(err)
+		}
 		meet()
 		c := newClient()
 		for i := range 2 {
 			tk := newTask("f")
-			tk.Owner = "x"
+			tk.Owner, tk.Payload = "x", make([]byte, small.Balance.MaxBytes/16)
 			a.submit(t, c, uint64(i), tk)
 		}
 		time.Sleep(10 * time.Second)
-		if p := a.peer(t, "b"); p.Returned < 5 || p.Returned > 25 || w.count() != 1 {
-			t.Errorf("the task was returned %d times in 10 s, and %d ran; want about 10, and 1", p.Returned, w.count())
+		running := b.Dispatcher.Info().Running
+		if p := a.peer(t, "b"); p.Returned < 5 || p.Returned > 25 || running != 1 {
+			t.Errorf("the task was returned %d times in 10 s, and %d ran; want about 10, and 1", p.Returned, running)
 		}
 	})
 }

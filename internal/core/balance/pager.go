@@ -50,9 +50,9 @@ type Pager struct {
 	indexed int
 
 	wanted []*shelf  // for the next read; each has shelf.wanted
-	paused []*shelf  // lines that are not read because of a lineHold; each has shelf.paused
 	read   *coldRead // the one that is under way, or nil
 	byWake wakeIndex
+	holds  coldHolds
 
 	// While load restores a task, these are its task.Cold.Bytes, and whether it is from the shelf of a line.
 	// loadingBytes is 0 otherwise.

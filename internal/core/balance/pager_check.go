@@ -47,7 +47,7 @@ func (pg *Pager) checkShelf(sh *shelf) error {
 	case (sh.placeholder == nil) != (sh.name.Delayed() || sh.name.OfLine()) ||
 		sh.placeholder != nil && sh.placeholder.key == nil:
 		return errors.New("only queued tasks have a placeholder, and that is in a queue")
-	case sh.name.OfLine() && !sh.wanted && !sh.paused && !sh.hasLead(1):
+	case sh.name.OfLine() && !sh.wanted && !sh.hasLead(1):
 		return errors.New("its first task is next, and will not be read")
 	case sh.wanted != (slices.Contains(pg.wanted, sh) || pg.read != nil && slices.Contains(pg.read.shelves, sh)):
 		return errors.New("it is wanted, and will not be read, or the reverse")

@@ -198,7 +198,7 @@ func (pg *Pager) evictWritten(now time.Time) {
 		pg.closeEmptyOverflows(now)
 		pg.core.assignDeferred(now)
 	}
-	if len(pg.lingering)+len(pg.lingered)+len(pg.overflows)+len(pg.paused) > 0 && now.Sub(pg.sweptAt) >= time.Second {
+	if len(pg.lingering)+len(pg.lingered)+len(pg.overflows)+len(pg.holds) > 0 && now.Sub(pg.sweptAt) >= time.Second {
 		pg.sweep(now)
 	}
 }
@@ -214,7 +214,7 @@ func (pg *Pager) sweep(now time.Time) {
 		}
 	}
 	pg.core.assignDeferred(now)
-	pg.resumeLines()
+	pg.dropEndedHolds(now)
 	for _, sh := range pg.overflows {
 		pg.refillOverflow(sh)
 	}

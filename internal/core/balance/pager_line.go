@@ -94,12 +94,7 @@ func (pg *Pager) lineShelfFor(m *member, pressure int) (name task.Shelf, cold bo
 
 // refillLine asks for the next page of a line if it is needed soon. sh may be nil.
 func (pg *Pager) refillLine(sh *shelf) {
-	switch {
-	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(pg.linePage(sh), lineLead)):
-	case pg.isHeld(sh):
-		sh.paused = true
-		pg.paused = append(pg.paused, sh)
-	default:
+	if sh != nil && !sh.wanted && !sh.hasLead(min(pg.linePage(sh), lineLead)) {
 		pg.want(sh)
 	}
 }
@@ -124,18 +119,6 @@ func (sh *shelf) hasLead(n int) bool {
 		}
 	}
 	return false
-}
-
-// resumeLines looks again at the lines whose reads wait for room, or for the end of a hold.
-func (pg *Pager) resumeLines() {
-	paused := pg.paused
-	pg.paused = nil
-	for _, sh := range paused {
-		sh.paused = false
-		if !sh.closed() {
-			pg.refillLine(sh)
-		}
-	}
 }
 
 // reviewShelf holds or releases the first member of a line whose cursor has moved, or is gone.

@@ -173,7 +173,6 @@ func (pg *Pager) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 	for i := range p.ByID {
 		if e, _ := pg.load(now, &p.ByID[i]); e != nil {
 			pg.lingering = append(pg.lingering, e.ref)
-			pg.passHold(now, e)
 		}
 	}
 	for _, sh := range rd.emptied {
@@ -197,10 +196,6 @@ func (pg *Pager) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, lim
 	rd, from := pg.read, afterAll
 	sh.wanted = false
 	if sh.closed() {
-		return
-	}
-	if pg.isHeld(sh) {
-		pg.refillLine(sh)
 		return
 	}
 	if sh.search != nil && sh.search.reading != nil {
@@ -311,6 +306,7 @@ func (pg *Pager) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool)
 	} else if r.Cold.Shelf.OfLine() && !e.fn.lined() && !e.state.Terminal() {
 		pg.leaveColdLine(now, e)
 	}
+	pg.passHold(now, e, &r.Record)
 	return e, true
 }
 

@@ -40,12 +40,10 @@ type shelf struct {
 
 	// The other fields are for queues and lines.
 	cursor
-	placeholder *entry // stands in the queue at cursor.from; nil unless the shelf is the end of a queue
-	ahead       int    // so many tasks may leave the queue before it is worth counting them again
-	page        int    // how many tasks to read at once, if that is more than the shelf's share
-	wanted      bool   // it is in Pager.wanted, or is being read
-	paused      bool   // it is in Pager.paused
-	hold        lineHold
+	placeholder *entry          // stands in the queue at cursor.from; nil unless the shelf is the end of a queue
+	ahead       int             // so many tasks may leave the queue before it is worth counting them again
+	page        int             // how many tasks to read at once, if that is more than the shelf's share
+	wanted      bool            // it is in Pager.wanted, or is being read
 	search      *overflowSearch // nil unless the shelf is an overflow
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/waits"
 )
 
@@ -17,11 +18,15 @@ import (
 const lookStep = 1000
 
 // checkGraph refuses the tasks of a batch whose dependencies neither exist nor precede them. It
-// returns nil if no task has dependencies.
-func (d *Dispatcher) checkGraph(ctx context.Context, batch []Enqueuing) []waits.Edges {
+// returns nil if no task has dependencies. Otherwise the caller must pass both results to beginWaits.
+func (d *Dispatcher) checkGraph(ctx context.Context, batch []Enqueuing) ([]waits.Edges, *successes) {
 	graph := waits.Graph(len(batch), func(i int) *task.Task { return &batch[i].Task })
-	if graph == nil || d.opt.Store == nil {
-		return graph
+	if graph == nil {
+		return nil, nil
+	}
+	succeeded := &successes{d: d, memory: d.account.Open(account.Calls, "")}
+	if d.opt.Store == nil {
+		return graph, succeeded
 	}
 	var ids []string
 	for i := range batch {
@@ -29,36 +34,39 @@ func (d *Dispatcher) checkGraph(ctx context.Context, batch []Enqueuing) []waits.
 			ids = append(ids, graph[i].Outside...)
 		}
 	}
-	owners, err := d.owners(ctx, ids)
+	found, err := d.existing(ctx, ids)
+	for _, deleted := range succeeded.read(ctx, batch, graph, found) {
+		delete(found, deleted)
+	}
 	var lacking []*Enqueuing
 	ids = ids[:0]
 	for i := range batch {
 		b := &batch[i]
 		for _, id := range graph[i].Outside {
-			if owner, exists := owners[id]; b.open() && (!exists || owner != b.Task.Owner) {
+			if s, exists := found[id]; b.open() && (!exists || s.owner != b.Task.Owner) {
 				b.Err = orError(err, &waits.DependencyError{TaskID: id})
 				lacking, ids = append(lacking, b), append(ids, b.Task.ID)
 			}
 		}
 	}
 	if err == nil { // a repeat joins its task, also if the dependencies were deleted since
-		owners, _ = d.owners(ctx, ids)
+		found, _ = d.existing(ctx, ids)
 		for _, b := range lacking {
-			if owner, exists := owners[b.Task.ID]; exists && owner == b.Task.Owner {
+			if s, exists := found[b.Task.ID]; exists && s.owner == b.Task.Owner {
 				b.Err = nil
 			}
 		}
 	}
-	return graph
+	return graph, succeeded
 }
 
 // open reports whether the task has no result yet.
 func (b *Enqueuing) open() bool { return b.Err == nil && !b.Existed }
 
-// owners returns the owners of those tasks that exist. It sorts ids.
-func (d *Dispatcher) owners(ctx context.Context, ids []string) (map[string]string, error) {
+// existing returns those of the tasks that exist, by ID. It sorts ids.
+func (d *Dispatcher) existing(ctx context.Context, ids []string) (map[string]existingTask, error) {
 	slices.Sort(ids)
-	owners := map[string]string{}
+	found := map[string]existingTask{}
 	for part := range slices.Chunk(slices.Compact(ids), lookStep) {
 		seen, err := (retained{d}).Look(ctx, part)
 		if err != nil {
@@ -66,11 +74,11 @@ func (d *Dispatcher) owners(ctx context.Context, ids []string) (map[string]strin
 		}
 		for i, s := range seen {
 			if s.Exists {
-				owners[part[i]] = s.Owner
+				found[part[i]] = existingTaskOf(&s)
 			}
 		}
 	}
-	return owners, nil
+	return found, nil
 }
 
 // refuseDependent refuses the i-th task of a batch if a dependency that precedes it was refused. It
@@ -106,7 +114,8 @@ func (d *Dispatcher) RefuseSuccessors(batch []Enqueuing, graph []waits.Edges, fr
 // beginWaits looks for the dependencies of the new tasks of a batch, which is on disk. Only the
 // write shows some refusals, such as a conflict with a task of another balancer. The dependents of
 // such a task were stored with it, and are deleted again.
-func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []waits.Edges) {
+func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []waits.Edges, succeeded *successes) {
+	defer succeeded.memory.Release()
 	var deletion *group
 	d.mu.Lock()
 	for i := range batch {
@@ -119,7 +128,7 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 			continue // it was cancelled, or has expired
 		}
 		if !refuseDependent(batch, graph, i) {
-			d.waits.Add(waitingTask(d.state, ref, b.Task.After()))
+			succeeded.beginWait(ref, &b.Task)
 		} else if r := d.state.Record(ref); d.state.Dependencies.Withdraw(d.now(), ref) {
 			deletion = d.takeBack(r)
 		}

@@ -168,7 +168,7 @@ func TestEnqueue_TasksWithoutDependencies_PayNothingForWaits(t *testing.T) {
 	changes := []task.Change{{Record: &task.Record{Task: batch[0].Task, State: task.Succeeded}}}
 	ctx := t.Context()
 	if n := testing.AllocsPerRun(1000, func() {
-		if d.checkGraph(ctx, batch) != nil {
+		if graph, _ := d.checkGraph(ctx, batch); graph != nil {
 			t.Error("the batch has a graph")
 		}
 		holder{d}.Resolve(d.waits.Written(changes))

@@ -69,6 +69,7 @@ type reader struct {
 	ctx        context.Context // for all reads in the background
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
+	results    chan struct{} // has a token for each of the resultReads
 
 	queue         []*session // sessions with unread payloads and room for them
 	page          *notePage  // the latest
@@ -82,7 +83,10 @@ type reader struct {
 
 func newReader() reader {
 	ctx, cancel := context.WithCancel(context.Background()) // reads last as long as the Dispatcher
-	return reader{ctx: ctx, cancel: cancel, links: blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true}}
+	return reader{
+		ctx: ctx, cancel: cancel, results: make(chan struct{}, resultReads),
+		links: blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true},
+	}
 }
 
 // enqueue adds a session to the queue if it has unread payloads and room for them.

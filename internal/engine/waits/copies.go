@@ -20,20 +20,21 @@ const (
 	turnGets = 64
 )
 
-// copyBudget counts the bytes of the large copies of one event or turn.
-type copyBudget int
+// CopyBudget counts the bytes of the large copies of one event or turn.
+type CopyBudget int
 
-func (b *copyBudget) spent() bool { return *b >= copyBytes }
+// Spent reports whether no further large copy is allowed.
+func (b *CopyBudget) Spent() bool { return *b >= copyBytes }
 
-// allows reports whether an outcome may be copied now, and then counts it.
-func (b *copyBudget) allows(e *task.Ending) bool {
+// Allows reports whether an outcome may be copied now, and then counts it.
+func (b *CopyBudget) Allows(e *task.Ending) bool {
 	if len(e.Note) <= smallCopy {
 		return true
 	}
-	if b.spent() {
+	if b.Spent() {
 		return false
 	}
-	*b += copyBudget(len(e.Note))
+	*b += CopyBudget(len(e.Note))
 	return true
 }
 
@@ -62,7 +63,7 @@ func (t *Tracker) nextUncopied() (_ *dependency, read uint64) {
 
 // copyInTurn makes the copies for the next write, whose end begins the next turn.
 func (r *reading) copyInTurn(ctx context.Context) {
-	var budget copyBudget
+	var budget CopyBudget
 	for range turnGets {
 		d, read := r.nextUncopied()
 		if d == nil {
@@ -73,7 +74,7 @@ func (r *reading) copyInTurn(ctx context.Context) {
 			r.fail(ctx, err)
 			break
 		}
-		if budget.spent() {
+		if budget.Spent() {
 			return
 		}
 	}

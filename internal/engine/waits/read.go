@@ -236,7 +236,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 	}
 	var resolved []Resolution
 	var succeeded []*dependency // tasks still wait for their results
-	var budget copyBudget
+	var budget CopyBudget
 	r.mu.Lock()
 	for i, d := range all {
 		s := seen[i]
@@ -284,9 +284,9 @@ func (r *reading) resolve(resolved []Resolution) {
 }
 
 // readResults resolves dependencies that have succeeded. It returns the last error.
-func (r *reading) readResults(ctx context.Context, all []*dependency, read uint64, budget *copyBudget) (failed error) {
+func (r *reading) readResults(ctx context.Context, all []*dependency, read uint64, budget *CopyBudget) (failed error) {
 	for part := range slices.Chunk(all, maxGets) {
-		if budget.spent() {
+		if budget.Spent() {
 			r.mu.Lock()
 			for _, d := range part {
 				r.copyLater(d)

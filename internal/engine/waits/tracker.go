@@ -165,7 +165,8 @@ func New(h Holder, w *watch.Watcher, stalls *stall.Board, log *slog.Logger) *Tra
 // Awaited returns how many tasks others wait for.
 func (t *Tracker) Awaited() int { return int(t.awaited.Load()) }
 
-// Add begins to look for the outcomes of a task's open dependencies. It ignores a known Key.
+// Add begins to look for the outcomes of a task's open dependencies. It ignores a known Key. For a new task,
+// an empty ID stands for a dependency that the caller has resolved.
 func (t *Tracker) Add(added Task) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -284,7 +285,7 @@ func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
 	if len(t.uncopied) > 0 {
 		loop.Wake(t.turn)
 	}
-	var budget copyBudget
+	var budget CopyBudget
 	for i := range changes {
 		if r := changes[i].Record; r != nil && r.State.Terminal() {
 			if d := t.dependencies[r.ID]; d != nil {
@@ -350,7 +351,7 @@ func (f *finding) lacks(role Role, owner string, origin time.Time) bool {
 
 // end appends the resolutions that follow from a finding, and ends their subscriptions. The caller
 // holds t.mu.
-func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *copyBudget) []Resolution {
+func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *CopyBudget) []Resolution {
 	var missing, with, without *task.Ending
 	for _, s := range d.subscribers {
 		var e *task.Ending
@@ -366,7 +367,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *c
 		case w.After.OmitResults || f.outcome.State != task.Succeeded || w.role == Child && f.outcome.Run().Parent.OmitResult:
 			e = once(&without, func() *task.Ending { return f.outcome.Ending(true) })
 		case f.whole:
-			if e = once(&with, func() *task.Ending { return f.outcome.Ending(false) }); !budget.allows(e) {
+			if e = once(&with, func() *task.Ending { return f.outcome.Ending(false) }); !budget.Allows(e) {
 				t.copyLater(d)
 				continue
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -35,9 +34,10 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 	}
 	defer held.Release()
 	return s.stream(ctx, func(ctx context.Context) error {
-		o := &outputStream{s: s, id: req.GetTaskId(), send: send, held: &held, changed: taskChanged{ready: make(chan struct{}, 1)}}
+		o := &outputStream{s: s, id: req.GetTaskId(), send: send, held: &held}
 		if req.GetFollow() {
-			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}, Existing: true})()
+			o.follow()
+			defer func() { o.changed.stop() }()
 		}
 		r, err := o.readTask(ctx)
 		if err == nil && !seesTask(admission.From(ctx), r) {
@@ -108,29 +108,14 @@ func keepSeeing(who *admission.Caller, owner string, kinds output.Kinds) error {
 	})
 }
 
-// taskChanged has the latest change of a followed task.
-type taskChanged struct {
-	latest atomic.Pointer[task.Record]
-	ready  chan struct{}
-}
-
-// Changed implements dispatch.Follower.
-func (c *taskChanged) Changed(r *task.Record, _ time.Time) {
-	c.latest.Store(r)
-	select {
-	case c.ready <- struct{}{}:
-	default:
-	}
-}
-
 // outputStream is one call of StreamOutput.
 type outputStream struct {
 	s         *Tasks
 	id, owner string
 	reader    output.Cursor
 	held      *account.Holding
-	queued    int // bytes of the last batch, which the transport may still have
-	changed   taskChanged
+	queued    int          // bytes of the last batch, which the transport may still have
+	changed   *taskChanged // nil unless the call follows the task
 	send      func(*pb.ReadOutputResponse) error
 	sent      time.Time   // when the last response was sent
 	silence   *time.Timer // for the next empty response
@@ -271,17 +256,7 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	case <-o.changed.ready:
-		if r := o.changed.latest.Swap(nil); r != nil && r.State != task.None && !r.State.Terminal() && r.Owner == o.owner {
-			return r, nil
-		}
-		r, err := o.readTask(ctx)             // it may have been retried since
-		if err == nil && r.Owner != o.owner { // or deleted, and its ID used again
-			err = dispatch.ErrTaskNotFound
-		}
-		if err != nil {
-			return nil, failed(ctx, o.s.log.log, err)
-		}
-		return r, nil
+		return o.changedTask(ctx)
 	}
 	return nil, nil
 }

@@ -1,0 +1,63 @@
+package api
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
+)
+
+// taskChanged follows the task of an outputStream until its first outcome or its deletion. A cluster need not report
+// any change after that.
+type taskChanged struct {
+	latest atomic.Pointer[task.Record] // of the unfinished task
+	ended  atomic.Bool                 // the task has had an outcome, or was deleted
+	ready  chan struct{}
+	stop   func()
+}
+
+// Changed implements dispatch.Follower.
+func (c *taskChanged) Changed(r *task.Record, _ time.Time) {
+	if r.State == task.None || r.State.Terminal() {
+		c.ended.Store(true)
+	} else {
+		c.latest.Store(r)
+	}
+	loop.Wake(c.ready)
+}
+
+// follow subscribes to the changes of the task. The caller must read the task afterwards.
+func (o *outputStream) follow() {
+	o.changed = &taskChanged{ready: make(chan struct{}, 1)}
+	o.changed.stop = o.s.backend.Follow(o.changed, dispatch.Followed{IDs: []string{o.id}, Existing: true})
+}
+
+// changedTask returns the task after a change. If the task has ended and was retried since, the call follows it anew.
+func (o *outputStream) changedTask(ctx context.Context) (*task.Record, error) {
+	r, ended := o.changed.latest.Swap(nil), o.changed.ended.Load()
+	if !ended && r != nil && r.Owner == o.owner {
+		return r, nil
+	}
+	r, err := o.rereadTask(ctx)
+	if err != nil || r.State.Terminal() || !ended {
+		return r, err
+	}
+	o.changed.stop()
+	o.follow()
+	return o.rereadTask(ctx)
+}
+
+// rereadTask is readTask with the error of the call. Another owner's task with the same ID counts as not found.
+func (o *outputStream) rereadTask(ctx context.Context) (*task.Record, error) {
+	r, err := o.readTask(ctx)
+	if err == nil && r.Owner != o.owner {
+		err = dispatch.ErrTaskNotFound
+	}
+	if err != nil {
+		return nil, failed(ctx, o.s.log.log, err)
+	}
+	return r, nil
+}

@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"reparto/client"
+	"reparto/gen/reason"
+	"reparto/worker"
+)
+
+// In these scenes, one balancer is far from the store, and another one acts between any two of its calls.
+const farLag = 20 * time.Millisecond
+
+func TestEnqueue_DependencyIsDeletedMeanwhile_IsRefusedOrRuns(t *testing.T) {
+	echo := func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }
+	for name, c := range map[string]struct {
+		after        client.After
+		result, want string
+	}{
+		"small result": {client.After{Pipe: true}, "x", "x"},
+		"large result": {client.After{Pipe: true}, strings.Repeat("x", 500_000), strings.Repeat("x", 500_000)},
+		"no result":    {client.After{OmitResults: true}, "x", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(s *scene) {
+				near, far := s.balancer(0), s.balancer(1)
+				s.workerWith(near, "w0", worker.Handlers{"echo": echo})
+				s.workerWith(far, "w1", worker.Handlers{"echo": echo})
+				far.store.lag.Store(int64(farLag))
+				refused, ran := 0, 0
+				for delay := time.Duration(0); delay < 10*farLag; delay += farLag / 2 {
+					c.after.IDs = s.enqueueAll(near, []client.DurableTask{{Function: "echo", Payload: []byte(c.result)}})
+					_, err := s.outcome(near, c.after.IDs[0])
+					s.check(err)
+					deleted := make(chan error, 1)
+					time.AfterFunc(delay, func() { deleted <- near.DeleteTask(s.Context(), c.after.IDs[0]) })
+
+					id, err := far.Enqueue(s.Context(), client.DurableTask{Function: "echo", After: c.after})
+
+					s.check(<-deleted)
+					if reasonOf(err) == string(reason.DependencyNotFound) {
+						refused++
+						continue
+					}
+					s.check(err)
+					ran++
+					out, err := s.outcome(far, id)
+					if err != nil || string(out.Result) != c.want {
+						s.Errorf("with a deletion after %v, the task has %d bytes: %v", delay, len(out.Result), err)
+					}
+				}
+				if refused == 0 || ran == 0 {
+					s.Errorf("%d tasks were refused and %d accepted, want both", refused, ran)
+				}
+			})
+		})
+	}
+}
+
+func TestOutput_TaskIsRetriedRightAfterItsFailure_FollowerEnds(t *testing.T) {
+	play(t, func(s *scene) {
+		near, far := s.balancer(0), s.balancer(1)
+		var calls atomic.Int32
+		s.workerWith(near, "w", worker.Handlers{"flaky": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			sleep(ctx, 3*time.Second)
+			if calls.Add(1)%2 == 1 {
+				return nil, errors.New("the first call fails")
+			}
+			return nil, nil
+		}})
+		far.store.lag.Store(int64(farLag))
+		for delay := time.Duration(0); delay < 12*farLag; delay += farLag {
+			id := s.enqueueAll(near, []client.DurableTask{{Function: "flaky", MaxAttempts: 1}})[0]
+			ended := make(chan error, 1)
+			go func() { ended <- s.followOutput(far, id) }()
+			if _, err := s.outcome(near, id); err == nil {
+				s.Fatal("the task has not failed")
+			}
+
+			time.Sleep(delay)
+			_, err := near.RetryTask(s.Context(), id)
+
+			s.check(err)
+			_, err = s.outcome(near, id)
+			s.check(err)
+			if err := <-ended; err != nil {
+				s.Errorf("with a retry after %v, the follower got no outcome: %v", delay, err)
+			}
+		}
+	})
+}
+
+// followOutput returns nil if the output of a task ends with any outcome within a minute.
+func (s *scene) followOutput(at *member, id string) error {
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	for item, err := range at.Output(ctx, id, client.OutputOptions{Follow: true}) {
+		if err != nil || item.Kind == client.OutputEnd {
+			return err
+		}
+	}
+	return errors.New("the output has no end")
+}

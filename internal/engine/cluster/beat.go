@@ -30,7 +30,7 @@ func (c *Cluster) runBeats(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
-		case <-c.newcomer:
+		case <-c.beatNow:
 			extra = true
 		}
 		began := time.Now()
@@ -286,6 +286,6 @@ func (c *Cluster) heardOf(holder string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if holder != "" && !slices.ContainsFunc(c.journals, func(j task.JournalInfo) bool { return j.Holder == holder }) {
-		loop.Wake(c.newcomer)
+		loop.Wake(c.beatNow)
 	}
 }

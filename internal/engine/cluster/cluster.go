@@ -102,7 +102,7 @@ type Cluster struct {
 	ranks     ranks
 	loader    loader
 	room      adoptionRoom
-	newcomer  chan struct{} // wakes runBeats
+	beatNow   chan struct{} // wakes runBeats
 
 	mu       sync.Mutex // guards what follows
 	rule     adoptionRule
@@ -138,7 +138,7 @@ func New(s Store, o Options) (*Cluster, error) {
 	c := &Cluster{
 		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{},
 		joined:   make(chan struct{}),
-		newcomer: make(chan struct{}, 1),
+		beatNow:  make(chan struct{}, 1),
 		loader:   loader{ready: make(chan struct{}, 1)},
 		reads:    make(chan struct{}, maxReads),
 		reports:  reports{ready: make(chan struct{}, 1)},
@@ -147,7 +147,7 @@ func New(s Store, o Options) (*Cluster, error) {
 	}
 	c.room = adoptionRoom{
 		patience: o.Lease / 2, wanted: make(chan struct{}, 1), loading: map[uint32]int{},
-		measured: func() { loop.Wake(c.newcomer) },
+		measured: func() { loop.Wake(c.beatNow) },
 	}
 	c.mail = mail.NewBox(s, roster{c}, o.AnswerLimit, o.Log)
 	c.watcher = watch.New(s, c.mail, func(id string) bool { return c.local.Holds(id) }, o.Log)
@@ -179,7 +179,7 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
 	c.homes = home.New(d, c.mail, home.Options{
 		AnswerLimit: c.opt.AnswerLimit, BeatInterval: c.rule.interval(), Log: c.log,
-		BeatSoon: func() { loop.Wake(c.newcomer) },
+		BeatSoon: func() { loop.Wake(c.beatNow) },
 	})
 	c.backend = &Backend{c.homes, c}
 	close(c.joined)
@@ -209,7 +209,11 @@ func (c *Cluster) Run(ctx context.Context) error {
 	running.Go(func() { c.follows.run(ctx, c.local) })
 	running.Wait()
 	defer stop(nil)
-	switch err := context.Cause(ctx); {
+	err := context.Cause(ctx)
+	if errors.Is(err, task.ErrFenced) { // the store has answered, and no later beat will end an earlier failure
+		c.health.set(&c.health.beats, err)
+	}
+	switch {
 	case errors.Is(err, task.ErrWentBack):
 		c.log.Error("the store has gone back in time, as after a failover or a restore; " +
 			"the balancer starts again from what the store has, and the work of the last moment is lost or repeated")

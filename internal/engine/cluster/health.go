@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // health combines the two ways in which a shared store fails: for writes, and for beats.
@@ -30,7 +31,12 @@ func (c *Cluster) WatchStore(notify func(error)) (onStore func(error)) {
 	c.health.mu.Lock()
 	defer c.health.mu.Unlock()
 	c.health.notify = notify
-	return func(err error) { c.health.set(&c.health.writes, err) }
+	return func(err error) {
+		c.health.set(&c.health.writes, err)
+		if err == nil && c.BeatError() != nil { // with a long lease, the next beat may be far off
+			loop.Wake(c.beatNow)
+		}
+	}
 }
 
 // BeatError returns why beats have failed for a third of the lease, or nil. Meanwhile this
@@ -44,6 +50,6 @@ func (c *Cluster) BeatError() error {
 // Info is that of the Dispatcher, and reports failing beats as a fault of the store.
 func (b *Backend) Info() dispatch.Info {
 	info := b.Dispatcher.Info()
-	info.StoreError = cmp.Or(info.StoreError, b.c.BeatError())
+	info.AddStoreError(b.c.BeatError())
 	return info
 }

@@ -31,6 +31,15 @@ func (h *storeHealth) notAssigning() error {
 // losesResults reports whether the store may be unable to take a result.
 func (h *storeHealth) losesResults() bool { return h.err != nil || h.postponed.why != nil }
 
+// AddStoreError sets StoreError, unless that is set already. A balancer that was replaced during an outage drains for a
+// while, and the store rejects its writes meanwhile. That is no trouble of the store, and is left out.
+func (i *Info) AddStoreError(err error) {
+	replaced := errors.Is(err, task.ErrFenced) && !errors.Is(err, task.ErrWentBack)
+	if !replaced || !i.Draining {
+		i.StoreError = cmp.Or(i.StoreError, err)
+	}
+}
+
 // CheckStore tests the store now. It returns a *StoreError if that fails, and durable tasks are then
 // refused with it.
 func (d *Dispatcher) CheckStore(ctx context.Context) error {

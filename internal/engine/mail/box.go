@@ -135,11 +135,34 @@ func (b *Box) Send(ctx context.Context, kind task.MessageKind, letters ...Letter
 // retryPause is the wait after Receive has failed.
 const retryPause = 500 * time.Millisecond
 
+// receiver ends the stall after a failed Receive. A Receive that works may block for long, so it counts as a success
+// once it has clearly outlasted the failed one.
+type receiver struct {
+	store     Store
+	stalls    *stall.Board
+	worksFrom time.Duration // 0 unless the last Receive has failed
+}
+
+func (r *receiver) receive(ctx context.Context) (task.Inbox, error) {
+	if r.worksFrom > 0 {
+		defer time.AfterFunc(r.worksFrom, func() { r.stalls.Mend(stall.Mail, "") }).Stop()
+	}
+	began := time.Now()
+	in, err := r.store.Receive(ctx)
+	r.worksFrom = 0
+	if err != nil {
+		r.worksFrom = time.Second + 2*time.Since(began)
+	}
+	return in, err
+}
+
 // Run handles messages until ctx ends, or returns task.ErrFenced. If settings may have changed, it
 // first calls onSettings.
 func (b *Box) Run(ctx context.Context, stalls *stall.Board, onSettings func(context.Context, task.Inbox)) error {
+	r := receiver{store: b.store, stalls: stalls}
+	defer stalls.Set(stall.Mail)
 	for {
-		in, err := b.store.Receive(ctx)
+		in, err := r.receive(ctx)
 		switch {
 		case errors.Is(err, task.ErrFenced):
 			return err

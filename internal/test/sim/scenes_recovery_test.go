@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"reparto/client"
+	"reparto/client/admin"
+)
+
+func TestStoreOutage_IsOver_IsNotReportedAnyMore(t *testing.T) {
+	for name, c := range map[string]struct {
+		lease, outage time.Duration
+		replaced      bool
+	}{
+		"short":                          {lease: 15 * time.Second, outage: 8 * time.Second},
+		"the next beat is far off":       {lease: 5 * time.Minute, outage: 125 * time.Second},
+		"the balancer has been replaced": {lease: 15 * time.Second, outage: 30 * time.Second, replaced: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(s *scene) {
+				s.options.Cluster.Lease = c.lease
+				b := s.balancer(0)
+				s.balancer(1)
+				s.worker(b, "w", "f")
+				caller := s.newLife()
+				s.launch(caller, func() error { // its task keeps a replaced balancer draining
+					_, err := b.Submit(caller.ctx, client.Task{Function: "f", Payload: []byte("5m"), Timeout: 10 * time.Minute})
+					return err
+				})
+				b.store.cut.Add(1)
+				time.Sleep(c.outage)
+				during, err := admin.New(b.Client).Server(s.Context())
+				if err != nil || during.StoreError == "" {
+					s.Fatalf("the outage is not reported: %v", err)
+				}
+
+				b.store.cut.Add(-1)
+				time.Sleep(2500 * time.Millisecond) // the longest pause between two writes is 2 s
+
+				got, err := admin.New(b.Client).Server(s.Context())
+				s.check(err)
+				if got.StoreError != "" || got.Draining != c.replaced {
+					s.Errorf("the balancer reports %q, and drains: %v", got.StoreError, got.Draining)
+				}
+				own, err := b.server.Inspect()
+				s.check(err)
+				if own.StoreError != nil || len(own.Stalls) > 0 {
+					s.Errorf("its console and metrics show %v and %+v", own.StoreError, own.Stalls)
+				}
+			})
+		})
+	}
+}
+
+func TestMail_CanBeReadAgainAndNoneComes_StallEnds(t *testing.T) {
+	play(t, func(s *scene) {
+		b, other := s.balancer(0), s.balancer(1)
+		time.Sleep(time.Second)
+		for _, fails := range []bool{true, false} {
+			b.store.failReceive.Store(fails)
+			if fails { // a new setting ends the call that is waiting
+				_, err := admin.New(other.Client).Pause(s.Context(), "f")
+				s.check(err)
+			}
+			time.Sleep(2 * time.Second)
+			info, err := b.server.Inspect()
+			s.check(err)
+			if reported := len(info.Stalls) > 0; reported != fails {
+				s.Fatalf("reads fail: %v, and the stalls are %+v", fails, info.Stalls)
+			}
+		}
+	})
+}

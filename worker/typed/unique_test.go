@@ -206,7 +206,7 @@ func TestUnique_InvalidOptions_AreRefused(t *testing.T) {
 
 func TestUnique_ExplicitValue_AppliesToTicksAndChildren(t *testing.T) {
 	u := startUniqueJobs(t)
-	holder := u.enqueue(1, typed.Options{Unique: "v"})
+	original := u.enqueue(1, typed.Options{Unique: "v"})
 	rarely := typed.Schedule{Cron: []string{"0 0 29 2 *"}, Task: schedules.Task{Unique: "v"}}
 	u.check(nil, u.job.Schedule(t.Context(), u.c, 2, rarely))
 	u.check(schedules.New(u.c).Trigger(t.Context(), "f", ""))
@@ -215,7 +215,7 @@ func TestUnique_ExplicitValue_AppliesToTicksAndChildren(t *testing.T) {
 		return fmt.Append(nil, worker.VerdictOf(err).Reason, " ", err), nil
 	}}, worker.Options{})
 	out, err := u.c.Run(t.Context(), typed.Options{Function: "parent"})
-	if got := string(out.Result); !strings.HasPrefix(got, "KEY_IN_USE") || !strings.Contains(got, holder) {
+	if got := string(out.Result); !strings.HasPrefix(got, "KEY_IN_USE") || !strings.Contains(got, original) {
 		t.Errorf("the child: %s, %v", got, err)
 	}
 	u.wantTasks(1)

@@ -310,7 +310,7 @@ func (l *launch) check(ctx context.Context, c *Child) error {
 		return err
 	}
 	for _, a := range l.ancestors {
-		if lined && a.function == t.Function && a.key == (claims{l.d}).storedKey(t) {
+		if lined && a.function == t.Function && a.key == (duplicates{l.d}).storedKey(t) {
 			return task.StepErrorf(reason.ChildBehindAncestor,
 				"the child %q would wait behind its ancestor %s, since %s runs the tasks of a key in order: give it another key, or detach it", c.Name, a.id, a.function)
 		}

@@ -147,11 +147,11 @@ func (b *batch) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Two records can look like the holder of one claim, as when an older balancer has retried one of them. Both
+	// Two records can look like the original of one unique hash, as when an older balancer has retried one of them. Both
 	// tasks were acknowledged, so the later one is stored as an ordinary task.
 	rivals := &batch{to: b.to}
 	for i, v := range verdicts {
-		if v.Code == task.Conflict && b.changes[i].TakesClaim() {
+		if v.Code == task.Conflict && b.changes[i].TakesUnique() {
 			b.changes[i].Record.ClearUnique()
 			rivals.changes = append(rivals.changes, b.changes[i])
 		} else if v.Code != task.Stored {

@@ -8,7 +8,7 @@ import (
 	"reparto/internal/store/storetest"
 )
 
-func TestCopy_TwoTasksLookLikeTheHolder_KeepsBoth(t *testing.T) {
+func TestCopy_TwoTasksLookLikeTheOriginal_KeepsBoth(t *testing.T) {
 	from, to := memory.New(), openFile(t)
 	storetest.Write(t, from, storetest.New(storetest.Unique("a", "v", task.Queued)))
 	storetest.Write(t, from, storetest.New(storetest.Unique("b", "v", task.Failed)))
@@ -16,7 +16,7 @@ func TestCopy_TwoTasksLookLikeTheHolder_KeepsBoth(t *testing.T) {
 	if _, err := Copy(t.Context(), from, to, silent); err != nil {
 		t.Fatal(err)
 	}
-	storetest.WantHolder(t, to, "v", "b")
+	storetest.WantOriginal(t, to, "v", "b")
 	if r, err := to.Get(t.Context(), "a"); r == nil || r.Unique() != "" {
 		t.Errorf("the other task is %+v, %v", r, err)
 	}

@@ -27,7 +27,7 @@ import (
 //	p/<id>               payload and metadata of any task; written once, even if
 //	                     both are empty, because checkID relies on it
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
-//	x/<claim>            the id of the task that holds a task.Task.Claim
+//	x/<hash>             the id of the task that holds a task.Task.UniqueHash
 //	f/<function>         a paused function: a setting of task.PausedFunction
 //	s/<kind>/<name>      a setting of any other kind: its body
 //	b/<segment>          a segment's valid and used bytes; all three have 8 bytes.
@@ -76,7 +76,7 @@ const (
 	settingPrefix    = "s/"
 	forgetPrefix     = "r/"
 	segmentPrefix    = "b/"
-	claimPrefix      = "x/"
+	uniquePrefix     = "x/"
 	versionKey       = "v"
 	epochKey         = "e"
 	numberKey        = "w"

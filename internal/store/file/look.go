@@ -108,7 +108,7 @@ func (w *writer) mustLook(c *task.Change) bool {
 // write it may have more. look changes nothing, so a change that it refuses has no
 // effect.
 func (w *writer) look(id string, forget bool) error {
-	w.drop, w.dropMessages, w.dropClaim = w.drop[:0], false, ""
+	w.drop, w.dropMessages, w.dropHash = w.drop[:0], false, ""
 	keys, seen := w.seen[id]
 	_, unsure := w.s.unsure[id]
 	found := false
@@ -131,7 +131,7 @@ func (w *writer) look(id string, forget bool) error {
 			return err
 		}
 		if there && err == nil {
-			w.drop, w.dropClaim = indexKeys(w.drop, &old), old.Claim()
+			w.drop, w.dropHash = indexKeys(w.drop, &old), old.UniqueHash()
 		}
 		if !unsure {
 			w.dropApart(&old)

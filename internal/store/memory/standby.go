@@ -35,7 +35,7 @@ func (s *Store) Standby() (promote func()) {
 			other.notify(func(i *inbox) { i.settingsChanged = true })
 		}
 		s.tasks, s.ids, s.cold, s.notes, s.edges = copied.tasks, copied.ids, copied.cold, copied.notes, copied.edges
-		s.settings, s.journals, s.claims = copied.settings, copied.journals, copied.claims
+		s.settings, s.journals, s.originals = copied.settings, copied.journals, copied.originals
 	}
 }
 
@@ -44,7 +44,7 @@ func (c *content) clone() *content {
 	copied := &content{
 		tasks: maps.Clone(c.tasks), ids: slices.Clone(c.ids), cold: maps.Clone(c.cold), settings: maps.Clone(c.settings),
 		notes: map[string][]task.Note{}, edges: map[string]map[string]task.Edge{}, journals: map[uint32]*journal{},
-		claims: maps.Clone(c.claims),
+		originals: maps.Clone(c.originals),
 	}
 	for id, notes := range c.notes {
 		copied.notes[id] = slices.Clone(notes)

@@ -23,7 +23,7 @@ type entry struct {
 	metadata map[string]string
 	record   []byte // its encoded record, if the task has notes
 	verdict  task.Verdict
-	claim    string // see claimOf
+	hash     string // see hashTakenBy
 	lane     uint8  // see writeInLanes
 }
 
@@ -41,7 +41,7 @@ type subject struct {
 	name string
 }
 
-// folded holds the entries of a Write in ascending order of their claims and ids, so that two
+// folded holds the entries of a Write in ascending order of their unique hashes and ids, so that two
 // balancers lock common rows in the same order.
 type folded struct {
 	entries []*entry
@@ -101,9 +101,9 @@ func fold(changes []task.Change) *folded {
 	}
 	slices.SortFunc(f.entries, func(a, b *entry) int {
 		switch {
-		case a.claim != b.claim: // claims are locks too
-			return cmp.Compare(a.claim, b.claim)
-		case a.claim != "": // the first one gets it
+		case a.hash != b.hash: // unique hashes are locks too
+			return cmp.Compare(a.hash, b.hash)
+		case a.hash != "": // the first one gets it
 			return cmp.Compare(a.change.Record.Seq, b.change.Record.Seq)
 		}
 		return cmp.Compare(a.id, b.id)
@@ -126,7 +126,7 @@ func (e *entry) forgetTask(c *task.Change, i int) {
 		e.forget, e.seq = max(e.forget, unfinished), c.Seq
 	}
 	e.change, e.payload, e.metadata, e.after = task.Change{}, nil, nil, i
-	e.claim = ""
+	e.hash = ""
 }
 
 // store adds a change that stores a record.
@@ -142,7 +142,7 @@ func (e *entry) store(c *task.Change) {
 		e.change.EndMarks = slices.Concat(before.EndMarks, c.EndMarks)
 		e.change.FromAttempt, e.change.Resumed = min(before.FromAttempt, c.FromAttempt), before.Resumed || c.Resumed
 	}
-	e.claim = claimOf(&e.change)
+	e.hash = hashTakenBy(&e.change)
 }
 
 func (f *folded) refuse(i int, code task.VerdictCode, reason string) {

@@ -103,7 +103,7 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which
 // another process may have added.
 func (s *Store) noticeUpgrade(ctx context.Context) error {
-	if s.phased.Load() && s.HasClaims() {
+	if s.phased.Load() && s.HasUniqueIndex() {
 		return nil
 	}
 	t, err := readTables(ctx, s.reads)
@@ -115,7 +115,7 @@ func (s *Store) noticeUpgrade(ctx context.Context) error {
 	s.settles.CompareAndSwap(false, t.version >= 7)
 	s.plain.CompareAndSwap(false, t.complete())
 	s.hasPhases.CompareAndSwap(false, t.version >= 8)
-	s.hasClaims.CompareAndSwap(false, t.hasClaims)
+	s.hasUniqueIndex.CompareAndSwap(false, t.hasUniqueIndex)
 	s.phased.CompareAndSwap(false, t.phased) // last, since it ends these calls
 	return err
 }

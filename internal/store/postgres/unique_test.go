@@ -11,7 +11,7 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-func TestMigrate_LargeTable_GetsTheClaimIndexAfterItsStep(t *testing.T) {
+func TestMigrate_LargeTable_GetsTheUniqueIndexAfterItsStep(t *testing.T) {
 	t.Parallel()
 	url, s := ofVersion(t, 8)
 	var backlog []task.Change
@@ -22,7 +22,7 @@ func TestMigrate_LargeTable_GetsTheClaimIndexAfterItsStep(t *testing.T) {
 	_, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps, keepOlder)
 	check(t, err)
 	storetest.Write(t, s, storetest.New(storetest.Unique("early", "v", task.Queued)))
-	if s.HasClaims() {
+	if s.HasUniqueIndex() {
 		t.Error("the step has built the index while writes waited")
 	}
 	_, err = Migrate(t.Context(), url, MigrateOptions{})
@@ -36,7 +36,7 @@ func TestMigrate_LargeTable_GetsTheClaimIndexAfterItsStep(t *testing.T) {
 
 // Each balancer has the values in another order. In every second round, its first task is a tick; the other writes
 // are divided into lanes.
-func TestWrite_TwoBalancersTakeTheSameClaims_NeverDeadlock(t *testing.T) {
+func TestWrite_TwoBalancersTakeTheSameValues_NeverDeadlock(t *testing.T) {
 	t.Parallel()
 	const values = 300
 	url, rounds := database(t), testkit.Scale(6, 60)

@@ -23,7 +23,7 @@ type Store interface {
 	Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error)
 	Get(ctx context.Context, id string) (*task.Record, error)
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
-	Holders(ctx context.Context, claims []string) (map[string]task.Holder, error)
+	Originals(ctx context.Context, hashes []string) (map[string]task.Original, error)
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 	Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error)
@@ -92,9 +92,9 @@ var Cases = []Case{
 	{"only tasks in the expected state are deleted", forgetInState},
 	{"payloads and results in the blob store", blobs},
 	{"keys of tasks", keys},
-	{"a claim has one holder", claimHasOneHolder},
-	{"a claim is freed once, and never taken again", claimIsFreed},
-	{"a tick takes a claim together with its swap", claimOfTick},
+	{"a hash has one original", hashHasOneOriginal},
+	{"a hash is freed once, and never taken again", hashIsFreed},
+	{"a tick takes a hash together with its swap", hashOfTick},
 	{"a callback is stored with its outcome", callbacks},
 	{"a callback may be written again", callbacksAgain},
 	{"a callback and its outcome are refused together", callbacksRefused},

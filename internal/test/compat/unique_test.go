@@ -15,13 +15,13 @@ func (f *filler) addUnique() {
 
 func (b *balancer) wantDuplicatesToBeDropped(tasks []*pb.Task) {
 	b.t.Helper()
-	for _, holder := range tasks {
-		if holder.Unique == "" {
+	for _, original := range tasks {
+		if original.Unique == "" {
 			continue
 		}
-		answer := b.enqueue(shop, &pb.EnqueueTask{Function: holder.Function, Key: holder.Key, Unique: holder.Unique})
-		if answer.TaskId != holder.TaskId {
-			b.t.Errorf("the duplicate of %s gets %v", holder.TaskId, answer)
+		answer := b.enqueue(shop, &pb.EnqueueTask{Function: original.Function, Key: original.Key, Unique: original.Unique})
+		if answer.TaskId != original.TaskId {
+			b.t.Errorf("the duplicate of %s gets %v", original.TaskId, answer)
 		}
 	}
 }

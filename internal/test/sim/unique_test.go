@@ -19,8 +19,8 @@ import (
 
 var uniqueSeeds = flag.Uint64("sim.unique", 0, "how many seeds the unique tasks get (default: a few)")
 
-func (s *sharedStore) Holders(ctx context.Context, claims []string) (map[string]task.Holder, error) {
-	return call(ctx, s, func() (map[string]task.Holder, error) { return s.Store.Holders(ctx, claims) })
+func (s *sharedStore) Originals(ctx context.Context, claims []string) (map[string]task.Original, error) {
+	return call(ctx, s, func() (map[string]task.Original, error) { return s.Store.Originals(ctx, claims) })
 }
 
 // The functions of the unique tasks. The second frees its values at the start.

@@ -189,8 +189,8 @@ def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
         request.after.task_ids.append(inherited.task_id)
         request.after.always = request.after.omit_results = True
     limits.check_new(request, False, tasks.max_payload)
-    if holder := tasks.holder(request):
-        message = f"task {holder.task.task_id} holds the same unique value"
+    if original := tasks.original(request):
+        message = f"task {original.task.task_id} holds the same unique value"
         raise NoVerdict(Code.ALREADY_EXISTS, "KEY_IN_USE", message)
     if error := _grow(tasks, parent, child.name, _size(child.name, request.task_id.encode())):
         raise NoVerdict(Code.FAILED_PRECONDITION, error.reason, error.message)

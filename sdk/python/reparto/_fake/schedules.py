@@ -65,7 +65,7 @@ class ScheduleService:
             now = self._last_trigger = max(run.enqueue_time.ToDatetime(), distinct)
             run.scheduled_time.FromDatetime(now)
             task = _task_of(schedule, now.isoformat(timespec="milliseconds") + "Z")
-            if self._tasks.holder(task):
+            if self._tasks.original(task):
                 run.status = pb.RUN_STATUS_SKIPPED_OVERLAP
             else:
                 run.task_id = self._tasks.add(task).task.task_id

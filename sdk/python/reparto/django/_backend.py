@@ -234,7 +234,7 @@ def _has_chosen_id(result: TaskResult) -> bool:
 
 def _note(result: TaskResult, stored: Stored) -> None:
     if isinstance(result.id, _provisional.ProvisionalId):
-        result.id.holder = stored.id
+        result.id.original = stored.id
     _result.update(result, id=stored.id)
     if stored.enqueued_at:
         _result.update(result, enqueued_at=_result.local(stored.enqueued_at))

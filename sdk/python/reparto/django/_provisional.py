@@ -14,7 +14,7 @@ from ._framework import InvalidTask
 
 class ProvisionalId(str):
     #: The ID of the task that holds the unique value; empty until the balancer has answered.
-    holder = ""
+    original = ""
 
 
 #: Recognizes an ID that the application passes as plain text. Django's function for the commit
@@ -41,12 +41,12 @@ def dependencies(step: Step[bytes]) -> list[str]:
 
 
 def redirect(step: Step[bytes], ids: list[str]) -> tuple[Call, Step[bytes]]:
-    """Return the task that waits for the holders, in place of the duplicates among `ids`."""
-    holders = {id: getattr(id, "holder", "") or id for id in ids}
+    """Return the task that waits for the originals, in place of the duplicates among `ids`."""
+    originals = {id: getattr(id, "original", "") or id for id in ids}
     call = Call.loads(cast(bytes, step.payload))
-    call.replace_dependencies(holders)
+    call.replace_dependencies(originals)
     options = step.options.copy()
-    distinct = tuple(dict.fromkeys(holders.values()))
+    distinct = tuple(dict.fromkeys(originals.values()))
     options["after"] = dataclasses.replace(normal(options["after"]), ids=distinct)
     return call, Step(step.function, call.dumps(), **options)
 

@@ -23,7 +23,7 @@ import { extendLife } from "./time-to-live.js";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
-function claimOf({ function: name, key, unique }: EnqueueTask): string {
+function uniqueKeyOf({ function: name, key, unique }: EnqueueTask): string {
   return [name, key, unique].join("\n");
 }
 
@@ -38,7 +38,7 @@ export class Ledger {
   ahead = 0;
   #moment = 0;
   /** The latest task of each unique value. */
-  readonly #claims = new Map<string, Entry>();
+  readonly #uniqueTasks = new Map<string, Entry>();
 
   /** `onAdded` gets each new task before it can run. */
   constructor(
@@ -63,8 +63,8 @@ export class Ledger {
   }
 
   /** Returns the ID of the task for which a new one would be dropped as a duplicate. */
-  holderOf(spec: EnqueueTask): string | undefined {
-    const entry = this.#claims.get(claimOf(spec));
+  originalOf(spec: EnqueueTask): string | undefined {
+    const entry = this.#uniqueTasks.get(uniqueKeyOf(spec));
     if (!entry?.task.unique || entry.finished) return undefined;
     const { taskId, uniqueUntilStart, attempts } = entry.task;
     return uniqueUntilStart && attempts.length > 0 ? undefined : taskId;
@@ -82,10 +82,10 @@ export class Ledger {
       );
     if (spec.unique && spec.after)
       throw invalid("UNIQUE", "a task with after, or a clean-up, can't be unique");
-    const holder = this.holderOf(spec);
-    if (holder) {
-      const message = `task ${holder} holds the same unique value`;
-      throw refusal(Code.AlreadyExists, "KEY_IN_USE", message, { first_task_id: holder });
+    const original = this.originalOf(spec);
+    if (original) {
+      const message = `task ${original} holds the same unique value`;
+      throw refusal(Code.AlreadyExists, "KEY_IN_USE", message, { first_task_id: original });
     }
     const missing = spec.after?.taskIds.find((id) => !this.entries.has(id));
     if (missing !== undefined)
@@ -96,7 +96,7 @@ export class Ledger {
       );
     const entry = new Entry(spec, spec.after?.taskIds.map((id) => this.get(id)) ?? [], false, this.now);
     this.entries.set(spec.taskId, entry);
-    if (spec.unique) this.#claims.set(claimOf(spec), entry);
+    if (spec.unique) this.#uniqueTasks.set(uniqueKeyOf(spec), entry);
     for (const dependency of entry.dependencies) dependency.dependents.push(entry);
     return this.#add(entry);
   }

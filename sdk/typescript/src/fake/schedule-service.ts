@@ -87,7 +87,7 @@ export class ScheduleCalls {
     const time = new Date(this.#triggeredAt).toISOString();
     const taskId = `${scheduleId}@${time}`;
     const metadata = { ...task!.metadata, "reparto-schedule": scheduleId, "reparto-scheduled-time": time };
-    const skipped = !!this.ledger.holderOf(task!);
+    const skipped = !!this.ledger.originalOf(task!);
     if (!skipped) this.ledger.enqueue({ ...task!, taskId, metadata });
     const now = timestampFromMs(this.#triggeredAt);
     const fields = {

@@ -25,8 +25,9 @@ func (r retrying) handle(ctx context.Context, t Task) ([]byte, error) {
 	return result, err
 }
 
-// inheritRetries gives a wrapper the rule of RetryByDefault if the handler inside it has that. A middleware may fail
-// without calling the handler, so only the function itself can tell: all values of one method have the same code.
+// inheritRetries applies RetryByDefault to a wrapper if the handler inside it came from RetryByDefault. A middleware
+// may fail without calling that handler, so its error can't show this. Instead, the function compares code pointers,
+// which are equal for all values of one method.
 func inheritRetries(inner, wrapper Handler) Handler {
 	retries := reflect.ValueOf(inner).Pointer() == reflect.ValueOf(retrying{}.handle).Pointer()
 	if retries && wrapper != nil { // Run refuses nil

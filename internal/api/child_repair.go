@@ -25,7 +25,7 @@ const ancestorDelay = 15 * time.Second
 type childRepair struct {
 	graph *retrier
 	child *task.Record
-	// ancestors are those that have ended, the parent first.
+	// ancestors are the child's ancestors that have ended, the parent first.
 	ancestors []*task.Record
 }
 
@@ -62,7 +62,7 @@ func (r *retrier) planRepair(ctx context.Context, t *task.Record, opt dispatch.R
 	return c, c.planAncestors(ctx)
 }
 
-// planAncestors notes what the plain retry of the highest ancestor starts anew.
+// planAncestors records the deleted children that a plain retry of the highest ancestor would start anew.
 func (c *childRepair) planAncestors(ctx context.Context) error {
 	top := c.ancestors[len(c.ancestors)-1]
 	h, err := c.graph.backend.History(ctx, top, admission.From(ctx).RetryLimits())
@@ -92,8 +92,8 @@ func (c *childRepair) refuseUntilRetried(ctx context.Context, a *task.Record, pr
 	return NewRefusal(codes.FailedPrecondition, reason.ParentFinished, h.AdviseResumption(purpose))
 }
 
-// add checks that an ancestor still needs its child with this ID. If the ancestor has ended, the caller must be able
-// to retry it by itself.
+// add checks that an ancestor still needs the child with this ID. An ancestor that has ended joins the repair, provided
+// that the caller may retry that ancestor directly.
 func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) error {
 	backend := c.graph.backend
 	saves, err := backend.StoredSaves(ctx, task.StepNotes(a.ID, 0, task.MaxSteps-1), 0)
@@ -117,7 +117,8 @@ func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) e
 	return c.ancestorError(ctx, a, err)
 }
 
-// ancestorError converts the error of an ancestor's retry, which may be nil.
+// ancestorError turns the error of an ancestor's retry into the error of the repair. It returns nil if the repair can
+// continue.
 func (c *childRepair) ancestorError(ctx context.Context, a *task.Record, err error) error {
 	switch {
 	case errors.Is(err, dispatch.ErrNotFinished): // the repair of a sibling has retried it
@@ -133,7 +134,8 @@ func (c *childRepair) refuse(format string, args ...any) error {
 	return NewRefusal(codes.FailedPrecondition, reason.ParentFinished, message)
 }
 
-// run retries the ancestors and the child, and returns the child.
+// run retries the ancestors from the highest one down, because a task is cancelled below a finished parent. Then it
+// retries the child, and returns it.
 func (c *childRepair) run(ctx context.Context, opt dispatch.RetryOptions) (*task.Record, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ancestorDelay) // a caller may leave halfway
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// checkOwnersRetry refuses the options of a retry that would give a task's owner, who is no administrator, a power
-// that the owner lacks otherwise. The dispatcher checks the task.RetryLimits.
+// checkOwnersRetry checks a retry by a task's owner who is no administrator. An end user may not repeat a handled
+// failure, and no owner may delete another sender's signal. The dispatcher checks the task.RetryLimits.
 func (s *Tasks) checkOwnersRetry(ctx context.Context, r *task.Record, opt dispatch.RetryOptions) error {
 	who := admission.From(ctx)
 	if who.IsEndUser() && !opt.Repeat.IsZero() {
@@ -30,8 +30,8 @@ func (s *Tasks) checkOwnersRetry(ctx context.Context, r *task.Record, opt dispat
 	return mayDropSignal(who, saves, opt.From)
 }
 
-// checkLimits returns the refusal that the caller's task.RetryLimits give the plain retry of a task, so that a call
-// for many tasks can count it before it changes any.
+// checkLimits returns an error if a plain retry of t would exceed the caller's task.RetryLimits. A bulk retry uses it
+// to count the refused tasks before it changes any task.
 func (r *retrier) checkLimits(ctx context.Context, t *task.Record) error {
 	limits := admission.From(ctx).RetryLimits()
 	if !limits.NoRepeats || !t.HasSaves {
@@ -49,8 +49,9 @@ func exceedsLimits(err error) bool {
 	return is && refused.Reason == reason.MayNotAdminister
 }
 
-// needs is Graphs.Needs for the caller. An end user may not delete the steps of a child while its run can go on,
-// since that run would start the child anew. deleted may be nil, and accepts the tasks that the call deletes too.
+// needs returns, by ID, the task that prevents the deletion of each given task; see Graphs.Needs. In addition, an end
+// user may not delete a child with steps while its run can continue, since the run would start that child anew. deleted
+// reports whether the same call also deletes a task, and may be nil.
 func (s *Tasks) needs(
 	ctx context.Context, tasks []task.Record, deleted func(*task.Record) bool,
 ) (map[string]*task.Record, error) {

@@ -9,8 +9,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// addStepErrors gives the attempts of t, which was made from r, the errors of the steps that have backed off. End users
-// don't get them.
+// addStepErrors copies the error of each step that has backed off from the attempts of r to the attempts of t. End
+// users don't get these errors.
 func addStepErrors(who *admission.Caller, t *pb.Task, r *task.Record) {
 	if who.IsEndUser() {
 		return
@@ -22,7 +22,8 @@ func addStepErrors(who *admission.Caller, t *pb.Task, r *task.Record) {
 	}
 }
 
-// readWithValueOf is StoredSaves with the value of one step, or of the signal that one receive has taken.
+// readWithValueOf reads the saves of a task, and includes only the value of the named step. For a receive, it includes
+// the value of the signal that the receive has taken.
 func (s *Tasks) readWithValueOf(ctx context.Context, q task.NoteQuery, name string) (*task.Saves, error) {
 	saves, err := s.backend.StoredSaves(ctx, q, 0)
 	if err != nil {

@@ -22,7 +22,7 @@ func (s *Server) listenGRPC() (err error) {
 	return err
 }
 
-// serveGRPC serves these ports until the border is closed.
+// serveGRPC starts to serve the ports of listenGRPC, until the gRPC border is closed.
 func (s *Server) serveGRPC(serving *sync.WaitGroup, failed chan<- error) {
 	if !s.o.portless() {
 		s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
@@ -39,7 +39,7 @@ func (s *Server) serveGRPC(serving *sync.WaitGroup, failed chan<- error) {
 	}
 }
 
-// openPort returns given, or else a listener at address.
+// openPort listens at address, unless the caller has given a listener.
 func openPort(given net.Listener, address string) (net.Listener, error) {
 	if given != nil {
 		return given, nil

@@ -42,7 +42,8 @@ func (s *Server) watchMembers(ctx context.Context) {
 	}
 }
 
-// unlinked returns the live balancers of the store that this one does not hear, although its own link works.
+// unlinked returns the names of the balancers that are connected to the store, but not to the link. It returns none
+// while this balancer's own link fails.
 func (s *Server) unlinked() (names []string) {
 	if s.LinkError() != nil {
 		return nil

@@ -13,7 +13,8 @@ import (
 	"reparto/internal/wire/runs"
 )
 
-// answerFormat says which answers approve a question. Its value is the key of the form's hint.
+// answerFormat says which answers approve a manual task. Each value is also the translation key of the hint below the
+// form.
 type answerFormat string
 
 const (
@@ -22,7 +23,7 @@ const (
 	wantsYes  answerFormat = "WantsYes"
 )
 
-// formatOf returns the format of a manual task, which must have its payload.
+// formatOf returns the answer format of a manual task. The caller must have read t with its payload.
 func formatOf(t *pb.Task) answerFormat {
 	switch {
 	case t.GetMetadata()["answer-format"] == "json":
@@ -71,7 +72,8 @@ func (a *action) approval(id, text string) ([]byte, error) {
 	return []byte(result), nil
 }
 
-// approval returns the result for a form's text, and the key of a message if that result does not approve.
+// approval converts the text of a form to the task's result. If that result would not approve the task, problem is the
+// translation key of the error message.
 func (f answerFormat) approval(text string) (result, problem string) {
 	if f == wantsYes {
 		switch strings.ToLower(strings.TrimSpace(text)) {
@@ -87,8 +89,8 @@ func (f answerFormat) approval(text string) (result, problem string) {
 	return text, ""
 }
 
-// Hint returns the key of the text below the form.
+// Hint returns the translation key of the hint below the form.
 func (f answerFormat) Hint() string { return string(f) }
 
-// NeedsText reports whether an empty form can't approve.
+// NeedsText reports whether the user must enter a text to approve.
 func (f answerFormat) NeedsText() bool { return f == wantsJSON }

@@ -7,7 +7,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-// minSearchPage is how many tasks a search reads at least.
+// minSearchPage is the smallest number of tasks in one read of a search.
 const minSearchPage = 16
 
 // overflowSearch finds the tasks of an overflow that could start now. Without it, keys that are at their limits would
@@ -23,7 +23,8 @@ type overflowSearch struct {
 	pager *Pager
 	shelf *shelf
 
-	// skipped has at least each key with a task in the overflow before the frontier. hungry is a part of it.
+	// skipped has every key that still has a task in the overflow before the frontier, and may have further keys.
+	// hungry has the skipped keys that could start a task now.
 	skipped, hungry map[string]*skippedKey
 
 	frontier, sweep searchCursor
@@ -31,9 +32,11 @@ type overflowSearch struct {
 	sweeps          int        // the number of the present sweep, from 1
 	sweepBegan      task.Place // the present sweep has met all tasks from here to its cursor
 
-	// reading is the cursor of the shelf's latest read, or nil if that was for the head of the overflow.
+	// reading is the cursor for which the shelf was last read. It is nil if the pager last read the head of the
+	// overflow.
 	reading *searchCursor
-	// The latest read begins at readFrom. It may lack tasks from readValid on, which were written meanwhile.
+	// The latest read begins at readFrom, and is complete up to readValid. At readValid, a write has added a task
+	// during the read.
 	readFrom, readValid task.Place
 	sweptLast           bool // the frontier has the next turn
 }
@@ -45,9 +48,9 @@ type searchCursor struct {
 
 // skippedKey says where the tasks of one key are in an overflow.
 type skippedKey struct {
-	first task.Place // none is before this
-	last  task.Place // none is between this and the frontier
-	sweep int        // the latest one that has skipped a task of the key
+	first task.Place // the key has no task before this place
+	last  task.Place // the key has no task between this place and the frontier
+	sweep int        // the number of the latest sweep that has skipped a task of the key
 }
 
 func withoutID(p task.Place) task.Place { return task.Place{At: p.At, Seq: p.Seq} }
@@ -72,7 +75,8 @@ func (s *overflowSearch) beginSweep(from task.Place) {
 	s.sweep = searchCursor{at: from, page: min(s.sweep.page, minSearchPage*len(s.hungry))}
 }
 
-// queued counts the durable tasks of a key that have the shelf's priority. Its own shelf counts as one.
+// queued counts the queued durable tasks of a key that have the overflow's priority. If the key has a shelf of its own,
+// that shelf counts as one task.
 func (s *overflowSearch) queued(k *keyQueue) (n int) {
 	for i, q := range k.each {
 		if durableQueues>>i&1 == 1 && i%priorities == s.shelf.name.Priority-task.Urgent {
@@ -82,7 +86,7 @@ func (s *overflowSearch) queued(k *keyQueue) (n int) {
 	return n
 }
 
-// review is for a key of the shelf's owner whose queues or gate have changed.
+// review adds a key to the hungry keys or removes it, after the key's queues or its gate have changed.
 func (s *overflowSearch) review(k *keyQueue) {
 	sk := s.skipped[k.name]
 	if sk != nil && s.isHungry(k) {
@@ -102,8 +106,9 @@ func (s *overflowSearch) ready() int {
 	return int(s.shelf.placeholder.key.owner.readyKeys[s.shelf.name.Priority-task.Urgent])
 }
 
-// needsKeys reports whether fewer than so many keys are ready. If many overflows have used up the memory, an owner
-// gets only one ready key for all priorities.
+// needsKeys reports whether the search should bring more keys into memory, because fewer than the given number are
+// ready. If many overflows have used up the memory, it reports that only while the owner has no ready key at any
+// priority.
 func (s *overflowSearch) needsKeys(keys int) bool {
 	pg := s.pager
 	inMemory := pg.core.counts.waitingDurables() - pg.tasks
@@ -113,7 +118,8 @@ func (s *overflowSearch) needsKeys(keys int) bool {
 	return s.shelf.placeholder.key.owner.readyKeys == [priorities]int32{}
 }
 
-// reviewKey is for a named key whose queues or gate have changed.
+// reviewKey updates the owner's counts of ready keys and its searches, after the queues or the gate of a named key have
+// changed.
 func (h *ownerQueue) reviewKey(k *keyQueue, closed bool) {
 	var ready uint8
 	for queues := k.occupied & durableQueues; queues != 0 && !closed; queues >>= priorities {
@@ -142,8 +148,8 @@ func (s *overflowSearch) due() bool {
 	return fewAreReady && (len(s.hungry) > 0 || s.mayExplore())
 }
 
-// mayExplore reports whether the frontier may move on. A rate keeps each key in memory that has started a task, so
-// the frontier stops once the keys of the function are what fills the memory.
+// mayExplore reports whether the frontier may move on. Under a rate limit, each key that has started a task stays in
+// memory. So the frontier stops while memory is full and the function's keys take a quarter of it.
 func (s *overflowSearch) mayExplore() bool {
 	if s.explored || s.manyAreHungry() {
 		return false
@@ -153,12 +159,13 @@ func (s *overflowSearch) mayExplore() bool {
 	return most == 0 || s.shelf.fn.queue.named*keyBytes < most/4 || core.memoryUsed() < most
 }
 
-// manyAreHungry bounds skipped, whose other keys are in memory anyway.
+// manyAreHungry reports whether the search knows enough hungry keys. Stopping there bounds the size of skipped, because
+// each skipped key that is not hungry has a queue in memory anyway.
 func (s *overflowSearch) manyAreHungry() bool {
 	return len(s.hungry) >= max(s.pager.window(), minSearchPage)
 }
 
-// added is for a task that a write has put into the overflow.
+// added records that a write has put a task into the overflow, so that the frontier or a sweep will find it.
 func (s *overflowSearch) added(key string, place task.Place) {
 	place = withoutID(place)
 	if place.Compare(s.readFrom) >= 0 {
@@ -196,12 +203,13 @@ func (s *overflowSearch) findKey(key string) *keyQueue {
 	return s.shelf.fn.queue.findKey(s.shelf.name.Owner, key)
 }
 
-// headMoved is for a read of the head of the overflow, which has taken all tasks before the shelf's cursor.
+// headMoved moves the frontier past the tasks that the pager has just read from the head of the overflow.
 func (s *overflowSearch) headMoved() {
 	s.frontier.at = maxPlace(s.frontier.at, withoutID(s.shelf.from))
 }
 
-// headTook is for one of those tasks.
+// headTook records that the pager has taken a task from the head of the overflow. If that was the last skipped task of
+// its key, the search forgets the key.
 func (s *overflowSearch) headTook(key string, place task.Place) {
 	sk := s.skipped[key]
 	if sk != nil && sk.last.Compare(withoutID(place)) <= 0 {
@@ -215,8 +223,8 @@ func (s *overflowSearch) forget(key string) {
 	s.pager.skippedKeys--
 }
 
-// nextRange returns what the search reads next. It returns false if that is nothing, or if the head of the overflow
-// can be read and has its turn.
+// nextRange returns the range that the search reads next. It returns false if the search has no work, or if the pager
+// should read the head of the overflow instead: the two alternate while the head has room.
 func (s *overflowSearch) nextRange(headHasRoom bool) (_ task.ColdRange, reads bool) {
 	headsTurn := headHasRoom && s.reading != nil
 	s.reading = nil
@@ -237,7 +245,7 @@ func (s *overflowSearch) nextRange(headHasRoom bool) (_ task.ColdRange, reads bo
 	return task.ColdRange{From: s.readFrom, Limit: min(max(s.reading.page, minSearchPage), s.longestPage()) + 1}, true
 }
 
-// longestPage bounds the memory of a read.
+// longestPage returns the most tasks that one read may have, which bounds its memory.
 func (s *overflowSearch) longestPage() int {
 	return min(max(s.pager.window()/4, minSearchPage), maxPage)
 }
@@ -275,7 +283,7 @@ func (s *overflowSearch) aimSweep() bool {
 	return true
 }
 
-// load handles the page of nextRange.
+// load takes or skips the tasks that were read for nextRange, and moves the cursor past them.
 func (s *overflowSearch) load(now time.Time, page []task.ColdRecord, limit int) {
 	c := s.reading
 	if c.at != s.readFrom { // added has moved the frontier back
@@ -295,7 +303,7 @@ func (s *overflowSearch) load(now time.Time, page []task.ColdRecord, limit int) 
 	}
 	c.page = 2 * met
 	if c == &s.frontier && end == afterAll {
-		s.explored = true // it stays behind the last task, where the next ones will be
+		s.explored = true // the cursor stays behind the last task, where new tasks will appear
 	} else {
 		c.at = end
 	}
@@ -317,7 +325,8 @@ func (s *overflowSearch) meet(now time.Time, r *task.ColdRecord, place task.Plac
 	}
 }
 
-// take moves a task to the queue of its key if that has room. It returns false if the task may stay in the overflow.
+// take moves a task from the overflow to the queue of its key, if the key has room. It returns false unless the task
+// has certainly left the overflow.
 func (s *overflowSearch) take(now time.Time, r *task.ColdRecord) bool {
 	pg := s.pager
 	e := pg.core.tasks.byID[r.ID]

@@ -12,28 +12,29 @@ import (
 // as in suspects.go, with these differences:
 //
 //   - The loss of a balancer counts against the tasks that its workers ran, unless they were draining.
-//   - No State lives to see who was lost together, so all follows from the task's record. Every loss counts, and a
+//   - The State is lost too, so only the task's record shows its losses. Every loss counts, and a
 //     task that outlives its trial gets two losses back. See also lifetime.go.
 //   - The whole process has one trial at a time, whichever worker runs the task and whichever balancer owns it.
 //   - Processes are killed more often than workers, so isolation begins later, and gently; see isolation.go.
 
 const (
-	// lossesOfASuspect is after how many losses entry.suspect is true.
+	// lossesOfASuspect is the number of lost workers that makes a task a suspect.
 	lossesOfASuspect = 2
-	// crashesOfASuspect is the same for lost processes.
+	// crashesOfASuspect is the number of lost balancer processes that makes a task a suspect.
 	crashesOfASuspect = 3
-	// peerTrialMargin extends a trial at a peer, whose death its owner notices only after a silence.
+	// peerTrialMargin is added to a trial at a peer, because the task's owner needs time to notice that the peer has
+	// died.
 	peerTrialMargin = 30 * time.Second
 	// refusedSuspectPause keeps a suspect that a peer has returned from blocking its queue.
 	refusedSuspectPause = time.Second
 )
 
-// Process is the balancer's own process, as the place where suspects are on trial. It has no sessions without
-// Options.SharedFate.
+// Process tracks the workers that run inside the balancer's process, so that only one of them has a suspect on trial at
+// a time. It has no sessions without Options.SharedFate.
 type Process struct {
 	core     *State
 	sessions []*Session
-	trials   int // how many of them have a suspect on trial
+	trials   int // how many sessions have a suspect on trial
 }
 
 // OnTrial reports whether a worker of this process has a suspect on trial.
@@ -52,7 +53,7 @@ func (pr *Process) Handlers() (n int) {
 	return n
 }
 
-// SetPeerDraining records the latest Draining of the balancer that a remote session stands for.
+// SetPeerDraining records whether the peer behind a remote session has reported a draining worker.
 func (pr *Process) SetPeerDraining(ses *Session, draining bool) {
 	if ses.peerDraining != draining {
 		ses.peerDraining = draining
@@ -75,7 +76,7 @@ func (pr *Process) storeExcuses(ses *Session) {
 	}
 }
 
-// join adds a session that is in no ring yet, if its worker shares the process.
+// join adds a new session if its worker runs in this process. Call it before the session enters a ring.
 func (pr *Process) join(ses *Session) {
 	if pr.core.opt.SharedFate && !ses.remote() {
 		ses.process, ses.SharedFate = pr, true
@@ -92,7 +93,8 @@ func (pr *Process) leave(ses *Session) {
 	pr.trialsChanged()
 }
 
-// trialsChanged closes or opens all sessions for suspects, after one of them has begun or ended a trial.
+// trialsChanged counts the trials again after one has begun or ended. The sessions of this process take suspects only
+// while the count is 0.
 func (pr *Process) trialsChanged() {
 	was := pr.OnTrial()
 	pr.trials = 0
@@ -115,8 +117,8 @@ func (ses *Session) takesSuspects() bool {
 	return ses.trial == nil && (ses.process == nil || !ses.process.OnTrial())
 }
 
-// SubmitSuspect is Bidding.SubmitReserved for a foreign task with an Origin.Trial. During another trial it returns
-// ErrNoFreeSlot.
+// SubmitSuspect accepts a foreign task like Bidding.SubmitReserved, and puts it on trial. It returns ErrNoFreeSlot
+// while this process has another suspect on trial.
 func (pr *Process) SubmitSuspect(now time.Time, t *task.Task, from Bidder, trial time.Duration) (Ref, error) {
 	if pr.OnTrial() {
 		return Ref{}, ErrNoFreeSlot
@@ -153,15 +155,16 @@ func (ses *Session) fullTrialTime(e *entry) time.Duration {
 // isSharedPeer reports whether the session stands for workers in the process of another balancer.
 func (ses *Session) isSharedPeer() bool { return ses.SharedFate && ses.remote() }
 
-// mayHaveEndedPeer reports whether the death of the session's balancer counts against this attempt. A peer confirms
-// a suspect before it starts it. Without that, the peer was dead already, or had another one on trial.
+// mayHaveEndedPeer reports whether the death of the session's balancer counts against this attempt. For a suspect, it
+// counts only if the peer has confirmed the start. Otherwise the peer was dead already, or had another suspect on
+// trial.
 func (a *assignment) mayHaveEndedPeer() bool {
 	confirmed := a.extra != nil && a.extra.progress.WorkerID != ""
 	return a.session.isSharedPeer() && !a.session.peerDraining && (!a.trial || confirmed)
 }
 
-// blame counts the loss of the process that ran an attempt, which has been ended. The task fails at its limit, and
-// otherwise returns to its place after a pause.
+// blame counts a lost process against the task that ran in it. The caller has ended the attempt. The task fails if it
+// has reached its limit of losses, and otherwise returns to its place after a pause.
 func (pr *Process) blame(now time.Time, e *entry, p *pastAttempt) {
 	s := pr.core
 	e.lost++
@@ -186,7 +189,8 @@ func (pr *Process) blame(now time.Time, e *entry, p *pastAttempt) {
 	}, task.CancelSuperseded)
 }
 
-// suspect derives the suspicion of a task from its count, and from how long its last attempt has lived.
+// suspect decides from a task's number of losses whether it is a suspect. The length of its trial follows from how long
+// its last attempt ran.
 func (pr *Process) suspect(now time.Time, e *entry, lived time.Duration) {
 	e.lossesSinceFailure = e.suspiciousCrashes()
 	h := e.ensureHistory()
@@ -194,7 +198,8 @@ func (pr *Process) suspect(now time.Time, e *entry, lived time.Duration) {
 	h.trialTime, h.lossSeen = trialAfter(lived), now
 }
 
-// suspiciousCrashes returns lossesSinceFailure for a task whose losses were those of processes.
+// suspiciousCrashes converts the number of lost processes to a value for lossesSinceFailure, so that the task becomes a
+// suspect only at crashesOfASuspect.
 func (e *entry) suspiciousCrashes() int32 {
 	if e.lost < crashesOfASuspect {
 		return min(e.lost, lossesOfASuspect-1)
@@ -202,8 +207,8 @@ func (e *entry) suspiciousCrashes() int32 {
 	return e.lost
 }
 
-// acquit is for a running suspect that has outlived its trial. Its count does not begin again, or a task whose time
-// to a crash varies would never reach its limit.
+// acquit subtracts two losses from a running suspect that has outlived its trial. It does not reset the count, or a
+// task that crashes after varying times would never reach its limit.
 func (pr *Process) acquit(e *entry) {
 	ses := e.current.session
 	cutShort := ses.trialTime(e) < ses.fullTrialTime(e)

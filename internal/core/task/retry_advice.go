@@ -9,7 +9,8 @@ import (
 	"reparto/internal/core/shell"
 )
 
-// Each advised command has the effects of its plan beside it.
+// This file writes the retry commands that errors and explanations advise. Each command is followed by what it would
+// repeat or forget.
 
 // maxAdvice is the length in bytes above which the api would shorten a refusal, and so damage its commands.
 const maxAdvice = 1024
@@ -50,14 +51,14 @@ func firstNames(names []string, most int) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
-// choice is a retry, and the words before its command.
+// choice is a retry that a message advises. purpose is the text before its command.
 type choice struct {
 	purpose string
 	Retry
 }
 
-// offer returns an introduction and the choices. To stay within maxAdvice, it lists fewer names, and then only the
-// first choice.
+// offer returns the text of an advice: the introduction, and each choice with its command and caveats. To stay within
+// maxAdvice, it lists fewer names, and then only the first choice.
 func (h *History) offer(introduction string, choices ...choice) (text string) {
 	var plans []*RetryPlan
 	warning := ""
@@ -112,7 +113,7 @@ func (h *History) caveats(p *RetryPlan, mostNames int) string {
 	return " (" + strings.Join(parts, "; ") + ")"
 }
 
-// sparing adds KeepFailures to a retry from a name, if there is a failure to keep.
+// sparing returns o with KeepFailures, unless the retry is known to keep no failure anyway.
 func (h *History) sparing(o Retry) Retry {
 	keeping := o
 	keeping.KeepFailures = true
@@ -123,7 +124,8 @@ func (h *History) sparing(o Retry) Retry {
 	return o
 }
 
-// resumption returns the retry that repeats least, and lets the task go on with a Repeat.
+// resumption returns the retry that lets the task continue and repeats the least work. It also repeats the failed steps
+// that repeat selects.
 func (h *History) resumption(repeat Repeat) Retry {
 	o, steps := Retry{Repeat: repeat}, h.Saves.Steps
 	if h.Run().CleanUps == 0 || len(steps) == 0 {
@@ -141,7 +143,8 @@ func (h *History) resumption(repeat Repeat) Retry {
 	return h.unblocked(h.sparing(o))
 }
 
-// restartOfKeptChild returns the retry that forgets only what has followed the failure of the child with an index.
+// restartOfKeptChild returns the retry that runs a failed child again, after the handler has gone on without it. Where
+// possible, the retry forgets only what the handler has saved since that failure.
 func (h *History) restartOfKeptChild(index int) Retry {
 	steps := h.Saves.Steps
 	var alone RetryPlan
@@ -152,7 +155,8 @@ func (h *History) restartOfKeptChild(index int) Retry {
 	return h.unblocked(Retry{From: steps[min(int(steps[index].Seen), len(steps)-1)].Name})
 }
 
-// unblocked goes back to the first blocked child of a task with clean-ups, below which no child can be repaired.
+// unblocked returns o, unless a child would block that retry of a task with clean-ups. Such a child can't be repaired
+// on its own, so unblocked then returns a retry from the child's name.
 func (h *History) unblocked(o Retry) Retry {
 	if p := h.effects(o); p.blocked != nil && h.Run().CleanUps > 0 {
 		return h.sparing(Retry{From: h.Saves.Steps[p.blockedAt].Name, Repeat: o.Repeat})
@@ -178,7 +182,8 @@ func (h *History) Advice() (sentences []string) {
 		sentences = append(sentences, h.offer("", choice{purpose, h.resumption(Repeat{Steps: []string{name}})})+".")
 	}
 	if at := indexOfStep(steps, h.culpritAmong(p.KeptChildren)); at >= 0 {
-		// Until the step after the failure is saved, each name would repeat a sibling. A plain retry comes first then.
+		// Until the handler has saved a step after the failure, a retry from any name would repeat a sibling of the
+		// child. The task needs a plain retry first.
 		hasName := int(steps[at].Seen) < len(steps) || at == len(steps)-1
 		if hasName || steps[at].Name == h.FailedIn() {
 			purpose := "If nothing else has done the work of " + steps[at].Name + ", run that child again with"
@@ -192,7 +197,8 @@ func (h *History) Advice() (sentences []string) {
 	return sentences
 }
 
-// culpritAmong returns the name with whose error the task has ended, or else the first; "" if there is none.
+// culpritAmong returns the name whose error has ended the task, if that is among names. Otherwise it returns the first
+// name, or "" if names is empty.
 func (h *History) culpritAmong(names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -227,7 +233,7 @@ func (h *History) errNotSaved(f *FailedStep) error {
 	return &StepError{reason.StepNotFound, h.offer(introduction, choices...)}
 }
 
-// errSaved refuses to repeat the name with an index as a failed step.
+// errSaved refuses a --repeat of a name that is saved, and so is no failed step. index is its place among the steps.
 func (h *History) errSaved(index int) error {
 	step := &h.Saves.Steps[index]
 	all := Retry{From: step.Name}

@@ -2,12 +2,12 @@ package task
 
 import "regexp"
 
-// A step waits for its next try in a sleep that the SDK names; see TIMEOUTS in worker.proto. For the handler that is a
-// suspension, and for operators a backoff.
+// backoffName matches the name of the sleep in which a failed step waits for its next try; see TIMEOUTS in
+// worker.proto. The handler is suspended as for any sleep, but operators see a backoff.
 
 var backoffName = regexp.MustCompile(`^(.+)~retry/\d+$`)
 
-// BackoffStep returns the step whose next try follows a sleep, or "" for any other sleep.
+// BackoffStep returns the name of the step that backs off in the named sleep, or "" if the sleep is no backoff.
 func BackoffStep(sleep string) string {
 	m := backoffName.FindStringSubmatch(sleep)
 	if m == nil {
@@ -16,10 +16,10 @@ func BackoffStep(sleep string) string {
 	return m[1]
 }
 
-// TryError is the error of a try that another one follows. An older worker reports none.
+// TryError is the error of a step that will be tried again. An older worker reports none.
 type TryError struct{ Type, Message string }
 
-// Clean returns a worker's report within the limits. The result does not keep the strings of e in memory.
+// Clean cuts the type and the message to their limits. The result does not keep the strings of e in memory.
 func (e TryError) Clean() TryError {
 	return TryError{Type: CleanErrorType(e.Type), Message: cleanPrefix(e.Message, maxFailedStepMessage)}
 }

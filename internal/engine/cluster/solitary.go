@@ -7,11 +7,12 @@ import (
 	"reparto/internal/core/task"
 )
 
-// company records which other balancers this one has seen. It has its own lock, since the dispatcher asks under its.
+// company records which other balancers this one has seen. It has its own lock, because the dispatcher calls Solitary
+// while it holds the dispatcher's lock.
 type company struct {
 	mu        sync.Mutex
-	connected bool     // one of them has had a session at the store
-	journals  []uint32 // those that others hold
+	connected bool     // another balancer has had a session at the store
+	journals  []uint32 // the journals that other balancers hold
 }
 
 func (m *company) see(all []task.JournalInfo) {

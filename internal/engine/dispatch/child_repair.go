@@ -27,7 +27,8 @@ func isRepairPending(err error) bool {
 	return pending
 }
 
-// spareRepair turns the refusals for clean-ups into a *RepairPendingError, if the run has a repaired child.
+// spareRepair keeps the parent from failing while another child of its run is being repaired. In that case, it replaces
+// each child's refusal with CLEAN_UP_BEGUN by a *RepairPendingError.
 func (l *launch) spareRepair(ctx context.Context, children []*Child) {
 	refused := map[*Child]*task.StepError{}
 	for _, c := range children {

@@ -12,7 +12,7 @@ import (
 // cancellation, until the end of the attempt is on disk. After a crash, the next balancer would otherwise find the
 // attempt running, and fail the task with that answer.
 
-// staleSave is such a refusal while it waits for the write.
+// staleSave is a refusal with STALE_ASSIGNMENT that waits for the write.
 type staleSave struct {
 	answer Saved
 	memory account.Holding

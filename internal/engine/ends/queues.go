@@ -8,7 +8,7 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// markRange is some marks of one task.End.Queue, by their names.
+// markRange selects the marks of one task.End.Queue whose names are at least from, and less than before.
 type markRange struct {
 	queue        uint32
 	from, before string
@@ -50,7 +50,8 @@ func (q *queues) await(ctx context.Context) bool {
 	}
 }
 
-// beginRound removes the ranges whose turn it is. They count for has until endRound.
+// beginRound removes the next ranges from the waiting ones, and returns them. The method has still reports their marks
+// until endRound.
 func (q *queues) beginRound() []markRange {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // acksInterval is how often AwaitAcknowledgements looks at the tasks.
 const acksInterval = 10 * time.Millisecond
 
-// AwaitAcknowledgements waits until the durable tasks that this balancer now has for others have ended, and their
-// owners have stored the results. If ctx ends first, it returns how many tasks are left.
+// AwaitAcknowledgements waits until the durable foreign tasks that are here now have ended, and their owners have
+// stored the results. If ctx ends first, it returns how many tasks are left.
 func (l *Link) AwaitAcknowledgements(ctx context.Context) (left int) {
 	awaited := l.foreignTokens()
 	for len(awaited) > 0 && loop.Sleep(ctx, acksInterval) {
@@ -22,7 +22,7 @@ func (l *Link) AwaitAcknowledgements(ctx context.Context) (left int) {
 	return len(awaited)
 }
 
-// foreignTokens returns the tokens of the tasks of a shared store that this balancer has for others.
+// foreignTokens returns the tokens of the foreign tasks that their owners keep in a shared store.
 func (l *Link) foreignTokens() map[uint64]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

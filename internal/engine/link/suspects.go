@@ -7,8 +7,8 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 )
 
-// confirmationLead is how long the confirmation of a suspect has to leave the process. If it takes longer, one
-// crash goes uncounted.
+// confirmationLead is the pause between confirming a suspect and starting it. If the message needs longer to leave the
+// process, one crash goes uncounted.
 const confirmationLead = 200 * time.Millisecond
 
 // confirmSuspect tells an owner that its suspect is about to start, and pauses, since the handler may end this

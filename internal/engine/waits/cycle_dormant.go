@@ -7,11 +7,11 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A dormant parent can't search for cycles. But its child then waits behind the first task of a line, or for
-// dependencies, and such tasks are pinned. One search begins at all of them, and alerts the dormant parents that it
-// finds in a cycle. These break it as if they had been watching all along.
+// A dormant parent can't search for cycles. But in a cycle, its child waits behind the first task of a line, or for
+// dependencies, so some task of the cycle is pinned in memory. One search begins at all these pinned tasks, and alerts
+// the dormant parents that it finds in a cycle. Each alerted parent then breaks the cycle like any other parent.
 
-// waitGraph has the tasks that wait for others, each with those others.
+// waitGraph maps the ID of each waiting task to the IDs of the tasks that it waits for.
 type waitGraph map[string][]string
 
 func (t *Tracker) alertParentsInCycles(ctx context.Context) {
@@ -19,7 +19,8 @@ func (t *Tracker) alertParentsInCycles(ctx context.Context) {
 	if len(dormant) == 0 {
 		return
 	}
-	// The first step leaves the tasks that lead to a cycle, and the second those to which one leads as well.
+	// The first call of stuck keeps the tasks that lead to a cycle. The second keeps those of them that a cycle also
+	// leads to.
 	inCycles := graph.stuck().reversed().stuck()
 	t.holder.Alert(slices.DeleteFunc(dormant, func(id string) bool { return inCycles[id] == nil }))
 }
@@ -49,13 +50,14 @@ func (t *Tracker) readGraph(ctx context.Context, starts []string) (_ waitGraph, 
 	return graph, dormant
 }
 
-// firstOfLines has the first tasks of the lines that one search has met. To ask for each cold task would read all of
-// them into memory.
+// firstOfLines caches the first task of each line during one search. Asking the Holder about each cold task would read
+// all of them into memory.
 type firstOfLines map[line]string
 
 type line struct{ function, owner, key string }
 
-// ahead is Holder.Ahead. It also answers for a task from before the line began, which at worst causes an alert.
+// ahead returns the first task in the line of another, like Holder.Ahead, from the cache if possible. The answer is
+// wrong for a task that is older than its line, which at worst causes a needless alert.
 func (f firstOfLines) ahead(ctx context.Context, h Holder, id string, stored *task.Record) string {
 	if stored == nil || stored.State != task.Scheduled {
 		return h.Ahead(ctx, id, stored)

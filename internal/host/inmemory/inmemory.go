@@ -17,8 +17,8 @@ import (
 // bufferBytes is how much a connection takes in each direction before a write blocks.
 const bufferBytes = 256 << 10
 
-// Port leads to its latest listener, so new connections reach a server that has started again. The zero Port is
-// ready to use, and its methods may be called concurrently.
+// Port connects each Dial to the latest listener, so new connections reach a server that has started again. The zero
+// Port is ready to use, and its methods may be called concurrently.
 type Port struct {
 	latest atomic.Pointer[bufconn.Listener]
 }

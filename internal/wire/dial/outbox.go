@@ -22,7 +22,7 @@ func (h *Hints) Subscribe() (given <-chan struct{}, unsubscribe func()) {
 	return c, func() { h.subscribers.Delete(c) }
 }
 
-// Give never blocks.
+// Give wakes all subscribers. It never blocks.
 func (h *Hints) Give() {
 	for c := range h.subscribers.Range {
 		loop.Wake(c.(chan struct{}))

@@ -134,7 +134,8 @@ func (o *opener) senderAt(address string) (*sender, error) {
 	return &sender{cipher: c}, err
 }
 
-// forgetSilent waits for twice maxAge, since the estimate of the server's clock may go back a little.
+// forgetSilent removes the senders that have been silent for twice maxAge. Once would not be enough, since the estimate
+// of the server's clock may go back a little.
 func (o *opener) forgetSilent(now time.Time) {
 	if now.Sub(o.swept) >= maxAge {
 		o.swept = now

@@ -1,4 +1,4 @@
-"""What a balancer refuses whatever its settings are, for callers that can't ask one."""
+"""The rules for tasks that every balancer applies, for callers that have no connection."""
 
 import re
 import time
@@ -21,7 +21,7 @@ _AS_KEY = "give at most 128 bytes, without control characters"
 
 
 def check(task: pb.EnqueueTask) -> None:
-    """Raise NoVerdict for an invalid task, be it a client's or the balancer's own."""
+    """Raise NoVerdict for an invalid task. These rules also cover the balancer's own tasks."""
     after, metadata = task.after, task.metadata
     ids = after.task_ids
     size = sum(len(text.encode()) for pair in metadata.items() for text in pair)
@@ -46,7 +46,7 @@ def check(task: pb.EnqueueTask) -> None:
 
 
 def check_from_client(task: pb.EnqueueTask) -> None:
-    """Raise NoVerdict if a client's task breaks one of the further rules for those."""
+    """Raise NoVerdict if a task breaks a rule that applies only to the tasks of clients."""
     two_starts = task.delay.ToMilliseconds() and task.HasField("run_at")
     two_ends = task.time_to_live.ToMilliseconds() and task.HasField("expire_time")
     _require(
@@ -58,7 +58,7 @@ def check_from_client(task: pb.EnqueueTask) -> None:
 
 
 def check_all(task: pb.EnqueueTask) -> None:
-    """Apply all rules. The fakes omit the last ones, which users' existing tests may violate."""
+    """Apply all rules. The fakes skip the rules below, which existing tests may violate."""
     check(task)
     check_from_client(task)
     ids, backoff = task.after.task_ids, task.backoff

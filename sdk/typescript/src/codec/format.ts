@@ -13,5 +13,5 @@ export const VALUE_TAG = (2 << 3) | DELIMITED;
 export const MAX_INT32 = 2 ** 31 - 1;
 export const MAX_UINT32 = 2 ** 32 - 1;
 
-/** Is thrown to leave a message to the library. One instance spares each such message a stack trace. */
+/** Thrown to hand a message to the library. It is one shared instance, since a stack trace is slow to make. */
 export const UNUSUAL = new Error("the message is left to the protobuf library");

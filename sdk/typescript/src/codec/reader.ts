@@ -43,7 +43,7 @@ export class Reader {
     return this.#at + length;
   }
 
-  /** Reports whether another value comes before that offset. */
+  /** Reports whether a value is left before `end`, the end of a nested message or a packed list. */
   isBefore(end: number): boolean {
     if (this.#at > end) throw UNUSUAL;
     return this.#at < end;

@@ -27,7 +27,7 @@ export class Writer {
     this.#varint(tag, MAX_UINT32);
   }
 
-  /** Writes the length of all that was written since `size` had that value. */
+  /** Writes the number of bytes that were added since `this.size` was `size`. */
   lengthSince(size: number): this {
     return this.int32(this.size - size);
   }
@@ -100,7 +100,7 @@ export class Writer {
     return this;
   }
 
-  /** Returns the offset for so many further bytes. It may replace `#buffer` and `#view`. */
+  /** Makes room for `length` more bytes, and returns their offset. It may replace `#buffer` and `#view`. */
   #reserve(length: number): number {
     if (this.size + length > this.#buffer.length) {
       const larger = Buffer.allocUnsafeSlow(2 * this.#buffer.length + length);

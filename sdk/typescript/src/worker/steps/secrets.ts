@@ -23,7 +23,7 @@ export function isRequest(name: string, value: object): boolean {
   return REQUESTS.has(spelling(name));
 }
 
-/** Reports whether a member of a request is kept. */
+/** Reports whether the copy of an error keeps this field of an HTTP request. */
 export function isAddress(key: string | symbol): boolean {
   return key === "method" || key === "url";
 }

@@ -178,3 +178,32 @@ func TestRepair_AncestorHasExpiredInItsWait_ContinuesAtOnce(t *testing.T) {
 		r.wantState("brief", pb.TaskState_TASK_STATE_SUCCEEDED)
 	})
 }
+
+func TestRepair_ThreeAncestorsHaveFailed_AllContinueAndNothingIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &orders{}
+		below := map[string]string{"own question": "upper", "upper": "lower", "lower": ""}
+		r := startRun(t, "shop", func(ctx context.Context, task worker.Task) ([]byte, error) {
+			payload, isAncestor := below[string(task.Payload)]
+			if !isAncestor {
+				return nil, o.order(ctx)
+			}
+			return worker.Call(ctx, "item", worker.ChildTask{Function: "ask", Payload: []byte(payload)})
+		})
+		time.Sleep(time.Minute)
+		upper := r.repairs("run")[0].GetTaskId()
+		lower := r.repairs(upper)[0].GetTaskId()
+		r.wantState("run", pb.TaskState_TASK_STATE_FAILED)
+		o.mended.Store(true)
+
+		r.text(r.tasks.RetryTask(r.as("shop"), r.repairs(lower)[0]))
+
+		time.Sleep(10 * time.Second) // less than the ancestors' delay
+		for _, id := range []string{lower, upper, "run"} {
+			r.wantState(id, pb.TaskState_TASK_STATE_SUCCEEDED)
+		}
+		if o.charged.Load() != 1 || o.tried.Load() != 2 {
+			t.Errorf("%d charges and %d tries, want 1 and 2", o.charged.Load(), o.tried.Load())
+		}
+	})
+}

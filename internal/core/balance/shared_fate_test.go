@@ -41,3 +41,36 @@ func TestSharedPeer_IsLost_CountsOnlyIfTheTaskMayBeTheCause(t *testing.T) {
 		}
 	}
 }
+
+// Of two suspects, only one starts at a time.
+func TestRestore_TasksHaveCrashedReplicas_AreStillSuspects(t *testing.T) {
+	for name, c := range map[string]struct {
+		crashes    int
+		lastReason string
+		running    int
+	}{
+		"this replica":                {crashesOfASuspect, task.ReasonWorkerLost, 1},
+		"other replicas":              {crashesOfASuspect, task.ReasonPeerLost, 1},
+		"too few":                     {crashesOfASuspect - 1, task.ReasonPeerLost, 2},
+		"a worker has answered since": {crashesOfASuspect, task.ReasonCancelled, 2},
+	} {
+		s, now := New(Options{SharedFate: true}), time.Unix(100, 0)
+		for i, id := range []string{"a", "b"} {
+			last := task.Attempt{
+				Number: c.crashes, Token: uint64(i + 1), WorkerID: "gone", Started: now.Add(-time.Second), Ended: now,
+				Failure: &task.Failure{Reason: c.lastReason, Retry: true},
+			}
+			s.Restore(now, &task.Record{
+				Task:  task.Task{ID: id, Function: "f", MaxAttempts: 3, Deadline: now.Add(time.Hour), Durable: &task.Durable{}},
+				State: task.Queued, Seq: uint64(i + 1), Enqueued: now, Due: now,
+				CountedLost: c.crashes, LostAttempts: c.crashes, Attempts: []task.Attempt{last},
+			}, now)
+		}
+
+		s.Join(now, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 2})
+
+		if s.Running() != c.running {
+			t.Errorf("%s: %d tasks have started, want %d", name, s.Running(), c.running)
+		}
+	}
+}

@@ -131,6 +131,12 @@ func (s *follows) noteOutcome(f dispatch.Follower, r *task.Record) {
 func (s *follows) notify(t *followed, e watch.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	mayBeUnfinished := e.Unfinished() || e.Kind == watch.Unreadable
+	if mayBeUnfinished && t.last == (progress{}) { // a follower may have read the task, and must learn of its deletion
+		for f := range t.by {
+			t.by[f] = true
+		}
+	}
 	switch e.Kind {
 	case watch.Reported:
 		t.subscription.Refresh()

@@ -106,3 +106,27 @@ func (s *scene) followOutput(at *member, id string) error {
 	}
 	return errors.New("the output has no end")
 }
+
+func TestWatch_TaskEndsAndIsDeletedWhilePollsFail_IsReportedAsGone(t *testing.T) {
+	play(t, func(s *scene) {
+		near, far := s.balancer(0), s.balancer(1)
+		s.worker(near, "w", "f")
+		ids := s.enqueue(near, 1, "f", 3*time.Second)
+		far.store.failLooks.Store(true)
+		ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+		defer cancel()
+		changes := 0
+		for _, err := range far.Watch(ctx, client.Watched{IDs: ids}) {
+			s.check(err)
+			changes++
+			if changes == 1 {
+				s.wantOnce(near, ids...)
+				s.check(near.DeleteTask(ctx, ids[0]))
+				far.store.failLooks.Store(false)
+			}
+		}
+		if changes != 2 || ctx.Err() != nil {
+			s.Errorf("the call has ended after %d changes, with %v; want 2", changes, ctx.Err())
+		}
+	})
+}

@@ -21,7 +21,7 @@ import (
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md"}
+	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/job-dependencies.md"}
 	for _, page := range testkit.Scale(pages[:1], pages[1:]) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
@@ -57,7 +57,7 @@ func stepsOf(t *testing.T, page string) (steps []pageStep) {
 	path, _, _ := strings.Cut(string(text), "\n## Details\n")
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(path, -1) {
 		kind, body := block[1], strings.ReplaceAll(block[2], "\\\n", "")
-		if page == "README.md" && slices.Contains([]string{"go", "js", "text"}, kind) {
+		if slices.Contains([]string{"go", "js", "python", "text", "ts"}, kind) {
 			continue
 		}
 		if kind != "sh" && (kind != "console" || !strings.HasPrefix(body, "$ ")) {

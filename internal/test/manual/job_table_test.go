@@ -60,8 +60,8 @@ func (t jobTable) ends(id, row string) {
 	t.equal(t.row(id), row)
 }
 
-func checkJobTable(e *example) {
-	table := openJobTable(e)
+func checkJobTable(table jobTable) {
+	e := table.example
 	e.call("startExport", "queued", 7)
 	e.call("startExport", "queued", 7)
 	e.equal(table.row("queued"), "7 PENDING")

@@ -34,7 +34,7 @@ var jobGuides = []guide{
 	{"docs/guides/cancelling.md", []string{"importPage"}, checkCancelling},
 	{"docs/guides/results.md", []string{"wordsOn int", "showState"}, checkResults},
 	{"docs/guides/failed-jobs.md", []string{"alertTeam"}, checkFailedJobs},
-	{"docs/guides/job-table.md", []string{"insertJob", "saveOutcome", "writeExport"}, checkJobTable},
+	{"docs/guides/callbacks.md", []string{"insertJob", "saveOutcome", "writeExport"}, checkCallbacks},
 	{"docs/guides/transactions.md", nil, checkTransactions},
 	{"docs/guides/middleware.md", []string{"trackError", "bookCourier", "recordDuration"}, checkMiddleware},
 	{"docs/guides/testing.md", nil, checkTests},
@@ -132,6 +132,7 @@ func checkJobs(e *example) {
 	e.enter("enqueue")
 	mails := slices.Sorted(slices.Values(e.calls("deliver", 5)))
 	e.equal(mails, []string{"ada Welcome", "ada@example.com Hello", "bob 1", "cy 2", "dan Join us"})
+	checkPublishPattern(e)
 }
 
 func checkRetries(e *example) {
@@ -216,12 +217,7 @@ func checkCronJobs(e *example) {
 }
 
 func checkCancelling(e *example) {
-	e.enqueue("import", "1")
-	e.enqueue("import", "1")
-	e.enqueue("other", "1")
-	e.equal(e.call("purgeImports"), 2)
-	e.enter("delete")
-	e.equal(len(e.tasks(client.Filter{})), 1)
+	checkPurge(e)
 
 	e.work()
 	id := e.finish(e.enqueue("import", "2"), client.Succeeded).ID

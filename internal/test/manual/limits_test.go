@@ -46,6 +46,22 @@ func checkUniqueJobs(e *example) {
 	day := time.Date(2027, 1, 31, 9, 0, 0, 0, time.UTC)
 	e.equal(e.addsAJob("remind", "remindOnceADay", "a", day), "[false false false]")
 	e.equal(e.call("remindOnceADay", "a", day.AddDate(0, 0, 1)), "remind-a-2027-02-01")
+	checkShortLivedUniqueJob(e)
+}
+
+// checkShortLivedUniqueJob shows that a duplicate does not extend the first job's life, and tries the page's remedy.
+func checkShortLivedUniqueJob(e *example) {
+	enqueue := func(value string, ttl time.Duration) client.TaskInfo {
+		id, err := e.client.Enqueue(e.ctx, client.DurableTask{Function: "sync", Unique: value, TTL: ttl})
+		noError(e.T, err)
+		return e.task(id)
+	}
+	first, duplicate := enqueue("other", time.Hour), enqueue("other", 24*time.Hour)
+	e.equal(duplicate.ID, first.ID)
+	e.equal(duplicate.ExpireAt, first.ExpireAt)
+
+	quick, patient := enqueue("acme/quick", time.Hour), enqueue("acme", 24*time.Hour)
+	e.equal(patient.ExpireAt.Sub(quick.ExpireAt).Round(time.Hour), 23*time.Hour)
 }
 
 func checkConcurrency(e *example) {
@@ -89,7 +105,7 @@ func checkConcurrency(e *example) {
 }
 
 func checkPriorities(e *example) {
-	e.call("sendNewsletter", "low")
+	e.must(e.client.Enqueue(e.ctx, client.DurableTask{Function: "mail.send", Payload: []byte("low"), Priority: 5}))
 	e.enqueue("other", "usual")
 	e.call("sendPasswordReset", "high")
 	e.serve("mail.send", 1, "other")
@@ -104,7 +120,10 @@ func checkRateLimits(e *example) {
 	e.equal(e.limits("mail.send").Rate.Per, 15*time.Minute)
 	e.equal(e.limits("mail.send").Scope, admin.ScopeCluster)
 
+	e.enter("--key-rate")
+	byCommand := e.limits("shop.sync")
 	e.call("limitShops")
+	e.equal(e.limits("shop.sync"), byCommand)
 	e.serve("shop.sync", 1)
 	for product := range 3 {
 		e.finish(e.call("requestSync", "a", product), client.Succeeded)
@@ -127,6 +146,7 @@ func checkOrdering(e *example) {
 	e.finish(e.call("addEntry", "b", 3), client.Succeeded)
 	e.finish(first, client.Succeeded)
 	e.equal(e.calls("ledger.apply", 4), "[1 3 1 2]")
+	checkLimitPattern(e)
 }
 
 func checkDebounce(e *example) {

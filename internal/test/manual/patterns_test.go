@@ -124,4 +124,5 @@ func checkEndlessPattern(e *example) {
 	e.equal(e.task("feed-end").State, client.Scheduled)
 	e.must(e.client.CancelTask(e.ctx, "feed"))
 	e.equal(e.calls("unsubscribe", 1), "[feed]")
+	checkCartPattern(e)
 }

@@ -26,10 +26,8 @@ var workflowGuides = []guide{
 	{"docs/guides/determinism.md", []string{"notify", "deployed int"}, checkDeterminism},
 	{"docs/guides/long-running-workflows.md", []string{"checkFeed int"}, checkEndlessPattern},
 	{"docs/guides/testing-workflows.md", nil, checkWorkflowTests},
-	{"docs/guides/patterns.md", nil, checkPatterns},
 	{"docs/guides/job-dependencies.md", nil, checkDependencies},
 	{"docs/guides/output.md", []string{"writePage string"}, checkOutput},
-	{"docs/guides/callbacks.md", []string{"tell"}, checkCallbacks},
 	{"docs/guides/temporal.md", []string{"reserve", "ship string"}, checkTemporal},
 }
 
@@ -230,17 +228,19 @@ func checkRepairs(e *example) {
 		e.contains(e.enter(command), "ship")
 	}
 	e.enter("--parent")
-	e.call("resume", id)
+	e.enter("retry order-7")
 	failsAfter(1, 2)
+	e.call("resume", id)
+	failsAfter(1, 3)
 	e.call("reset", id)
-	failsAfter(2, 3)
+	failsAfter(2, 4)
 	e.contains(e.enter("--dry-run"), "repeats what has succeeded: reserve")
 	e.enter("--from reserve")
-	failsAfter(3, 4)
+	failsAfter(3, 5)
 
 	e.returnsInTurn("ship", errDown, true)
 	e.enter("--drop-signal")
-	e.calls("ship", 5)
+	e.calls("ship", 6)
 	e.suspended(id)
 	e.enter("run-now")
 	e.equal(e.outcome(id), "home")
@@ -260,13 +260,6 @@ func checkDeterminism(e *example) {
 
 func checkWorkflowTests(e *example) {
 	e.equal(e.start("trial_test.go", "test_trial.py", "trial.test.ts").Exit(), 0)
-}
-
-func checkPatterns(e *example) {
-	e.work()
-	checkLimitPattern(e)
-	checkCartPattern(e)
-	checkPublishPattern(e)
 }
 
 func checkDependencies(e *example) {
@@ -305,12 +298,11 @@ func emitInTwoSteps(ctx context.Context, _ worker.Task) ([]byte, error) {
 }
 
 func checkCallbacks(e *example) {
-	e.work()
-	e.must(e.client.CancelTask(e.ctx, e.call("startExport", "ada")))
-	e.equal(e.calls("tell", 1), "[ada CANCELLED]")
-	e.serve("export", 1)
+	table := openJobTable(e)
+	checkJobTable(table)
 	e.enter("enqueue")
-	e.equal(e.calls("tell", 2)[1], "bob SUCCEEDED")
+	table.ends("order-7", "SUCCEEDED")
+	e.equal(e.task(table.callback("order-7")).Metadata["user"], "bob")
 }
 
 func checkTemporal(e *example) {

@@ -40,14 +40,18 @@ function codeOf(page: string): string[] {
   return [...blocks].map(([, code]) => code!);
 }
 
-test("the code of the guide runs", async () => {
+test.each([
+  ["a reply", "says(heard(prompt))", /<p>Hi<.*<p>order 7<.*Stop<\/button><script/],
+  ["Retry for a failed reply", "refuse()", /<p>Hi<.*<button>Retry<\/button>/],
+])("after a reload, the code of the guide shows %s", async (_, reply, html) => {
   const [handler, ...page] = codeOf("guides/chat.md");
   const b = await balancer();
   const program = `import { Chat as Earlier } from "@ai-sdk/react";
     import { Worker } from "@reparto/sdk/node";
     import { renderToString } from "react-dom/server";
     import { calls, heard, says, scriptedModel } from "./test/scripted-model.mjs";
-    const model = scriptedModel((turn, { prompt }) => (turn ? says(heard(prompt)) : [calls("orders")]));
+    const refuse = () => { throw Object.assign(new Error("refused"), { statusCode: 400 }); };
+    const model = scriptedModel((turn, { prompt }) => (turn ? ${reply} : [calls("orders")]));
     const worker = new Worker({ balancer: "${b.grpc}" }), ordersOf = () => "order 7";
     const baseUrl = "${b.http}", token = undefined, id = "c";
     ${handler}
@@ -56,7 +60,7 @@ test("the code of the guide runs", async () => {
     ${page.join("")}
     console.log(renderToString(<Chat id={id} history={history} />));`;
   const { code } = await transform(program, { loader: "jsx", jsx: "automatic" });
-  await node("--input-type=module", "--eval", code).prints("<div><p>Hi</p></div><div><p>order 7</p></div>");
+  await expect.poll(node("--input-type=module", "--eval", code).output).toMatch(html);
 });
 
 describe.each([6, 7])("with the AI SDK %i", (version) => {
@@ -157,6 +161,44 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     for (const text of ["Pay", "Sure?"]) await chat.sendMessage({ text });
     expect(linesOf(chat)).toEqual(["Pay", "One moment. [tool-pay paid]Done.", "Sure?", "Yes."]);
     expect(await transport.history("c")).toEqual(chat.messages);
+  });
+
+  /** Returns an open page whose chat has had one reply, and has then been idle for too long. */
+  async function idleChat() {
+    const b = await balancer();
+    const c = client(b.http, "http");
+    const { model } = await provider("chat", [{ text: "Hello." }, { text: "Who are you?" }]);
+    const agent = new ai.ToolLoopAgent({ model });
+    worker(b.grpc, {
+      chat: (task, context) => runChat(task, context, agent, { idleTimeout: task.text() ? "1ms" : "1h" }),
+    });
+    const transport = new TaskChatTransport(c, "chat", { fullMessages: true });
+    const chat = new Chat({ id: "c", transport, state: stateOf([]) });
+    await chat.sendMessage({ text: "Hi" });
+    await c.wait("c");
+    return { c, chat, transport };
+  }
+
+  test("an idle chat says that it has ended, and keeps its transcript", async () => {
+    const { chat, transport } = await idleChat();
+    const ended = { reason: "TASK_FINISHED", message: "The chat has ended. Start a new one." };
+    await chat.regenerate();
+    expect(chat.error?.message).toBe(`${ended.message} It can't regenerate a reply.`);
+    await chat.sendMessage({ text: "Still there?" });
+    expect(chat.error).toMatchObject(ended);
+    await chat.regenerate();
+    expect(chat.error).toMatchObject(ended);
+
+    expect(await transport.history("c")).toHaveLength(2);
+  });
+
+  test("a page that outlives its chat's transcript starts a new chat", async () => {
+    const { c, chat, transport } = await idleChat();
+    await c.delete("c");
+    expect(await transport.history("c")).toEqual([]);
+    await chat.sendMessage({ text: "Back again" });
+    expect(chat.error).toBeUndefined();
+    expect(linesOf(chat).at(-1)).toBe("Who are you?");
   });
 
   test("a broken reply is taken back, and the chat outlives one that fails", async () => {

@@ -3,7 +3,7 @@ import type { SignalInfo } from "../client/info.js";
 import { NoVerdict } from "../errors.js";
 import { Exchange } from "./exchange.js";
 import { MESSAGE, removeReplaced, stopSignal } from "./signals.js";
-import { Transcript } from "./transcript.js";
+import { endedMessage, Transcript } from "./transcript.js";
 
 /** The signal of a message. */
 export interface Submission {
@@ -45,12 +45,25 @@ export class ChatTask {
     return { exchanges, transcript, finalState: task.finishedAt && task.state };
   }
 
-  /** Enqueues the task, unless it exists. A repeat sends nothing. */
-  async send({ id, value }: Submission): Promise<void> {
-    const deliver = () => this.client.send(this.id, MESSAGE, value, { id });
-    if (await deliver().catch(ignoreMissing)) return;
+  /** Enqueues the task if it is missing, and then returns its new transcript. A repeat sends nothing. */
+  async send(submission: Submission): Promise<Transcript | undefined> {
+    if (await this.#deliver(submission).catch(ignoreMissing)) return undefined;
     await this.client.enqueue(this.fn, "", { id: this.id });
-    await deliver();
+    await this.#deliver(submission);
+    return new Transcript(this.client, this.id);
+  }
+
+  async #deliver({ id, value }: Submission): Promise<unknown> {
+    try {
+      return await this.client.send(this.id, MESSAGE, value, { id });
+    } catch (error) {
+      const hasEnded = error instanceof NoVerdict && error.reason === "TASK_FINISHED";
+      if (hasEnded) {
+        const { state } = await this.client.get(this.id);
+        error.message = endedMessage(state); // pages show it to their users
+      }
+      throw error;
+    }
   }
 
   /** Stops the unfinished replies, and returns the IDs of their messages' signals. */

@@ -12,7 +12,7 @@ import {
   textOf,
   type Question,
 } from "./signals.js";
-import type { Transcript } from "./transcript.js";
+import { endedMessage, type Transcript } from "./transcript.js";
 
 /** For so long, a page whose history is unknown gets the last reply again: a server may have loaded only a part. */
 const RESUMABLE_MS = 60_000;
@@ -81,7 +81,9 @@ export class PageChat {
       const isRevision = submission.id !== message.id;
       const replacesReplies = isRevision && this.options.fullMessages;
       if (replacesReplies || this.#paused) await this.#stopReplies(submission.id);
-      await this.task.send(submission);
+      const fresh = await this.task.send(submission);
+      // A position in the output of a deleted task would skip the replies of its successor.
+      if (fresh) this.transcript = fresh;
       this.#unconfirmed.delete(message.id);
       if (isRevision) this.#awaited?.clear();
       this.#awaited?.add(submission.id);
@@ -122,7 +124,7 @@ export class PageChat {
     const unconfirmed = this.#unconfirmed.get(messageId);
     if (unconfirmed?.value === value) return unconfirmed.id;
     const { exchanges, finalState } = await this.task.load();
-    if (finalState) throw new Error(`The chat has ended: ${finalState}. It can't regenerate a reply.`);
+    if (finalState) throw new Error(`${endedMessage(finalState)} It can't regenerate a reply.`);
     const known = exchanges.findLast(({ id }) => messageIdOf(id) === messageId);
     if (!known) {
       if (unconfirmed || !exchanges[0]?.earlierMissing) return messageId;

@@ -9,6 +9,11 @@ interface Follower {
   fail(error: unknown): void;
 }
 
+/** Returns what the user reads when the chat's task has finished. An idle chat succeeds, which needs no mention. */
+export function endedMessage(state: string): string {
+  return state === "succeeded" ? "The chat has ended. Start a new one." : `The chat has ended: ${state}.`;
+}
+
 /** What has been read of a chat's output. All followers share one connection, since a browser has few. */
 export class Transcript {
   /** By the ID of the message's signal, oldest first. */
@@ -69,7 +74,7 @@ export class Transcript {
       for (const follower of this.#followers) follower.look();
       await this.#read(true, signal);
       const { state } = await this.client.get(this.chatId, { signal });
-      throw new Error(`The chat has ended: ${state}.`);
+      throw new Error(endedMessage(state));
     } catch (error) {
       if (!signal.aborted) for (const follower of this.#followers) follower.fail(error);
     }

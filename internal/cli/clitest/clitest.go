@@ -46,7 +46,30 @@ func Keys(t T, c *cobra.Command, reloadable []string) {
 	t.Helper()
 	program := c.Name()
 	cli.NameAsInstalled(c)
-	compare(t, "flags.md", program, cli.ConfigTable(c, reloadable))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "flags.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier, _, _ := strings.Cut(string(page), "\n## reparto-"+program+"\n")
+	compare(t, "flags.md", program, withoutRepeats(cli.ConfigTable(c, reloadable), earlier))
+}
+
+// withoutRepeats takes the rows that an earlier section of the page has out of a table, and names their keys below it.
+func withoutRepeats(table, earlier string) string {
+	for _, section := range strings.Split(earlier, "\n## ") {
+		var keys []string
+		for row := range strings.Lines(section) {
+			if strings.HasPrefix(row, "| `") && strings.Contains(table, "\n"+row) {
+				table = strings.Replace(table, "\n"+row, "\n", 1)
+				keys = append(keys, strings.Fields(row)[1])
+			}
+		}
+		if len(keys) > 0 {
+			program, _, _ := strings.Cut(section, "\n")
+			table += "\nAs in [" + program + "](#" + program + "): " + strings.Join(keys, ", ") + ".\n"
+		}
+	}
+	return table
 }
 
 // compare fails unless a page of docs/reference has the text between the marks of a program.

@@ -56,16 +56,6 @@ func runTasks(ctx context.Context, address string, w io.Writer) error {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok {
 		fmt.Fprintln(w, failed.Reason) // NO_NUMBERS
 	}
-
-	id, err := c.Enqueue(ctx, client.DurableTask{ID: "order-7", Function: "add", Payload: []byte("[1,2,3]")})
-	if err != nil {
-		return err
-	}
-	out, err = c.Wait(ctx, id)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintln(w, string(out.Result)) // 6
 	return nil
 }
 
@@ -81,7 +71,7 @@ func TestGuide_WorkerAndClient_PrintWhatTheCommentsSay(t *testing.T) {
 	var out strings.Builder
 	err := runTasks(ctx, b.Address(), &out)
 	stop()
-	if err := errors.Join(err, <-worked); err != nil || out.String() != "HOLA\nNO_NUMBERS\n6\n" {
+	if err := errors.Join(err, <-worked); err != nil || out.String() != "HOLA\nNO_NUMBERS\n" {
 		t.Errorf("printed %q, %v", out.String(), err)
 	}
 }

@@ -80,7 +80,7 @@ func Select(patterns ...string) ([]Row, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("no row matches %q: give a name from docs/reference/conformance.md, or a pattern such as drain/*", pattern)
+			return nil, fmt.Errorf("no row matches %q: give a name from docs/internals/conformance.md, or a pattern such as drain/*", pattern)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(allRows), func(r Row) bool { return len(patterns) > 0 && !selected[r.Name] }), nil

@@ -60,7 +60,7 @@ const introduction = `# SDK conformance
 
 <!-- Written by conform --markdown. To update it, run .ci/conformance --rewrite. -->
 
-Every SDK takes the same exam: a scripted balancer plays each row below against it, over TCP. An SDK has to pass every *must* row, and every *may* row that it offers. Behaviour that is not listed here may differ between the SDKs. To examine another SDK, see [sdk-drivers.md](../internals/sdk-drivers.md).
+Every SDK takes the same exam: a scripted balancer plays each row below against it, over TCP. An SDK has to pass every *must* row, and every *may* row that it offers. Behaviour that is not listed here may differ between the SDKs. To examine another SDK, see [sdk-drivers.md](sdk-drivers.md).
 
 `
 

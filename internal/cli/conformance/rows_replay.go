@@ -6,7 +6,7 @@ import (
 	"reparto/internal/cli/conformance/script"
 )
 
-// replayRows are ordinary handlers with the effects that docs/reference/replay.md gives them.
+// replayRows are ordinary handlers with the effects that docs/reference/passes.md gives them.
 var replayRows = slices.Concat(sagaRows, fallbackRows, collectedRows, pollerRows, deployRows, checkpointRows)
 
 var sagaRows = []Row{

@@ -5,7 +5,7 @@
 //
 //	tasks := pb.NewTaskServiceClient(failover.New(conn))
 //
-// docs/reference/connections.md has the rules, which all SDKs follow.
+// docs/internals/sdks.md has the rules, which all SDKs follow.
 package failover
 
 import (

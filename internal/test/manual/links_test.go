@@ -35,6 +35,8 @@ func TestLinks_Broken_AreReported(t *testing.T) {
 		"docs/a.md":      "# The `--flag`\n## The `--flag`\n```\n# comment\n```\n[up](../README.md#bottom) [list](list)\n",
 		"docs/list/b.md": "Only its directory has a link.\n",
 		"deploy/x.yaml":  "# See docs/a.md#the---flag, docs/a.md#gone and (docs/old.md).\n# https://example.com/docs/x.md\n",
+		"docs/was.md":    "# Moved\n\nSee [a](a.md), or [b](b.md).\n",
+		"y.go":           "// docs/was.md\n",
 		"x.go":           "// docs/list/b.md: fine\nvar page = \"../docs/moved/a.md\"\n",
 	} {
 		tree[name] = &fstest.MapFile{Data: []byte(content)}
@@ -48,7 +50,9 @@ func TestLinks_Broken_AreReported(t *testing.T) {
 		"deploy/x.yaml: docs/old.md: no such file",
 		"docs/a.md: ../README.md#bottom: no such heading",
 		"docs/list/b.md: no chain of links leads here from README.md",
+		"docs/was.md: b.md: no such file",
 		"x.go: docs/moved/a.md: no such file",
+		"y.go: docs/was.md: the page has moved",
 	}
 	if got := check(t, tree); !slices.Equal(got, want) {
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -83,6 +87,8 @@ func check(t *testing.T, tree fs.FS) (faults []string) {
 		}
 		if _, err := fs.Stat(tree, to); err != nil {
 			faults = append(faults, fmt.Sprintf("%s: %s: no such file", from, link))
+		} else if pages[to].moved {
+			faults = append(faults, fmt.Sprintf("%s: %s: the page has moved", from, link))
 		} else if u.Fragment != "" && !pages[to].anchors[u.Fragment] {
 			faults = append(faults, fmt.Sprintf("%s: %s: no such heading", from, link))
 		}
@@ -103,6 +109,7 @@ func check(t *testing.T, tree fs.FS) (faults []string) {
 		}
 	}
 	unreached := maps.Clone(pages)
+	maps.DeleteFunc(unreached, func(_ string, p page) bool { return p.moved })
 	for queue := []string{"README.md"}; len(queue) > 0; queue = queue[1:] {
 		if _, first := unreached[queue[0]]; first {
 			delete(unreached, queue[0])
@@ -149,10 +156,11 @@ func read(t *testing.T, tree fs.FS) map[string][]byte {
 type page struct {
 	links   []string
 	anchors map[string]bool
+	moved   bool // it only points to its new place, for the messages of releases
 }
 
 func parse(source []byte) page {
-	p := page{anchors: map[string]bool{}}
+	p := page{anchors: map[string]bool{}, moved: bytes.HasPrefix(source, []byte("# Moved\n"))}
 	var visit func(ast.Node)
 	visit = func(n ast.Node) {
 		switch n := n.(type) {

@@ -2,6 +2,7 @@ import { fileURLToPath } from "node:url";
 import { slug } from "github-slugger";
 import { defineConfig } from "vitepress";
 import { checkAnchors } from "./anchors";
+import { writeRedirects } from "./moved";
 import { writePages } from "./pages";
 import { search } from "./search";
 import { sidebarOf } from "./sidebar";
@@ -44,5 +45,8 @@ export default defineConfig({
     outline: [2, 3],
     search: { provider: "local", options: search },
   },
-  buildEnd: ({ outDir, pages }) => checkAnchors(outDir, pages),
+  buildEnd({ outDir, pages }) {
+    checkAnchors(outDir, pages);
+    writeRedirects(root, outDir);
+  },
 });

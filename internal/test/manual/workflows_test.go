@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -269,6 +270,17 @@ func checkDependencies(e *example) {
 	e.equal(e.outcome(e.call("sumSquares", []int{})), 0)
 	ids := []string{e.enqueue("square", "2"), e.enqueue("square", "no number"), e.enqueue("square", "3")}
 	e.equal(e.outcome(e.call("reportAfter", ids)), 1)
+
+	for _, id := range []string{"upload-7:page", "upload-70:page"} {
+		e.must(e.client.Enqueue(e.ctx, client.DurableTask{ID: id, Function: "ocr"}))
+	}
+	after := client.After{IDs: []string{"upload-7:page"}, Always: true}
+	e.must(e.client.Enqueue(e.ctx, client.DurableTask{ID: "upload-7:book", Function: "report", After: after}))
+	cancel := regexp.MustCompile("cancel --all [^`]+").FindString(readFile(e.T, e.source.page))
+	command := append([]string{binaries.Path(e, "client")}, strings.Fields(cancel)...)
+	e.equal(e.startProcess(e.T, e.balancer, command...).Exit(), 0)
+	e.equal(len(e.tasks(client.Filter{State: client.Cancelled})), 2)
+	e.equal(e.task("upload-70:page").State, client.Queued)
 }
 
 func checkOutput(e *example) {

@@ -4,8 +4,8 @@ import { stemmer } from "stemmer";
 
 // People type whole questions.
 const FILLERS = new Set(
-  `a an and are be can do does for from how i if in is it its me my of on or s should so t that the there this to way
-  what when which why with you your
+  `a an and are as be can do does for from how i if in is it its me my of on or s should so t that the there this to
+  way what when which why with you your
   also any avoid best possible practice programmatically properly recommended use using`.split(/\s+/),
 );
 
@@ -30,6 +30,26 @@ const SYNONYMS = [
   "kubernetes k8s",
   "deduplicate dedup dedupe",
   "configuration config",
+  "console ui gui dashboard flower",
+  "sso oidc openid",
+  "middleware interceptor",
+  "join chord",
+  "graph dag canvas flow",
+  "chain pipeline",
+  "delay countdown eta",
+  "reschedule promote",
+  "snooze requeue postpone",
+  "purge obliterate",
+  "stack traceback stacktrace",
+  "unique singleton",
+  "process prefork",
+  "client producer",
+];
+
+// Synonyms of several words, each with what stands for it.
+const PHRASES: [RegExp, string][] = [
+  [/continue[- _]?as[- _]?new/gi, "begin again"],
+  [/single sign[- ]?on/gi, "$& sso"],
 ];
 
 // The stemmer would confuse the words that begin like this with "active", "consume", "custom", "period" and "repeat".
@@ -57,7 +77,14 @@ function termsOf(word: string): string[] {
   return [...parts].filter((part) => part && !FILLERS.has(part)).map(termOf);
 }
 
+function wordsOf(text: string): string[] {
+  const replaced = PHRASES.reduce((result, [phrase, words]) => result.replace(phrase, words), text);
+  return replaced.split(/&\w+;|[^\p{L}\p{N}]+/u);
+}
+
 declare global {
+  var searchWordsOf: typeof wordsOf;
   var searchTermsOf: typeof termsOf;
 }
+globalThis.searchWordsOf = wordsOf;
 globalThis.searchTermsOf = termsOf;

@@ -1,14 +1,14 @@
 import type { DefaultTheme } from "vitepress";
 import "./search-terms";
 
-const NOT_FOR_USERS = /^(internals\/|repository\/(?!SECURITY)|index\.md|reference\/conformance)/;
+const NOT_FOR_USERS = /^(internals\/|repository\/(?!SECURITY)|index\.md)/;
 
 export const search: DefaultTheme.LocalSearchOptions = {
   detailedView: true,
   _render: (source, env, markdown) => (NOT_FOR_USERS.test(env.relativePath) ? "" : markdown.render(source, env)),
   miniSearch: {
     options: {
-      tokenize: (text) => text.split(/&\w+;|[^\p{L}\p{N}]+/u),
+      tokenize: (text) => globalThis.searchWordsOf(text),
       processTerm: (word) => globalThis.searchTermsOf(word),
     },
     searchOptions: {
@@ -18,9 +18,9 @@ export const search: DefaultTheme.LocalSearchOptions = {
       boost: { title: 4, titles: 2, text: 2 },
       // A guide answers most questions, and links to the reference for the rest.
       boostDocument: (id: string) => {
-        if (/\/(upgrading-earlier|benchmarks)\./.test(id)) return 0.3;
+        if (/\/(upgrading|benchmarks)\./.test(id)) return 0.3;
         // These guides cover the same subjects for one kind of client. Their readers add that client's name.
-        if (/\/guides\/(amqp|browser|chat|django|exec|graphs|http|mobile|moving|services)\./.test(id)) return 0.7;
+        if (/\/guides\/(amqp|browser|chat|django|exec|http|mobile|moving|services)\./.test(id)) return 0.7;
         return id.includes("/reference/") ? 0.5 : 1;
       },
     },

@@ -1,5 +1,6 @@
 // These tests need the built site; see .ci/docs.
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { openSite, search } from "./browser.mjs";
 
@@ -23,6 +24,15 @@ for (const [words, wanted] of Object.entries({
   "arguments not JSON serializable": "guides/jobs",
   "stop active job": "guides/cancelling",
   "clean up old results": "guides/cancelling",
+  SSO: "operate/single-sign-on",
+  UI: "operate/console",
+  "web UI": "operate/console",
+  chord: "guides/job-dependencies",
+  DAG: "guides/job-dependencies",
+  interceptor: "guides/middleware",
+  countdown: "guides/delayed-jobs",
+  "purge queue": "guides/cancelling",
+  "continue as new": "guides/long-running-workflows",
   "job stuck": "operate/troubleshooting",
 })) {
   test(`"${words}" finds ${wanted} among its first two pages`, async () => {
@@ -54,4 +64,31 @@ test("the navigation leads to the API references", async () => {
   await page.locator('.col-content a[href="modules/node.html"]').click();
   await page.locator('.col-content a[href$="node.Worker.html"]').first().click();
   assert.match(await page.locator("h3#stop").innerText(), /stop/);
+});
+
+test("every heading of the pages for users fits the outline", async () => {
+  const dist = new URL("../dist/", import.meta.url);
+  const files = readdirSync(dist, { recursive: true });
+  const forUsers = files.filter((file) => /^(start|guides|operate|reference|benchmarks|index)\b.*\.html$/.test(file));
+  const headings = forUsers.flatMap((file) => {
+    const built = readFileSync(new URL(file, dist), "utf8");
+    const found = built.matchAll(/<(h[23]) id=[^>]*>(.*?) <a class="header-anchor"/g);
+    return [...found].map(([, level, html]) => ({ file, level, html: html.replace(/<[^>]*>/g, "") }));
+  });
+  assert.ok(headings.length > forUsers.length, `found only ${headings.length} headings`);
+
+  // Loading each page would take minutes, so all headings go through the outline of one that has both levels.
+  await page.goto("/guides/django.html");
+  const outline = page.locator(".VPDocAsideOutline");
+  await outline.locator(".nested a").first().waitFor();
+  await page.evaluate("document.fonts.ready");
+  const cutOff = await outline.evaluate((element, all) => {
+    const links = { h2: element.querySelector(".root > li > a"), h3: element.querySelector(".nested a") };
+    return all.flatMap(({ file, level, html }) => {
+      links[level].innerHTML = html;
+      const { scrollWidth, clientWidth } = links[level];
+      return scrollWidth > clientWidth ? `${file}: "${html}" needs ${scrollWidth} px of ${clientWidth}` : [];
+    });
+  }, headings);
+  assert.deepEqual(cutOff, []);
 });

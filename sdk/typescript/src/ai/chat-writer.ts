@@ -5,7 +5,7 @@ import { cut } from "../worker/cut.js";
 import { ITEM_BYTES } from "../worker/output.js";
 import type { RunContext } from "../worker/steps/api.js";
 
-/** A longer result would push the conversation out of the task's output. In characters of JSON. */
+/** The longest result of a tool, in characters of JSON. More would push the conversation out of the output. */
 export const LONGEST_RESULT = 64_000;
 
 /** Emits a chat's events, without waiting. The items of a long event stay together, also among parallel tools. */

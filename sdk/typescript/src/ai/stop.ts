@@ -36,7 +36,7 @@ export class Stop {
     return this.#controller.signal;
   }
 
-  /** Asks the balancer. The caller must save what follows from the answer. */
+  /** Asks the balancer whether the user has stopped the reply. The caller must save its decision in a step. */
   async isRequested(): Promise<boolean> {
     if (this.signal.aborted) return true;
     const isUnread = await this.pass.hasUnread(this.#signalName);

@@ -5,7 +5,7 @@ import type { Chunk } from "../chat/message.js";
 import type { Model, Part, Reply, Request } from "./reply.js";
 import type { Settings, UiOptions } from "./settings.js";
 
-/** What the conversion reads of a tool. */
+/** The fields of a tool that the conversion to chunks reads. */
 const TOOL_FIELDS = ["type", "id", "args", "title", "metadata", "inputSchema", "supportsDeferredResults"];
 /** These chunks belong to the whole reply, of which the second agent sees one step. */
 const FRAME = new Set(["start", "start-step", "finish-step", "finish", "error"]);
@@ -51,7 +51,7 @@ export async function* chunksOf(
   if (!isRead) throw failure;
 }
 
-/** Returns the stream that adds up to a reply. */
+/** Turns a finished reply back into the parts of a stream. */
 export function* partsOf({ content, response, finishReason, usage }: Reply): Iterable<Part> {
   yield { type: "response-metadata", ...response };
   for (const [index, part] of content.entries()) {

@@ -5,7 +5,7 @@ import { Exchange } from "./exchange.js";
 import { MESSAGE, removeReplaced, stopSignal } from "./signals.js";
 import { endedMessage, Transcript } from "./transcript.js";
 
-/** The signal of a message. */
+/** The signal that carries a user's message to the chat's task. */
 export interface Submission {
   id: string;
   value: string;
@@ -27,7 +27,7 @@ export class ChatTask {
     private readonly id: string,
   ) {}
 
-  /** Reads the inbox first, since a message moves from there to the output. */
+  /** Reads the conversation. It reads the inbox first, since a message moves from there to the output. */
   async load(signal?: AbortSignal): Promise<Snapshot> {
     const transcript = new Transcript(this.client, this.id);
     const task = await this.client.get(this.id, { steps: true, payload: true, signal }).catch(ignoreMissing);
@@ -73,7 +73,7 @@ export class ChatTask {
     const ids = unanswered(task)
       .map(({ id }) => id)
       .filter((id) => id !== except);
-    // The newest first, or its reply would begin when the one before it stops.
+    // Stop the newest reply first. Otherwise it would begin as soon as the reply before it stops.
     for (const id of ids.toReversed()) await this.client.send(this.id, stopSignal(id), "", { id });
     return ids;
   }

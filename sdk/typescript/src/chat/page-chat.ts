@@ -14,7 +14,10 @@ import {
 } from "./signals.js";
 import { endedMessage, type Transcript } from "./transcript.js";
 
-/** For so long, a page whose history is unknown gets the last reply again: a server may have loaded only a part. */
+/**
+ * How long after its end the last reply is sent again to a page whose history is unknown. The server that rendered
+ * the page may have loaded only a part of that reply.
+ */
 const RESUMABLE_MS = 60_000;
 
 export interface ChatTransportOptions {
@@ -32,7 +35,7 @@ export interface ChatTransportOptions {
 
 /** What a page has sent and read of one chat. The IDs in its fields are those of signals, unless stated. */
 export class PageChat {
-  /** The replies that the page does not have whole. Absent until that is known. */
+  /** The replies that the page has not received completely; undefined while its history is unknown. */
   #awaited?: Set<string>;
   /** The latest submission of each message, by the message's ID, while the page does not know its outcome. */
   readonly #unconfirmed = new Map<string, Submission>();
@@ -41,7 +44,7 @@ export class PageChat {
   readonly #stopped = new Set<string>();
   /** The reply that has paused for the user's approval. */
   #paused?: string;
-  /** Settles after the latest write. Each waits for the one before, so that the task gets them in order. */
+  /** Settles after the latest write. Each write waits for the previous one, so the task gets them in order. */
   #writing: Promise<unknown> = Promise.resolve();
 
   constructor(

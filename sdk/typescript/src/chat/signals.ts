@@ -7,7 +7,7 @@ export const MESSAGE = "message";
 /** In characters. A longer message would push the conversation out of the task's output. */
 export const LONGEST_MESSAGE = 256_000;
 
-/** Begins a value that is a `Question` as JSON. Any other value is the text of a message. */
+/** The prefix of a signal that holds a `Question` as JSON. Any other signal is the text of a message. */
 const FULL = "\x1e";
 const REVISION = /~again-[0-9a-f]{8}$/;
 
@@ -34,7 +34,7 @@ export function messageIdOf(signalId: string): string {
   return signalId.replace(REVISION, "");
 }
 
-/** Removes from a conversation what that signal replaces, and returns the removed entries. */
+/** Removes the entries of a conversation that an edit or a retry replaces, and returns them. */
 export function removeReplaced<Entry extends { id: string }>(entries: Entry[], signalId: string): Entry[] {
   const messageId = messageIdOf(signalId);
   if (messageId === signalId) return [];

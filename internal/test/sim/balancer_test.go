@@ -154,7 +154,7 @@ type observedFileStore struct {
 
 func (s observedFileStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
 	return s.b.observeWrite(ctx, s.life, changes, func(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
-		time.Sleep(s.b.w.plan.StoreLatency) // simulated: a disk takes time to sync
+		time.Sleep(s.b.w.plan.StoreLatency + s.b.store.delay()) // simulated: a disk takes time to sync
 		return s.Store.Write(ctx, changes)
 	})
 }

@@ -7,7 +7,7 @@
 // history. Then the faults stop, every task must end, and one function for each promise reads the
 // history.
 //
-//	go test ./internal/test/sim                         # the fixed seeds
+//	.ci/seeds                                           # the fixed seeds
 //	make sim FOR=10m                                    # new seeds
 //	go test ./internal/test/sim -sim.repeat 7 -sim.log  # one seed, until it fails
 //

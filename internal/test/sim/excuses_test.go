@@ -53,6 +53,12 @@ func (f *findings) quiet(s span) bool { return f.undisturbed(s, anyFault) }
 // ofBalancers selects the faults that concern more than one worker.
 func ofBalancers(o *fault) bool { return !o.hitsWorker() }
 
+// losesStore selects the faults between a balancer and its store.
+func (l *life) losesStore(o *fault) bool {
+	concerned := o.target == "" || o.target == l.name
+	return concerned && (o.hitsStore() || o.kind == isolateBalancer)
+}
+
 // meets selects the faults that can disturb an attempt: all but those of other workers.
 func (a *attempt) meets(o *fault) bool { return ofBalancers(o) || o.target == a.worker }
 
@@ -179,6 +185,10 @@ func (f *findings) unaware() time.Duration {
 	return f.plan.silence() + f.plan.tolerance()
 }
 
+// arrivedOnce reports whether the balancers have got only one copy of a task's request. The SDK sends another if the
+// answer is slow, and that copy of a duplicate is stored if the first task has ended by then.
+func (f *findings) arrivedOnce(s *story) bool { return s.copies <= 1 && f.quiet(s.sent) }
+
 // repeatedWithin is how long after a call has returned a copy of it may still arrive.
 const repeatedWithin = time.Minute
 
@@ -203,4 +213,15 @@ func (f *findings) storedOnce(s *story) bool {
 		return true
 	}
 	return !h.may(deletions, s, span{0, s.sent.to + repeatedWithin}) && f.plan.Retention > time.Hour
+}
+
+// mayWaitInLine reports whether a task, or one that it waits for, has a function whose tasks wait for others of their
+// key. Without that, no task of the load can be in a cycle.
+func (s *story) mayWaitInLine() bool {
+	awaited := slices.Clone(s.after)
+	for _, children := range s.children {
+		awaited = append(awaited, children...)
+	}
+	inLine := slices.Contains([]string{strict, first, debounced}, s.task.Function)
+	return inLine || slices.ContainsFunc(awaited, (*story).mayWaitInLine)
 }

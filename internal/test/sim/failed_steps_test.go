@@ -8,9 +8,6 @@ import (
 	"reparto/gen/reason"
 )
 
-// firstSeedWithRepeats leaves the operators of lower seeds, which the fixed lists rely on, without repeatFailure.
-const firstSeedWithRepeats = 2_000_000
-
 // failedSteps is the part of a story about its caught failures, and about the options of its retries.
 type failedSteps struct {
 	// repeat is for all further retries of the task by its ID; nil if they are plain.

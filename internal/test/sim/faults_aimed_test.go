@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -116,4 +117,16 @@ func (w *world) acknowledged(at point, id string) {
 		}
 	})
 	w.aims.pass(at, writer, nil)
+}
+
+// failReadsOfFlood aims failReads at a balancer that has just got a backlog, for long enough that it must say so.
+func (w *world) failReadsOfFlood() {
+	target, start := w.storeFaultOf(failReads, w.balancers[0])
+	if start == nil {
+		return
+	}
+	f, mend := w.history.begin(failReads, target), start()
+	sleep(w.ctx, 10*time.Second)
+	mend()
+	w.history.heal(f)
 }

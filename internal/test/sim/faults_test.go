@@ -139,7 +139,7 @@ func (w *world) faultOf(kind faultKind, b *balancer, worker *process, length tim
 }
 
 func (w *world) storeFaultOf(kind faultKind, b *balancer) (target string, start func() (mend func())) {
-	if w.plan.Balancers == 1 {
+	if w.plan.Balancers == 1 && kind != slowStore {
 		effect, applies := map[faultKind]faultfs.Kind{failWrites: faultfs.Fails, loseAnswers: faultfs.FailsAfter}[kind]
 		if disk := b.faulty.Load(); applies {
 			return b.name, func() func() { disk.Break(faultfs.Fault{Op: faultfs.Sync, Kind: effect}); return disk.Mend }

@@ -45,6 +45,7 @@ const (
 	decisionsStay     promise = "26 a run keeps its decisions"
 	signalsArrive     promise = "27 a signal is taken once, in its order"
 	cleanUpsRun       promise = "28 a clean-up runs unless its parent succeeds"
+	oneHolder         promise = "29 a unique value has one holder"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )
@@ -102,10 +103,13 @@ func (f *findings) add(next finding) {
 func (f *findings) checkPromises() {
 	f.history.dropRefused()
 	f.history.applySetbacks()
+	f.dropUnprovedShortages()
 	f.checkNoDamage()
+	f.checkCarts()
 	for _, s := range f.history.stories {
 		f.checkNoGapInSaves(s)
 		f.checkLossOfSavesIsReal(s)
+		f.checkUnique(s)
 		switch {
 		case s.foreign:
 		case f.history.predatesSetback(s):

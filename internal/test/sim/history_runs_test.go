@@ -35,7 +35,7 @@ func (h *history) starting(parent *story, name string, model *story) worker.Chil
 	return worker.ChildTask{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, Delay: t.Delay, TTL: t.TTL, Backoff: t.Backoff,
 		AttemptTimeout: t.AttemptTimeout, OnFinish: t.OnFinish, Manual: t.Manual, Detach: model.detached && !model.cleanUp,
-		MaxAttempts: t.MaxAttempts, Metadata: t.Metadata,
+		MaxAttempts: t.MaxAttempts, Metadata: t.Metadata, Unique: t.Unique, UniqueUntilStart: t.UniqueUntilStart,
 	}
 }
 

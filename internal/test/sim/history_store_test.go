@@ -28,6 +28,8 @@ type version struct {
 	sure bool  // the balancer has learned that it is stored; otherwise it may or may not be
 	lost bool  // the store has refused it
 	new  bool
+	// callback says that the task is stored with the outcome of another. It enters memory after that write.
+	callback bool
 	// setBack says that the store may have lost it afterwards; see history.applySetbacks.
 	setBack bool
 	// cold says that the task may leave memory, and overflow that it then waits with all keys of its owner
@@ -66,8 +68,8 @@ func (v *version) String() string {
 	if a.Failure != nil {
 		reason = a.Failure.Reason
 	}
-	return fmt.Sprintf("%v   %s writes %v, due %s, attempt %d %s %s (sure: %t)",
-		v.span, v.by.name, v.state, short(v.due), a.Number, a.WorkerID, reason, v.sure)
+	return fmt.Sprintf("%v   %s writes %v, due %s, attempt %d %s %s (sure: %t, cold: %t, overflow: %t)",
+		v.span, v.by.name, v.state, short(v.due), a.Number, a.WorkerID, reason, v.sure, v.cold, v.overflow)
 }
 
 // writeFunc is the method Write of a store.
@@ -107,7 +109,8 @@ func (h *history) beginWrite(by *life, changes []task.Change) [][]*version {
 			versions[i] = append(versions[i], h.addVersion(c.Record, v))
 		}
 		if c.Callback != nil {
-			versions[i] = append(versions[i], h.addVersion(c.Callback, &version{span: began, by: by, new: true}))
+			v := &version{span: began, by: by, new: true, callback: true}
+			versions[i] = append(versions[i], h.addVersion(c.Callback, v))
 		}
 		if t := h.stored[c.Forget]; t != nil && t.isDeletedBy(&c) {
 			deleted := &version{span: began, by: by}

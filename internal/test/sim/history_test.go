@@ -39,6 +39,7 @@ type history struct {
 	faults       []*fault
 	setbacks     []span   // the times whose writes the store has lost
 	reopenings   []moment // when a balancer has noticed that
+	carts        []*cart
 	exits        []exit
 	limits       []*limitChange
 	reports      []storeReport
@@ -51,6 +52,7 @@ type history struct {
 	stored        map[string]*storedTask
 	storedInOrder []*storedTask
 	deliveries    map[attemptKey]delivery // the latest of each
+	tokens        map[uint64]attemptKey
 	sessions      []*session
 	// takeovers are the moments at which a balancer has ended, adopted a journal, or given up a peer.
 	takeovers []moment
@@ -76,19 +78,22 @@ type story struct {
 	script           script
 	submitted        bool
 	probe            string // the balancer of a call whose duration counts
-	foreign          bool   // the balancer has made it: a callback or a tick
+	foreign          bool   // it has no script: a callback, a tick, or a cart or its child
 	request, place   int    // the tasks of one EnqueueAll have the same request
 
 	sent    span   // from the start of its call to the end
 	acked   bool   // Enqueue has succeeded
+	copies  int    // of its request that the SDK has sent
 	refusal string // the reason of the call's error
 	after   []*story
-	firstID string // of the task with which keep-first has answered the call
+	firstID string // of the task for which keep-first or a unique value has dropped it
 
 	parent   *story
 	detached bool
 	cleanUp  bool
 	children map[string][]*story // by name
+
+	childRefusals []childRefusal
 
 	newTime *newTime // nil if the task was not chosen for one
 
@@ -166,6 +171,7 @@ func newHistory() *history {
 		start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never,
 		stored: map[string]*storedTask{}, deliveries: map[attemptKey]delivery{}, pauses: map[string]spans{},
 		shortages: map[string]spans{}, movedBatches: map[string]bool{}, earlyLanes: map[string][]moment{},
+		tokens: map[uint64]attemptKey{},
 	}
 }
 
@@ -274,6 +280,9 @@ func (h *history) tell(s *story) string {
 	if !t.ExpireAt.IsZero() {
 		lines[0] += " expires=" + short(h.at(t.ExpireAt))
 	}
+	if t.Unique != "" {
+		lines[0] += fmt.Sprintf(" unique=%s until start=%t", t.Unique, t.UniqueUntilStart)
+	}
 	if t.Manual {
 		lines[0] += " manual"
 	}
@@ -290,6 +299,9 @@ func (h *history) tell(s *story) string {
 	}
 	for _, c := range s.calls {
 		events = append(events, event{c.from, c.String()})
+	}
+	for _, r := range s.childRefusals {
+		events = append(events, event{r.at, fmt.Sprintf("%s   child refused at the limit %d", short(r.at), r.limit)})
 	}
 	for _, c := range s.signals {
 		events = append(events, event{c.from, c.String()})

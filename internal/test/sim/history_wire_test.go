@@ -141,6 +141,7 @@ func (t *tap) receive(frame *pb.WorkResponse) *balancer {
 		t.endAssignment(token)
 	}
 	for _, s := range frame.GetSaved() {
+		t.w.history.noteRefusals(s)
 		if s.GetNumber() == lateSave {
 			t.w.history.answeredLate(t.saving[s.GetToken()], s)
 		}
@@ -189,7 +190,8 @@ func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	d.at, d.seed = h.now(), string(a.GetKeySeed())
-	h.deliveries[attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}] = d
+	key := attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}
+	h.deliveries[key], h.tokens[a.GetToken()] = d, key
 	s := h.byID[a.GetTaskId()]
 	for _, in := range a.GetInputs() {
 		isAnchor := a.GetJournalOutdated() && in.GetTaskId() == "" && in.GetDigest() == 0 // see task.Anchors
@@ -240,4 +242,30 @@ func (h *history) firstDelivery(id string) moment {
 		}
 	}
 	return first
+}
+
+// countCopies is the interceptor of clients. It records how often the SDK sends each task.
+func (w *world) countCopies(
+	ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	o ...grpc.CallOption,
+) error {
+	enqueue, _ := req.(*pb.EnqueueRequest)
+	count := func(t *pb.EnqueueTask, copies int) {
+		w.history.locked(func() {
+			for _, s := range w.history.storiesOf(t.GetTaskId()) {
+				s.copies += copies
+			}
+		})
+	}
+	for _, t := range enqueue.GetTasks() {
+		count(t, 1)
+	}
+	err := invoke(ctx, method, req, resp, cc, o...)
+	answer, _ := resp.(*pb.EnqueueResponse)
+	for i, result := range answer.GetResults() {
+		if result.GetSendApart() { // this copy has had no effect
+			count(enqueue.GetTasks()[i], -1)
+		}
+	}
+	return err
 }

@@ -4,45 +4,77 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
-	"testing"
-	"testing/synctest"
 	"time"
 
 	"reparto/client"
-	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
-var lifeSeeds = flag.Uint64("sim.lives", 0, "how many seeds the runs that begin again get (default: a few)")
+var signalsOutlastLives = newCheck(signalsArrive, "a run that begins again takes each signal, and leaves nothing")
 
-// A cart is a run that begins again after each turnsInLife signals. Its payload and its result list their IDs.
-const cartCount, turnsInLife, cartTurns = 3, 2, 20
+const cartCount, turnsInLife, cartTurns = 2, 2, 10
 
-// carts is a load of such runs. They use each name again, so the stories of a world could not tell their calls apart.
-type carts struct {
-	*testing.T
+// A cart is a run that begins again after each turnsInLife signals. Its payload and its result list their IDs. It uses
+// each name again, so a story could not tell its calls apart.
+type cart struct {
+	w    *world
+	task client.DurableTask
 	// keys has the turn of each key of a step, and the key of each turn.
 	keys sync.Map
+	// problem is the error of its user's latest call. The history's mutex guards it.
+	problem error
 }
 
-func (c *carts) handlers() worker.Handlers {
-	return worker.Handlers{
-		"cart": c.live,
-		"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
-		"never": func(_ context.Context, t worker.Task) ([]byte, error) {
-			c.Errorf("%s has run, although its parent has not failed", t.ID)
-			return nil, nil
-		},
+// addCarts enqueues the carts while there is room, and starts their users.
+func (w *world) addCarts() {
+	for i := range cartCount {
+		id := fmt.Sprint("cart", i)
+		c := &cart{w: w, task: client.DurableTask{ID: id, Function: "cart", Payload: []byte("[]"), MaxAttempts: 50}}
+		if w.plan.has(uniques) {
+			c.task.Unique = id
+		}
+		w.history.locked(func() { w.history.carts = append(w.history.carts, c) })
+		user := w.dial(id, "ops", anyBalancer)
+		_, err := user.Enqueue(w.ctx, c.task)
+		if err != nil {
+			w.findings.report(harness, nil, "enqueue %s: %v", id, err)
+		}
+		w.processes.Go(func() { c.shop(user) })
 	}
 }
 
-func (c *carts) live(ctx context.Context, t worker.Task) ([]byte, error) {
+// cartHandlers returns those of one life of a worker. They record their attempts, which take slots from other tasks.
+func (w *world) cartHandlers(l *life) worker.Handlers {
+	h := w.history
+	handle := func(ctx context.Context, t worker.Task) ([]byte, error) {
+		if l.isDead() {
+			return nil, errKilled
+		}
+		a, _, _ := h.started(t, l.name)
+		defer h.locked(func() { a.to = h.now() })
+		switch t.Function {
+		case "cart":
+			return h.cart(t.ID).live(ctx, t)
+		case "never":
+			w.findings.report(cleanUpsRun, nil, "%s has run, although its parent must not fail", t.ID)
+		}
+		return t.Payload, nil
+	}
+	return worker.Handlers{"cart": handle, "echo": handle, "never": handle}
+}
+
+func (h *history) cart(id string) *cart {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.carts[slices.IndexFunc(h.carts, func(c *cart) bool { return c.task.ID == id })]
+}
+
+func (c *cart) live(ctx context.Context, t worker.Task) ([]byte, error) {
 	var got []string
-	_, err := worker.Start(ctx, "left", worker.ChildTask{Function: "never", Delay: abandonedDelay})
+	_, err := worker.Start(ctx, "left", worker.ChildTask{Function: "never", Delay: reminderDelay / 3})
 	err = errors.Join(err, worker.OnAbort(ctx, "undo", worker.ChildTask{Function: "never"}))
 	if err = errors.Join(err, json.Unmarshal(t.Payload, &got)); err != nil {
 		return nil, err
@@ -66,66 +98,73 @@ func (c *carts) live(ctx context.Context, t worker.Task) ([]byte, error) {
 }
 
 // checkKey returns the function of a step, whose key must belong to this turn alone, and stay the same.
-func (c *carts) checkKey(turn string) func(context.Context) (string, error) {
+func (c *cart) checkKey(turn string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		key, err := worker.StepKey(ctx)
 		for from, to := range map[string]string{key: turn, turn: key} {
 			if first, _ := c.keys.LoadOrStore(from, to); first != to {
-				c.Errorf("%s belongs to both %s and %s", from, first, to)
+				c.w.findings.report(savedOnce, nil, "%s belongs to both %s and %s", from, first, to)
 			}
 		}
 		return key, err
 	}
 }
 
-// insist repeats a call until it succeeds.
-func (c *carts) insist(w *world, call func(context.Context) error) {
-	var err error
-	for began := time.Now(); time.Since(began) < 2*stallLimit && !c.Failed(); sleep(w.ctx, 2*time.Second) {
-		ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
-		err = call(ctx)
-		if cancel(); err == nil {
+// insist repeats a call until it succeeds, or the world ends.
+func (c *cart) insist(call func(context.Context) error) {
+	for {
+		ctx, cancel := context.WithTimeout(c.w.ctx, time.Minute)
+		err := call(ctx)
+		cancel()
+		c.w.history.locked(func() { c.problem = err })
+		if err == nil || !sleep(c.w.ctx, 5*time.Second) {
 			return
 		}
 	}
-	if err != nil {
-		c.Errorf("%v\n%v", err, w.plan)
-	}
 }
 
-// shop sends a cart its signals, and some of them again much later.
-func (c *carts) shop(w *world, id string) {
-	d, user := diceOf(w.plan.Seed, id), w.dial(id, "ops", anyBalancer)
+// cartItems returns the IDs of the signals that each cart gets before its end.
+func cartItems() (all []string) {
+	for turn := range cartTurns {
+		all = append(all, fmt.Sprint("s", turn))
+	}
+	return all
+}
+
+// shop sends the cart its signals, and some of them again much later.
+func (c *cart) shop(user *client.Client) {
+	id := c.task.ID
+	d := diceOf(c.w.plan.Seed, id)
 	send := func(s client.Signal) {
-		c.insist(w, func(ctx context.Context) error {
+		c.insist(func(ctx context.Context) error {
 			_, err := user.Send(ctx, id, s)
 			return err
 		})
 	}
-	c.insist(w, func(ctx context.Context) error {
-		cart := client.DurableTask{ID: id, Function: "cart", Payload: []byte("[]"), MaxAttempts: 50}
-		_, err := user.Enqueue(ctx, cart)
-		return err
-	})
 	var sent []client.Signal
-	var want []string
-	for turn := range cartTurns {
-		sleep(w.ctx, pick(d, 0, 2*loadTime/cartTurns))
-		text := fmt.Sprint("s", turn)
-		s := client.Signal{Name: pick(d, "add", "remove"), ID: text, Value: []byte(text)}
-		sent, want = append(sent, s), append(want, text)
+	for _, item := range cartItems() {
+		sleep(c.w.ctx, pick(d, 0, 2*c.w.plan.FaultTime/cartTurns))
+		s := client.Signal{Name: pick(d, "add", "remove"), ID: item, Value: []byte(item)}
+		sent = append(sent, s)
 		send(s)
 		send(pick(d, sent...))
 	}
-	c.insist(w, func(ctx context.Context) error { return hasOnlyItsLastLife(ctx, user, id) })
+	c.insist(func(ctx context.Context) error { return hasOnlyItsLastLife(ctx, user, id) })
+	if c.task.Unique != "" {
+		c.insist(func(ctx context.Context) error { return c.checkKeepsValue(ctx, user) })
+	}
 	send(client.Signal{Name: "end", ID: "end"})
-	c.insist(w, func(ctx context.Context) error {
-		out, err := user.Wait(ctx, id)
-		if err == nil && string(out.Result) != fmt.Sprint(want) {
-			c.Errorf("%s has got %s", id, out.Result)
-		}
-		return err
-	})
+}
+
+// checkKeepsValue: a run holds its unique value through all its lives. The error is that of the call.
+func (c *cart) checkKeepsValue(ctx context.Context, user *client.Client) error {
+	duplicate := c.task
+	duplicate.ID, duplicate.Delay = c.task.ID+"-duplicate", reminderDelay
+	holder, err := user.Enqueue(ctx, duplicate)
+	if err == nil && holder != c.task.ID {
+		c.w.findings.report(oneHolder, nil, "%s has begun again, and its duplicate is stored", c.task.ID)
+	}
+	return err
 }
 
 // hasOnlyItsLastLife returns an error unless a cart has begun each life once, and nothing is left of the earlier ones.
@@ -144,35 +183,18 @@ func hasOnlyItsLastLife(ctx context.Context, user *client.Client, id string) err
 	return err
 }
 
-func (c *carts) load(w *world) {
-	var actors sync.WaitGroup
-	actors.Go(func() { w.injectFaults(w.ctx) })
-	for i := range cartCount {
-		actors.Go(func() { c.shop(w, fmt.Sprint("cart", i)) })
-	}
-	actors.Wait()
-	c.insist(w, func(context.Context) error {
-		if held := w.held(); held != "" {
-			return errors.New(held)
+// checkCarts: each cart ends with all its signals, in their order.
+func (f *findings) checkCarts() {
+	for _, c := range f.history.carts {
+		var result []byte
+		for _, v := range f.history.versionsOf(c.task.ID) {
+			if v.state.Terminal() {
+				result = v.outcome.Result
+			}
 		}
-		return nil
-	})
-}
-
-func TestRunsThatBeginAgain_WithFaults_TakeEachSignalOnceAndLeaveNothing(t *testing.T) {
-	testkit.Long(t)
-	for seed := range max(*lifeSeeds, testkit.Scale[uint64](4, 12)) {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
-				c, p := &carts{T: t}, planOf(seed)
-				p.Features, p.Faults, p.handlers = []feature{runs, signals}, allFaults, c.handlers()
-				p.FaultTime, p.FaultsApart, p.Retention = loadTime, 8*time.Second, time.Hour
-				f := inWorld(t.Context(), p, dir, c.load)
-				for _, o := range f.broken {
-					t.Error(f.tell(o))
-				}
-			})
-		})
+		if f.judges(signalsOutlastLives, false) && string(result) != fmt.Sprint(cartItems()) {
+			about := f.history.storiesOf(c.task.ID)
+			f.report(signalsArrive, about, "%s has the result %q; its user got: %v", c.task.ID, result, c.problem)
+		}
 	}
 }

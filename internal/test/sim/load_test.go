@@ -43,12 +43,16 @@ func (c *caller) run(ctx context.Context) {
 		calls.Go(func() { c.probe(ctx) })
 	}
 	for sleep(ctx, c.dice.between(0, 8*time.Second)) {
-		c.batches++
-		name := fmt.Sprintf("%s-%02d", c.name, c.batches)
-		b := &batch{caller: c, name: name, dice: diceOf(c.w.plan.Seed, name)}
-		b.stride, b.brokenShare = pick(b.dice, 1, 37, 99), pick(b.dice, 10, 20, 80)
-		calls.Go(b.send)
+		calls.Go(c.newBatch().send)
 	}
+}
+
+func (c *caller) newBatch() *batch {
+	c.batches++
+	name := fmt.Sprintf("%s-%02d", c.name, c.batches)
+	b := &batch{caller: c, name: name, dice: diceOf(c.w.plan.Seed, name)}
+	b.stride, b.brokenShare = pick(b.dice, 1, 37, 99), pick(b.dice, 10, 20, 80)
+	return b
 }
 
 // probe enqueues plain tasks, which no other function may delay.
@@ -74,6 +78,9 @@ func (w *world) flood(ctx context.Context) {
 			s.task.Key, s.task.AttemptTimeout, s.script = "flood", 0, script{Takes: 400 * time.Millisecond}
 		}
 		b.enqueue(b.stories...)
+		if round == 0 && slices.Contains(w.plan.Faults, failReads) {
+			w.failReadsOfFlood()
+		}
 	}
 }
 
@@ -107,6 +114,12 @@ func (b *batch) send() {
 		}
 		for range size {
 			b.addOptions(b.newStory(function))
+		}
+	}
+	for _, s := range b.stories {
+		mayBeUnique := len(s.after) == 0 && s.task.Delay != reminderDelay
+		if p.has(uniques) && mayBeUnique && d.chance(30) {
+			b.addUnique(s)
 		}
 	}
 	if d.chance(50) {
@@ -244,9 +257,11 @@ func (b *batch) addGraph() {
 const callLimit = 3 * time.Minute
 
 // enqueue sends tasks in one call.
-func (c *caller) enqueue(stories ...*story) {
+func (c *caller) enqueue(stories ...*story) { c.enqueueWithin(callLimit, stories) }
+
+func (c *caller) enqueueWithin(limit time.Duration, stories []*story) {
 	h := c.w.history
-	ctx, cancel := context.WithTimeout(c.w.ctx, callLimit)
+	ctx, cancel := context.WithTimeout(c.w.ctx, limit)
 	defer cancel()
 	var tasks []client.DurableTask
 	for _, s := range stories {

@@ -14,9 +14,6 @@ var (
 	newTimeHolds    = newCheck(inItsTime, "no attempt starts before a task's new time")
 )
 
-// firstSeedWithNewTimes leaves the plans of lower seeds, which the fixed lists rely on, without that feature.
-const firstSeedWithNewTimes = 200
-
 // A newTime is a call of Reschedule, or of RescheduleTasks for the retries of a batch. A task gets at
 // most one of the first kind.
 type newTime struct {

@@ -9,7 +9,6 @@ import (
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
 )
 
 // checkInvariants runs the core's own check at each balancer, until the world ends.
@@ -28,22 +27,6 @@ func (w *world) checkInvariants() {
 			}
 		}
 	}
-}
-
-// noteShortages records the stalls for memory that a balancer reports. They are sampled each second.
-func (h *history) noteShortages(stalls []stall.Stall) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, s := range stalls {
-		if now := h.now(); s.Kind == stall.Memory {
-			h.shortages[s.Function] = append(h.shortages[s.Function], span{now - s.For, now + time.Second}).merged()
-		}
-	}
-}
-
-// shortagesOf returns when a journal or a function waited for memory. Promise 16 has an exception for that.
-func (h *history) shortagesOf(function string) spans {
-	return slices.Concat(h.shortages[""], h.shortages[function])
 }
 
 // askHealth asks each balancer whether its store works, until ctx ends.

@@ -100,7 +100,7 @@ func (w *world) operate(ctx context.Context) {
 	for n := 0; len(w.plan.Actions) > 0 && sleep(ctx, d.between(0, apart)); n++ {
 		kind, own := pick(d, w.plan.Actions...), diceOf(w.plan.Seed, fmt.Sprint("action ", n))
 		call, cancel := context.WithTimeout(w.ctx, callLimit)
-		if w.plan.Seed >= firstSeedWithRepeats {
+		if w.plan.has(repeatedSteps) {
 			w.repeatFailure(call, own)
 		}
 		switch kind {
@@ -118,7 +118,7 @@ func (w *world) operate(ctx context.Context) {
 }
 
 // choose returns a task for which the action makes sense, by its last sight; or nil. It prefers
-// new tasks, the batch of its last action, and handlers that a fault has met.
+// new tasks, the batch of its last action, handlers that a fault has met, and failures with dependents.
 func (h *history) choose(kind actionKind, d dice) *story {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -142,8 +142,12 @@ func (h *history) choose(kind actionKind, d dice) *story {
 		}
 	}
 	runs := func(s *story) bool { return len(s.attempts) > 0 && s.attempts[len(s.attempts)-1].to == never }
-	prefer(80, func(s *story) bool { return runs(s) && !h.calm(s.attempts[len(s.attempts)-1].span, anyFault) })
-	prefer(30, runs)
+	prefer(50, func(s *story) bool { return runs(s) && !h.calm(s.attempts[len(s.attempts)-1].span, anyFault) })
+	prefer(60, runs)
+	if slices.Contains(retriesByID, kind) {
+		causes := h.causesOfFailures()
+		prefer(50, func(s *story) bool { return causes[s.id] })
+	}
 	prefer(50, func(s *story) bool { return len(h.actions) > 0 && h.actions[len(h.actions)-1].batch == s.batch })
 	if slices.Contains(retries, kind) && slices.ContainsFunc(fit, (*story).takesSignals) {
 		prefer(80, (*story).takesSignals)
@@ -152,6 +156,17 @@ func (h *history) choose(kind actionKind, d dice) *story {
 		return nil
 	}
 	return fit[len(fit)-1-d.IntN(min(len(fit), pick(d, 10, 1000)))]
+}
+
+// causesOfFailures returns the IDs of the tasks for which dependents are cancelled. The caller holds h.mu.
+func (h *history) causesOfFailures() map[string]bool {
+	ids := map[string]bool{}
+	for _, t := range h.storedInOrder {
+		if len(t.versions) > 0 {
+			ids[t.versions[len(t.versions)-1].cause] = true
+		}
+	}
+	return ids
 }
 
 // act cancels, retries or deletes a task or its batch.

@@ -3,13 +3,13 @@ package sim
 import (
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"reparto/client/admin"
 	"reparto/internal/server"
-	"reparto/worker"
 )
 
 // dice are the choices of one actor. They depend on the seed, the actor's name and the number of
@@ -46,39 +46,47 @@ func some[T any](d dice, from []T) (chosen []T) {
 type feature string
 
 const (
-	submits      feature = "submits"
-	priorities   feature = "priorities"
-	delays       feature = "delays"
-	deadlines    feature = "deadlines"
-	failures     feature = "failures"
-	longHandlers feature = "long handlers" // some of which outlast their contexts
-	graphs       feature = "graphs"
-	callbacks    feature = "callbacks"
-	ticks        feature = "schedules"
-	output       feature = "output"
-	owners       feature = "owners"
-	backlogs     feature = "backlogs"
-	reminders    feature = "reminders"  // tasks that are due after the end, and only take room
-	probes       feature = "probes"     // plain calls whose duration counts
-	runs         feature = "runs"       // steps, sleeps and children
-	questions    feature = "questions"  // manual tasks
-	repeats      feature = "repeats"    // of acknowledged tasks, and other tasks with their IDs
-	ballast      feature = "ballast"    // reminders that stay in memory; those of two balancers don't fit into one
-	surges       feature = "surges"     // nearly all tasks are delayed, and many are due at once
-	floods       feature = "floods"     // one key and one owner have a backlog, beside which the others need their turns
-	lateSaves    feature = "late saves" // of attempts that have ended
-	newTimes     feature = "new times"  // for tasks that wait for theirs
-	signals      feature = "signals"    // also timeouts, pages and clean-ups; it needs runs
-	peeks        feature = "peeks"      // reads of a task during the write of its outcome
-	options      feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
+	submits       feature = "submits"
+	priorities    feature = "priorities"
+	delays        feature = "delays"
+	deadlines     feature = "deadlines"
+	failures      feature = "failures"
+	longHandlers  feature = "long handlers" // some of which outlast their contexts
+	graphs        feature = "graphs"
+	callbacks     feature = "callbacks"
+	ticks         feature = "schedules"
+	output        feature = "output"
+	owners        feature = "owners"
+	backlogs      feature = "backlogs"
+	reminders     feature = "reminders"  // tasks that are due after the end, and only take room
+	probes        feature = "probes"     // plain calls whose duration counts
+	runs          feature = "runs"       // steps, sleeps and children
+	questions     feature = "questions"  // manual tasks
+	repeats       feature = "repeats"    // of acknowledged tasks, and other tasks with their IDs
+	ballast       feature = "ballast"    // reminders that stay in memory; those of two balancers don't fit into one
+	surges        feature = "surges"     // nearly all tasks are delayed, and many are due at once
+	floods        feature = "floods"     // one key and one owner have a backlog, and the others need their turns
+	lateSaves     feature = "late saves" // of attempts that have ended
+	newTimes      feature = "new times"  // for tasks that wait for theirs
+	signals       feature = "signals"    // also timeouts, pages and clean-ups; it needs runs
+	peeks         feature = "peeks"      // reads of a task during the write of its outcome
+	options       feature = "options"    // that few tasks have, such as a number of attempts, metadata, or no key
+	uniques       feature = "unique tasks"
+	newLives      feature = "new lives"      // of runs that begin again
+	repeatedSteps feature = "repeated steps" // retries that call a failed step again
+	rushes        feature = "rushes"         // of tasks with priorities and deadlines, beyond a quota
+	slowDisk      feature = "slow disk"
+	replicas      feature = "replicas" // see plan.Replicas
 )
 
-var allFeatures = []feature{
-	submits, priorities, delays, deadlines, failures, longHandlers, graphs, callbacks, ticks, output, owners, backlogs, reminders, probes,
+// featureShares has the percentage of the plans that draw each feature. Themes add to that. Each feature has dice of
+// its own, so that a new one leaves the rest of each plan as it is.
+var featureShares = map[feature]int{
+	submits: 40, priorities: 50, delays: 40, deadlines: 40, failures: 40, longHandlers: 30, graphs: 40, callbacks: 40,
+	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
+	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
+	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
 }
-
-// rarerFeatures have dice of their own, so that a new one leaves the rest of each plan as it is.
-var rarerFeatures = []feature{runs, questions, floods, lateSaves, options, peeks}
 
 // The functions. Each of the last five has the limits that its name says.
 const (
@@ -120,8 +128,6 @@ type plan struct {
 	StoreLatency, Skew, ReconnectWindow                                     time.Duration
 
 	Limits map[string]admin.FunctionLimits
-	// handlers are those of a test with a load of its own.
-	handlers worker.Handlers
 }
 
 // workerPlan describes a worker. It serves the balancer with the number Serves, or all, or the one
@@ -143,7 +149,12 @@ func planOf(seed uint64) *plan {
 	d := diceOf(seed, "plan")
 	p := &plan{Seed: seed, Balancers: pick(d, 1, 1, 1, 2, 2, 2, 3, 3, 3, 5), Keys: pick(d, 1, 2, 4, 30)}
 	p.Link = p.Balancers > 1 && d.chance(30)
-	p.Features, p.Actions, p.Faults = some(d, allFeatures), some(d, allActions), some(d, allFaults)
+	p.Actions, p.Faults = some(d, allActions), some(d, allFaults)
+	for _, f := range slices.Sorted(maps.Keys(featureShares)) {
+		if diceOf(seed, "has "+string(f)).chance(featureShares[f]) {
+			p.Features = append(p.Features, f)
+		}
+	}
 	if p.Functions = some(d, []string{plain, limited, strict, latest, debounced}); len(p.Functions) == 0 {
 		p.Functions = []string{plain, pick(d, limited, strict, latest, debounced)}
 	}
@@ -151,38 +162,60 @@ func planOf(seed uint64) *plan {
 	p.chooseWorkers(diceOf(seed, "workers"))
 	p.chooseLimits(diceOf(seed, "limits"))
 	p.chooseFaultTimes(diceOf(seed, "fault times"))
-	if diceOf(seed, tightAdoptions.name).chance(12) {
-		p.press(d, tightAdoptions)
-	} else if diceOf(seed, dueBacklogs.name).chance(8) {
-		p.press(d, dueBacklogs)
-	} else if d.chance(75) {
-		p.press(d, pick(d, themes...))
+	turn := int(seed % uint64(len(themes)+plansWithoutTheme))
+	if turn < len(themes) {
+		p.press(d, themes[turn])
 	}
 	if diceOf(seed, first).chance(25) {
 		p.Functions = append(p.Functions, first)
 	}
-	for _, f := range rarerFeatures {
-		if diceOf(seed, string(f)).chance(35) {
-			p.Features = append(p.Features, f)
-		}
-	}
-	if seed >= firstSetbackSeed && diceOf(seed, string(setbacks)).chance(10) {
-		p.addSetbacks(diceOf(seed, string(setbacks)+" plan"))
-	}
-	if p.keepsTasks() && diceOf(seed, string(repeats)).chance(70) {
-		p.Features = append(p.Features, repeats)
-	}
-	if seed >= firstSeedWithNewTimes && diceOf(seed, string(newTimes)).chance(35) {
-		p.Features = append(p.Features, newTimes)
-	}
-	if own := diceOf(seed, string(signals)); seed >= firstSeedWithSignals && own.chance(35) {
-		p.Features = append(p.Features, runs, signals)
-		if own.chance(50) { // so that clean-ups run, and runs are retried
-			p.Features, p.Actions = append(p.Features, failures), append(p.Actions, retryOne, retryOne, cancelOne)
-		}
-	}
+	p.fitFeatures(diceOf(seed, "features"))
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p
+}
+
+// fitFeatures gives the features what they need, and removes those that the plan can't have.
+func (p *plan) fitFeatures(d dice) {
+	if p.has(setbacks) {
+		p.addSetbacks(d)
+		p.remove(newLives) // their check needs every acknowledged signal
+	}
+	if p.has(signals) {
+		p.Features = append(p.Features, runs)
+	}
+	if p.has(ballast) && p.MaxWarm == 0 {
+		p.MaxWarm = 64
+	}
+	if p.has(rushes) && d.chance(50) {
+		p.Features, p.Quota = append(p.Features, owners), 30
+	}
+	if p.has(surges) { // with the tiny pages of a small memory, no limit on time would hold
+		p.remove(slowDisk)
+	}
+	if p.has(slowDisk) {
+		p.StoreLatency = pick(d, 100*time.Millisecond, 200*time.Millisecond)
+	}
+	if p.has(replicas) {
+		p.moveWorkersInside(d)
+	}
+	if !p.keepsTasks() {
+		p.remove(repeats)
+	}
+}
+
+func (p *plan) remove(f feature) {
+	p.Features = slices.DeleteFunc(p.Features, func(o feature) bool { return o == f })
+}
+
+// moveWorkersInside makes the balancers replicas, with a worker inside all but the third.
+func (p *plan) moveWorkersInside(d dice) {
+	p.Replicas, p.Link, p.Workers = true, p.Balancers > 1, nil
+	for b := range p.Balancers {
+		if b != 2 {
+			p.Workers = append(p.Workers, workerPlan{Serves: b, Slots: pick(d, 4, 16)})
+		}
+	}
+	p.Faults = append(p.Faults, killBalancer, killBalancer)
 }
 
 // chooseWorkers gives every balancer a worker, directly or by the link.
@@ -318,6 +351,14 @@ func (p *plan) skewOf(balancer string) time.Duration {
 
 // tolerance is how far apart the times of two balancers can be.
 func (p *plan) tolerance() time.Duration { return 2*p.Skew + 10*time.Millisecond }
+
+// pagingTime is what a slow disk adds to the checks' limits on time. Waking a dormant run takes many calls in a row.
+func (p *plan) pagingTime() time.Duration {
+	if !p.has(slowDisk) {
+		return 0
+	}
+	return 20 * p.StoreLatency
+}
 
 // silence is how long one side of a session may hear nothing before it gives the session up.
 func (p *plan) silence() time.Duration { return 3*p.Heartbeat + p.Heartbeat/4 }

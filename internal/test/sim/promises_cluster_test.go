@@ -28,7 +28,9 @@ func (f *findings) checkTroubleStaysApart(s *story) {
 	replaced := func(r storeReport) bool { // such a balancer drains, and stores nothing meanwhile
 		return r.balancer == s.probe && r.failure == task.ErrFenced.Error() && r.overlaps(s.sent)
 	}
-	excused := !f.undisturbed(s.sent, own) || slices.ContainsFunc(f.history.reports, replaced)
+	drain := span{s.sent.from - f.plan.DrainTimeout, s.sent.to}
+	mayBeReplaced := !f.undisturbed(drain, own) && f.history.firstTakeover(span{0, s.sent.to}) != never
+	excused := !f.undisturbed(s.sent, own) || mayBeReplaced && slices.ContainsFunc(f.history.reports, replaced)
 	if f.judges(enqueueIsQuick, excused) && s.sent.length() > quick {
 		f.report(troubleStaysApart, []*story{s}, "a plain Enqueue at %s has taken %v", s.probe, s.sent.length())
 	}

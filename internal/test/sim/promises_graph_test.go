@@ -58,7 +58,8 @@ func (f *findings) checkAfterDependencies(s *story) {
 			if !failed && !slices.ContainsFunc(d.results(a.from), returned) || failed && !s.task.After.Always {
 				f.report(afterDependencies, about, "attempt %d has the result %q of %s (failed: %t)", a.number, result, d.id, failed)
 			}
-			if failed && !f.continues(a) && !f.mayHaveFailed(d, span{f.assigned(a), a.from}) {
+			inCycle := !f.firstStretch(d, a.from) && d.mayWaitInLine() // then it counts as failed while it waits
+			if failed && !inCycle && !f.continues(a) && !f.mayHaveFailed(d, span{f.assigned(a), a.from}) {
 				f.report(afterDependencies, about, "attempt %d has a failure of %s, which was retried before", a.number, d.id)
 			}
 		}
@@ -66,10 +67,9 @@ func (f *findings) checkAfterDependencies(s *story) {
 }
 
 // mayHaveFailed reports whether a task may have been without success, or gone, at some moment of a span.
-// It may also be part of a cycle, and then counts as failed while it waits.
 func (f *findings) mayHaveFailed(s *story, during span) bool {
 	t := f.history.stored[s.id]
-	if t == nil || f.history.counts["log: tasks wait for each other; the dependency counts as failed"] > 0 {
+	if t == nil {
 		return true
 	}
 	failed := t.mayBe(func(v *version) bool { return !v.unfinished() && v.state != task.Succeeded })

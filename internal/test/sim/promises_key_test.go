@@ -133,6 +133,9 @@ func (f *findings) checkReplacedBySure(s *story) {
 // checkFirstIsKept: under keep-first, a task is answered with another exactly while its key has an
 // unfinished one. That one is stored, and does not end because its own caller leaves.
 func (f *findings) checkFirstIsKept(s *story) {
+	if s.task.Unique != "" { // its value decides; see checkUnique
+		return
+	}
 	h, slack := f.history, f.plan.tolerance()
 	if s.acked && s.task.Function == first && len(s.after) == 0 {
 		for _, o := range f.lines(first)[s.line()] {
@@ -156,7 +159,7 @@ func (f *findings) checkFirstIsKept(s *story) {
 	outdated := seen && !f.lastStretch(o, v.from) // it was retried, and deleted before its next outcome was seen
 	sameStretch := f.judges(firstIsRight, outdated || !f.lastStretch(o, s.sent.from))
 	switch {
-	case len(s.attempts) > 0 && f.quiet(s.sent):
+	case len(s.attempts) > 0 && f.arrivedOnce(s):
 		f.report(firstIsKept, about, "%s was dropped, and has run", s.id)
 	case !seen && f.settled && !o.submitted && !f.mayBeGone(o, f.length):
 		f.report(firstIsKept, about, "%s was not stored", o.id)

@@ -53,15 +53,18 @@ func (c *capacity) checkWaitsEnd(s *story) {
 			}
 		}
 		forgotten := c.history.predatesSetback(s) || !c.keepsNames(s, span{0, w.to})
-		// After a retry by hand, the move first starts its failed children again, for which a quota may lack room.
+		// After a retry by hand, the move first starts its failed children again, for which there may be no room.
 		restartsChildren := len(w.move.children) > 0 && !c.firstStretch(s, w.from)
-		mayLackRoom := restartsChildren && c.plan.Quota > 0
-		if over >= c.length || !c.judges(waitEndsInTime, forgotten || mayLackRoom) {
+		lackedRoom := restartsChildren && c.lackOfRoom(s, w.span) != ""
+		if over >= c.length || !c.judges(waitEndsInTime, forgotten || lackedRoom) {
 			continue
 		}
+		if restartsChildren {
+			waiting = waiting.without(c.beforeRefusal(s, w.from))
+		}
 		waiting = waiting.within(spans{{over + c.plan.tolerance(), c.length}})
-		late := waiting.without(c.faults).without(c.history.shortagesOf(t.line.function)).longest()
-		if late.length() > startsWithin {
+		late := c.withoutShortages(waiting.without(c.faults), t.line.function).longest()
+		if c.isTooLong(late) {
 			c.reportWait(waitsAreTrue, t, late, fmt.Sprintf("its wait %s is over since %s", w.move.Name, short(over)))
 		}
 	}
@@ -143,17 +146,33 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 		if other.root().sent.from+lead <= wait.from {
 			continue
 		}
-		// The tasks that were in memory first may go before one in the overflow; see the exception of the promise.
-		apart := queued.overflow || queued.maybeSuspect()
-		excused := apart || c.history.crossesSetback(wait) || !c.undisturbed(wait, (*fault).hitsStore)
 		for _, a := range other.attempts {
 			v := c.history.assignmentOf(a)
 			later := v != nil && v.by == queued.by && wait.from < v.from
-			if later && c.judges(priorityOrders, excused) && v.from < wait.to {
-				c.reportWait(priorityCounts, c.history.stored[s.id], span{wait.from, v.from}, other.id+" overtakes it")
+			if !later {
+				continue
+			}
+			bothWait := span{wait.from, min(v.from, wait.to)}
+			if c.judges(priorityOrders, c.mayBeOvertaken(queued, bothWait)) && v.from < wait.to {
+				o := c.longWait(priorityCounts, c.history.stored[s.id], bothWait, other.id+" overtakes it")
+				o.stories = append(o.stories, other)
+				c.add(o)
 			}
 		}
 	}
+}
+
+// mayBeOvertaken reports whether a rival may go before a queued task. The wait ends when one of them is assigned.
+func (f *findings) mayBeOvertaken(queued *version, wait span) bool {
+	// The tasks that were in memory first may go before one in the overflow; see the exception of the promise.
+	if queued.overflow {
+		return true
+	}
+	needsStore := wait
+	if !queued.cold {
+		needsStore.from = wait.to
+	}
+	return queued.maybeSuspect() || f.history.crossesSetback(wait) || !f.undisturbed(needsStore, queued.by.losesStore)
 }
 
 // maybeSuspect reports whether the task was lost so often that it may be kept apart from others of its kind.

@@ -73,8 +73,11 @@ func (f *findings) checkQuota() {
 			continue
 		}
 		full := held[versions[0].by].atLeast(f.plan.Quota)
-		accepted := spans{{s.sent.from, versions[0].from}}
-		if f.judges(withinQuota, !f.undisturbed(s.sent, ofBalancers)) && len(accepted.without(full)) == 0 {
+		// The call may have been refused many times before. A new task waits only for the write before its own.
+		written := versions[0].from
+		accepted := span{max(s.sent.from, written-2*f.plan.StoreLatency-time.Millisecond), written}
+		delayed := !f.undisturbed(accepted, versions[0].by.losesStore)
+		if f.judges(withinQuota, delayed) && len(spans{accepted}.without(full)) == 0 {
 			f.report(allIsCounted, []*story{s}, "the task was accepted, although its owner had %d others", f.plan.Quota)
 		}
 	}
@@ -87,5 +90,9 @@ func (t *storedTask) lastsInMemory(index int, latency time.Duration) span {
 	if next := index + 1; next < len(t.versions) && !t.versions[next].unfinished() {
 		end -= 2*latency + time.Millisecond
 	}
-	return span{t.versions[index].from, max(end, t.versions[index].from)}
+	began := t.versions[index].from
+	if t.versions[index].callback {
+		began = t.versions[index].to + time.Millisecond
+	}
+	return span{began, max(end, began)}
 }

@@ -133,7 +133,8 @@ func (f *findings) checkChildOutcomes(s *story) {
 			return f.storedBy(child, c.to, func(v *version) bool { return v.state.String() == failure.State })
 		}
 		unseen := func(child *story) bool { return child.id == "" }
-		inCycle := failed && failure.Reason == string(reason.ChildBehindAncestor)
+		inCycle := failed && failure.Reason == string(reason.ChildBehindAncestor) &&
+			slices.ContainsFunc(children, (*story).mayWaitInLine)
 		unknown := inCycle || failed && slices.ContainsFunc(children, unseen)
 		if f.judges(childOutcome, unknown || !f.storedOnce(s)) && !slices.ContainsFunc(children, hasHadIt) {
 			f.report(waitsAreTrue, append([]*story{s}, children...), "attempt %d has another outcome of %s", c.attempt, c.name)
@@ -169,7 +170,7 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if !seen || s.detached || v.missing || alive < ended-f.plan.tolerance() {
 			continue
 		}
-		due := f.afterCalm(ended, endsWithin, anyFault)
+		due := f.afterCalm(ended, f.plan.endsWithin(), anyFault)
 		if f.judges(childIsCancelled, !f.oneStretch(s, span{ended, alive})) && alive > due {
 			f.report(endsWithParent, about, "the child is unfinished %v after its parent", alive-ended)
 		}

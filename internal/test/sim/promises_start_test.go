@@ -18,6 +18,8 @@ var (
 // startsWithin is how long a task that may run can wait beside a free slot, without a fault.
 const startsWithin = 3 * time.Second
 
+func (f *findings) isTooLong(idle span) bool { return idle.length() > startsWithin+f.plan.pagingTime() }
+
 // capacity is when tasks could have started in a world, as far as workers and limits are concerned.
 type capacity struct {
 	*findings
@@ -97,14 +99,15 @@ func handlersOf(s *story) (all spans) {
 	return all
 }
 
-// busy returns when all slots of a worker for one balancer had handlers.
+// busy returns when all slots of a worker for one balancer had handlers. A slot is also taken while its
+// assignment waits for an earlier write, for its own, and for the read of its payload.
 func (f *findings) busy(r route) spans {
 	plan := f.plan.Workers[processNumber(r.worker)]
 	var handlers spans
 	for _, s := range f.history.stories {
 		for _, a := range s.attempts {
 			if a.worker == r.worker && (plan.Serves != everyBalancer || a.delivery.from.name == r.balancer.name) {
-				handlers = append(handlers, a.span)
+				handlers = append(handlers, span{a.from - 3*f.plan.StoreLatency, a.to})
 			}
 		}
 	}
@@ -169,7 +172,7 @@ func (f *findings) readySince(t *storedTask, v *version, until moment) moment {
 
 // childrenEnded returns since when all children of a task have had their outcomes, as seen at a moment.
 func (f *findings) childrenEnded(s *story, at moment) (since moment) {
-	if s == nil {
+	if s == nil || s.foreign {
 		return never
 	}
 	for _, children := range s.children {
@@ -225,9 +228,9 @@ func (c *capacity) checkAssigned(t *storedTask, v *version, wait span) {
 	if len(open) == 0 {
 		return
 	}
-	open = open.without(c.faults).without(c.history.shortagesOf(t.line.function))
+	open = c.withoutShortages(open.without(c.faults), t.line.function)
 	unknown := v.maybeSuspect() || c.history.mayBeOutdated(t, v, wait)
-	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || unknown) && idle.length() > startsWithin {
+	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || unknown) && c.isTooLong(idle) {
 		c.reportWait(workStarts, t, idle, "it may run, and a slot is free")
 	}
 }
@@ -250,7 +253,7 @@ func (c *capacity) checkBegins(t *storedTask, v *version, until moment) {
 	if len(open) == 0 {
 		return
 	}
-	if idle := open.longest(); c.judges(assignedStarts, !c.undisturbed(wait, concerns)) && idle.length() > startsWithin {
+	if idle := open.longest(); c.judges(assignedStarts, !c.undisturbed(wait, concerns)) && c.isTooLong(idle) {
 		c.reportWait(workStarts, t, idle, "it is assigned to a worker with a free slot")
 	}
 }
@@ -266,7 +269,7 @@ func (c *capacity) checkSubmitted(s *story) {
 	if len(open) == 0 {
 		return
 	}
-	if idle := open.longest(); c.judges(submittedStarts, !c.undisturbed(wait, ofBalancers)) && idle.length() > startsWithin {
+	if idle := open.longest(); c.judges(submittedStarts, !c.undisturbed(wait, ofBalancers)) && c.isTooLong(idle) {
 		c.report(workStarts, []*story{s}, "%s may run during %v beside a free slot, and is not assigned", s.id, idle)
 	}
 }

@@ -146,7 +146,7 @@ func (f *findings) checkCallback(s *story) {
 }
 
 // endsWithin is how long a task may outlast its deadline or its parent without a fault.
-const endsWithin = 5 * time.Second
+func (p *plan) endsWithin() time.Duration { return 5*time.Second + p.pagingTime() }
 
 // checkInItsTime: a task starts neither before its time nor after its deadline, and only the grace
 // after a time without any balancer moves that.
@@ -166,7 +166,9 @@ func (f *findings) checkInItsTime(s *story) {
 
 func (f *findings) checkDeadline(s *story, deadline moment) {
 	h, about, slack := f.history, []*story{s}, f.plan.tolerance()
-	moved := func(by moment) bool { return !f.firstStretch(s, by) || f.outageAt(deadline) }
+	// Only a balancer that loads a task gives it the grace.
+	mayBeGraced := f.outageAt(deadline) && h.firstTakeover(always) != never
+	moved := func(by moment) bool { return !f.firstStretch(s, by) || mayBeGraced }
 	for _, a := range s.attempts {
 		// An assignment or a call may be on its way for as long as a network stalls.
 		stalls := func(o *fault) bool { return o.kind != down && !o.hitsStore() && a.meets(o) }
@@ -184,7 +186,7 @@ func (f *findings) checkDeadline(s *story, deadline moment) {
 		if f.judges(deadlineStays, moved(v.to)) && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
 			f.report(inItsTime, about, "the deadline has moved to %s", short(h.at(v.ExpireAt)))
 		}
-		since := v.from - endsWithin
+		since := v.from - f.plan.endsWithin()
 		if since > max(deadline, s.sent.to) && f.judges(expiresInTime, moved(v.to) || !f.quiet(span{since, v.to})) && !v.ended() {
 			f.report(inItsTime, about, "the task is unfinished %v after its deadline", v.from-deadline)
 		}
@@ -197,7 +199,8 @@ func (f *findings) outageAt(deadline moment) bool {
 	for number := range f.plan.Balancers {
 		name := balancerName(number)
 		hit := func(o *fault) bool {
-			return o.target == "" || o.target == name && (o.kind == down || o.kind == isolateBalancer || o.hitsStore())
+			concerned := o.target == "" || o.target == name
+			return concerned && (o.kind == down || o.kind == isolateBalancer || o.hitsStore())
 		}
 		if f.history.calm(near, hit) {
 			return false

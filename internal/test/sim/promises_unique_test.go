@@ -2,96 +2,111 @@ package sim
 
 import "slices"
 
-const oneHolder promise = "29 a unique value has one holder"
+var (
+	onlyHolder        = newCheck(oneHolder, "no two tasks hold it at a time")
+	droppedForHolder  = newCheck(oneHolder, "a duplicate is dropped for a task that holds it during the call")
+	holderStartsLater = newCheck(oneHolder, "a task that frees it at its start has not started before that call")
+)
 
-// uniqueCases counts the acknowledged requests: those that were judged, and those that a setback excuses.
-type uniqueCases struct{ stored, dropped, excused int }
-
-// holds reports whether a version of the request's task still has its value.
-func (r *uniqueRequest) holds(v *version) bool {
-	return v.unfinished() && (r.claim.function == untilEnd || len(v.attempts) == 0)
+// duplicates reports whether two tasks compete for one unique value.
+func (s *story) duplicates(o *story) bool {
+	return s != o && s.task.Unique != "" && s.task.Unique == o.task.Unique && s.line() == o.line()
 }
 
-// surelyHeld returns when the request's task has surely held its value: from its first write to the next that may
-// have freed the value.
-func (r *uniqueRequest) surelyHeld(h *history) (held span, ever bool) {
-	versions := h.versionsOf(r.id)
-	first := slices.IndexFunc(versions, func(v *version) bool { return v.new && v.sure })
-	if first < 0 || !r.holds(versions[first]) {
-		return held, false
-	}
-	held = span{versions[first].to, never}
-	if end := slices.IndexFunc(versions[first:], func(v *version) bool { return !r.holds(v) }); end >= 0 {
-		held.to = versions[first+end].from
-	}
-	if slices.ContainsFunc(h.setbacks, versions[first].overlaps) {
-		return held, false
-	}
-	return held, held.from < held.to
+// frees reports whether a version of a unique task gives its value up. A retry by hand does not get it back.
+func (s *story) frees(v *version) bool {
+	return !v.unfinished() || s.task.UniqueUntilStart && len(v.attempts) > 0
 }
 
-// mayHaveHeld reports whether the request's task may have held its value at some time of a span. One that starts at
-// once holds it during its first write.
-func (r *uniqueRequest) mayHaveHeld(h *history, during span) bool {
-	stored := h.stored[r.id]
-	arrives := func(v *version) bool { return v.new && v.overlaps(during) }
-	return slices.ContainsFunc(stored.versions, arrives) || slices.ContainsFunc(stored.mayBe(r.holds), during.overlaps)
-}
-
-// check runs after the world has ended.
-func (u *uniqueLoad) check(f *findings, cases *uniqueCases) {
-	byID := map[string]*uniqueRequest{}
-	for _, r := range u.requests {
-		byID[r.id] = r
-	}
-	for i, r := range u.requests {
-		f.checkOnlyHolder(r, u.requests[:i])
-		switch {
-		case r.answer == "":
-			continue
-		case slices.ContainsFunc(f.history.setbacks, r.overlaps):
-			cases.excused++
-			continue
-		case r.answer == r.id:
-			cases.stored++
-		default:
-			cases.dropped++
-		}
-		u.checkAnswer(f, r, byID[r.answer])
-	}
-}
-
-// checkOnlyHolder: no two tasks hold one value at a time.
-func (f *findings) checkOnlyHolder(r *uniqueRequest, others []*uniqueRequest) {
-	held, ever := r.surelyHeld(f.history)
-	for _, o := range others {
-		if !ever || o.claim != r.claim {
+// surelyHeld returns when a task has surely held its value: from its first write to the next that may have freed it.
+func (h *history) surelyHeld(s *story) (all spans) {
+	versions := h.versionsOf(s.id)
+	for i, v := range versions {
+		if !v.new || !v.sure || v.setBack {
 			continue
 		}
-		if also, ever := o.surelyHeld(f.history); ever && also.overlaps(held) {
-			f.report(oneHolder, nil, "%s holds %v during %v, and %s during %v", r.id, r.claim, held, o.id, also)
+		held := span{v.to, never}
+		end := slices.IndexFunc(versions[i:], s.frees)
+		if end >= 0 {
+			held.to = versions[i+end].from
+		}
+		all = append(all, held)
+	}
+	return all.merged()
+}
+
+// mayHaveHeld returns when a task may have held its value. One that starts at once holds it during its first write.
+func (h *history) mayHaveHeld(s *story) (all spans) {
+	versions := h.versionsOf(s.id)
+	for i, v := range versions {
+		if !v.new {
+			continue
+		}
+		held := span{v.from, never}
+		end := slices.IndexFunc(versions[i:], func(o *version) bool { return o.sure && !o.setBack && s.frees(o) })
+		if end >= 0 {
+			held.to = versions[i+end].to
+		}
+		all = append(all, held)
+	}
+	return all
+}
+
+// checkUnique also judges the tasks from before a setback.
+func (f *findings) checkUnique(s *story) {
+	if s.task.Unique == "" {
+		return
+	}
+	f.checkOnlyHolder(s)
+	if s.firstID != "" && f.judges(droppedForHolder, f.history.mayHaveLost(s)) {
+		f.checkDroppedForHolder(s)
+	}
+}
+
+// checkOnlyHolder: no task is stored while another one holds its value. One that frees the value in its first
+// write may have had its turn at any moment of its call.
+func (f *findings) checkOnlyHolder(s *story) {
+	h := f.history
+	for _, v := range h.versionsOf(s.id) {
+		if !v.new || !v.sure || !v.unfinished() || !f.judges(onlyHolder, v.setBack) {
+			continue
+		}
+		for _, o := range h.stories {
+			if !s.duplicates(o) {
+				continue
+			}
+			held := h.surelyHeld(o)
+			storedBeside := len(spans{{s.sent.from, v.to}}.without(held)) == 0
+			if storedBeside || len(h.surelyHeld(s).within(held)) > 0 {
+				f.report(oneHolder, []*story{s, o}, "%s gets the value that %s holds during %v", s.id, o.id, held)
+			}
 		}
 	}
 }
 
-// checkAnswer: the task in an answer runs. If a request was dropped for it, it has held the same value during the
-// call. So with untilStart, its handler sees what the caller did before.
-func (u *uniqueLoad) checkAnswer(f *findings, r, holder *uniqueRequest) {
-	h, starts := f.history, u.starts[r.answer]
-	problem := ""
-	switch {
-	case holder == nil || holder.claim != r.claim:
-		problem = "has another value"
-	case len(starts) == 0:
-		problem = "has never run"
-	case holder == r:
-	case r.claim.function == untilStart && slices.Max(starts) < r.from:
-		problem = "had started before"
-	case len(h.setbacks) == 0 && !holder.mayHaveHeld(h, r.span):
-		problem = "did not hold the value then"
+// checkDroppedForHolder: the task in the answer has held the value during the call, and gets an outcome.
+func (f *findings) checkDroppedForHolder(s *story) {
+	h := f.history
+	holder := h.byID[s.firstID]
+	if holder == nil || !s.duplicates(holder) {
+		f.report(oneHolder, []*story{s}, "%s was answered with %s, which is no duplicate", s.id, s.firstID)
+		return
 	}
-	if problem != "" {
-		f.report(oneHolder, nil, "%s was answered during %v with %s, which %s: %v",
-			r.id, r.span, r.answer, problem, h.versionsOf(r.answer))
+	about := []*story{s, holder}
+	if !slices.ContainsFunc(h.mayHaveHeld(holder), s.sent.overlaps) {
+		f.report(oneHolder, about, "%s was dropped for %s, which did not hold the value then", s.id, holder.id)
+	}
+	if f.settled && !f.storedBy(holder, never, func(v *version) bool { return v.state.Terminal() }) {
+		f.report(oneHolder, about, "%s was dropped for %s, which has got no outcome", s.id, holder.id)
+	}
+	if len(s.attempts) > 0 && f.arrivedOnce(s) {
+		f.report(oneHolder, about, "%s was dropped, and has run", s.id)
+	}
+	if !holder.task.UniqueUntilStart || len(holder.attempts) == 0 {
+		return
+	}
+	mayStartAnew := h.predatesSetback(holder) || !f.storedOnce(holder)
+	if f.judges(holderStartsLater, mayStartAnew) && holder.attempts[0].from < s.sent.from {
+		f.report(oneHolder, about, "%s was dropped for %s, which had started before", s.id, holder.id)
 	}
 }

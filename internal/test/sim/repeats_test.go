@@ -38,7 +38,9 @@ func (w *world) repeatTasks(ctx context.Context) {
 		if s == nil || s.parent != nil {
 			continue
 		}
-		t, owner, r := s.task, s.owner, &repeat{differs: d.chance(40)}
+		// After a setback, the ID may be free. The history could not tell the two tasks apart.
+		differs := d.chance(40) && !w.plan.has(setbacks)
+		t, owner, r := s.task, s.owner, &repeat{differs: differs}
 		if r.differs {
 			t.Payload, t.After, owner = []byte(otherPayload), client.After{}, map[string]string{"ann": "bob", "bob": "ann"}[owner]
 		}

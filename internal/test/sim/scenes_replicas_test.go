@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -129,41 +128,11 @@ func superviseReplicas(s *scene, d dice, replicas []*replica, ids []string) (cra
 	return crashes
 }
 
-// replicasPlan is the plan of a seed, with workers inside all balancers but the third.
-func replicasPlan(seed uint64) *plan {
-	p, d := planOf(seed), diceOf(seed, "replicas")
-	p.Replicas, p.Link, p.Workers = true, p.Balancers > 1, nil
-	for b := range p.Balancers {
-		if b != 2 {
-			p.Workers = append(p.Workers, workerPlan{Serves: b, Slots: pick(d, 4, 16)})
-		}
-	}
-	p.Faults = append(p.Faults, killBalancer, killBalancer)
-	return p
-}
-
 // killWorkersInside kills the workers that share the process of a balancer.
 func (w *world) killWorkersInside(p *process, pause time.Duration) {
 	for i, inside := range w.plan.Workers {
 		if w.plan.Replicas && balancerName(inside.Serves) == p.name {
 			w.end(w.workers[i], true, pause)
 		}
-	}
-}
-
-func TestReplicas_WithFaults_KeepThePromises(t *testing.T) {
-	testkit.Long(t)
-	for seed := range max(*replicaSeeds, testkit.Scale(2, 8)) {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
-				f := simulate(t.Context(), replicasPlan(uint64(seed)), dir)
-				for _, o := range f.broken {
-					if f.known(o) == nil {
-						t.Error(f.tell(o))
-					}
-				}
-			})
-		})
 	}
 }

@@ -7,17 +7,14 @@ import (
 	"time"
 )
 
-// setbacks is the fault storeGoesBack: a failover to a standby that lags. It is a feature with dice of its
-// own, since it limits what the checks can judge.
+// setbacks is the fault storeGoesBack: a failover to a standby that lags. It is a feature, since it limits
+// what the checks can judge.
 const setbacks feature = "setbacks"
-
-// firstSetbackSeed leaves the plans of all lower seeds without setbacks.
-const firstSetbackSeed = 2000
 
 // addSetbacks also adds the load whose writes build on earlier ones.
 func (p *plan) addSetbacks(d dice) {
 	p.several(d)
-	p.Features = append(p.Features, setbacks, failures)
+	p.Features = append(p.Features, failures)
 	p.Features = append(p.Features, some(d, []feature{runs, runs, graphs, callbacks, output, backlogs})...)
 }
 
@@ -138,8 +135,7 @@ func (f *findings) checkAcrossSetbacks(s *story) {
 	}
 }
 
-// mayHaveLost reports whether a task was sent in a lost time. A repeat may then have stored it as a new task, or
-// another task under its ID.
+// mayHaveLost reports whether a task was sent in a lost time. A repeat may then have stored it as a new task.
 func (h *history) mayHaveLost(s *story) bool { return slices.ContainsFunc(h.setbacks, s.sent.overlaps) }
 
 // beganAfter reports whether a task, its parents and its dependencies were all sent after a moment.

@@ -76,7 +76,7 @@ func (w *world) until(done func() bool) bool {
 }
 
 // lastProgress returns when a handler last started or ended, or an answer was taken. Ticks don't count,
-// nor do tasks that run again and again.
+// nor do tasks that run again and again, or back off for lack of room.
 func (h *history) lastProgress() (last moment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,7 +87,7 @@ func (h *history) lastProgress() (last moment) {
 			}
 		}
 		for _, a := range s.attempts {
-			if s.task.Function != tick && a.number < 50 {
+			if s.task.Function != tick && a.number < 50 && !a.wasRefused() {
 				last = max(last, a.from, a.to%never)
 			}
 		}
@@ -113,11 +113,20 @@ func (w *world) resume() bool {
 
 func (w *world) isReminder(t client.TaskInfo) bool { return w.history.at(t.RunAt) > reminderDelay/2 }
 
-// lacksRoomForChild reports whether the balancer says that a run backs off for that reason.
+// lacksRoomForChild reports whether a full limit has refused a child of a run while the world made no progress.
 func (w *world) lacksRoomForChild(t client.TaskInfo) bool {
-	e, _ := w.operator.Explain(w.ctx, t.ID) // an error excuses nothing
-	_, why, _ := strings.Cut(e.Text, "children are refused")
-	return strings.Contains(why, "--memory") || strings.Contains(why, "--principal-tasks")
+	h := w.history
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s := h.byID[t.ID]
+	if s == nil {
+		return false
+	}
+	limit := w.findings.lackOfRoom(s, span{h.now() - stallLimit, never})
+	if limit != "" {
+		h.counts["exception: runs end only after reminders have left the "+limit]++
+	}
+	return limit != ""
 }
 
 // cancelReminders reports whether none was left.

@@ -14,9 +14,6 @@ import (
 	"reparto/worker"
 )
 
-// firstSeedWithSignals leaves the plans of lower seeds, which the fixed lists rely on, without that feature.
-const firstSeedWithSignals = 1_000_000
-
 // The moves of the feature signals.
 const (
 	receive    moveKind = "receive"

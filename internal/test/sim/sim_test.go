@@ -29,21 +29,16 @@ var (
 	showLog     = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
 )
 
-// Each list has nearly all themes and each shape, and gives each check its cases. List only seeds that have
-// passed many times.
-var (
-	usualSeeds = []uint64{
-		116, 161, 1, 7, 37, 44, 78, 90, 98, 99, 110, 123, 128, 129, 133, 171, 173, 193, 199, 237, 348, 481,
-		2059, 2078, 1000211, 1000266, 1000285, 2000001,
+// fixedSeeds returns the seeds from 1 on. If they leave a check without its cases, mend the load.
+func fixedSeeds(count uint64) (seeds []uint64) {
+	for i := range count {
+		seeds = append(seeds, 1+i)
 	}
-	moreSeeds = []uint64{
-		9, 21, 47, 52, 56, 66, 72, 77, 80, 81, 89, 98, 99, 100, 105, 109, 111, 117, 122, 123, 150, 151, 158, 162, 175, 176,
-		177, 186, 199, 235, 244, 348, 481, 2038, 2043, 2091, 2116, 1000211, 1000265, 1000266, 2000001,
-	}
-)
+	return seeds
+}
 
 func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
-	seeds := testkit.Scale(usualSeeds, moreSeeds)
+	seeds := fixedSeeds(testkit.Scale[uint64](32, 48))
 	switch {
 	case *repeatSeed != 0:
 		seeds = nil
@@ -78,7 +73,7 @@ func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
 	if ran == len(seeds) && ran > shortList {
 		t.Log("\n", total)
 		for _, text := range total.blind() {
-			t.Errorf("%s: add a seed with such cases, or excuse less", text)
+			t.Errorf("%s: give the load more such cases, or excuse less", text)
 		}
 	}
 }
@@ -97,6 +92,11 @@ func run(t *testing.T, seed uint64) *findings {
 				t.Logf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text)
 			} else {
 				t.Error(f.tell(o))
+			}
+		}
+		for path, n := range f.history.counts {
+			if strings.HasPrefix(path, "exception: ") {
+				t.Logf("%s (%d times)", path, n)
 			}
 		}
 		if t.Failed() && *showLog {

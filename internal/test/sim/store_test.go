@@ -195,6 +195,10 @@ func (s *sharedStore) Contents(ctx context.Context, ids []string, maxBytes int) 
 	return call(ctx, s, func() ([]task.Content, error) { return s.Store.Contents(ctx, ids, maxBytes) })
 }
 
+func (s *sharedStore) Originals(ctx context.Context, claims []string) (map[string]task.Original, error) {
+	return call(ctx, s, func() (map[string]task.Original, error) { return s.Store.Originals(ctx, claims) })
+}
+
 func (s *sharedStore) Settings(ctx context.Context) ([]task.Setting, error) {
 	return call(ctx, s, func() ([]task.Setting, error) { return s.Store.Settings(ctx) })
 }

@@ -16,6 +16,10 @@ type theme struct {
 	shape     func(*plan, dice)
 }
 
+// Consecutive seeds take the themes in turn, so that a short list has them all. Each round ends with so many
+// plansWithoutTheme.
+const plansWithoutTheme = 2
+
 var themes = []theme{
 	{
 		"repairs", []feature{graphs, failures}, []string{plain}, []actionKind{retryOne, retryAll, repair, deleteOne, deleteAll, cancelAll}, nil,
@@ -29,7 +33,7 @@ var themes = []theme{
 		"cancels", []feature{longHandlers, graphs, deadlines}, []string{strict, limited}, []actionKind{cancelOne, cancelAll}, []faultKind{killBalancer, restartBalancer},
 		func(p *plan, _ dice) {
 			p.ClaimWindow, p.Link, p.LongShare = 20*time.Second, false, 40
-			p.FaultTime, p.FaultsApart = loadTime, 20*time.Second
+			p.FaultTime, p.FaultsApart = loadTime/2, 20*time.Second
 			p.enoughWorkers()
 		},
 	},
@@ -38,7 +42,8 @@ var themes = []theme{
 		func(*plan, dice) {},
 	},
 	{
-		"room", []feature{backlogs, reminders}, []string{strict, plain}, []actionKind{pause}, []faultKind{killBalancer, restartBalancer, failReads},
+		"room", []feature{backlogs, reminders, floods}, []string{strict, plain}, []actionKind{pause},
+		[]faultKind{killBalancer, restartBalancer, failReads},
 		func(p *plan, d dice) {
 			p.several(d)
 			p.MaxWarm, p.Keys = pick(d, 12, 24, 60), pick(d, 1, 2, p.Keys) // with few keys, lines have cold ends
@@ -67,23 +72,37 @@ var themes = []theme{
 			p.Lease = 4 * time.Second
 		},
 	},
-}
-
-// tightAdoptions keeps adopted tasks taking turns until the end. Like rarerFeatures, it has dice of its own.
-var tightAdoptions = theme{
-	"tight adoptions", []feature{ballast, backlogs, graphs, failures}, []string{latest, latest, strict, plain},
-	[]actionKind{pause, cancelAll, repair}, []faultKind{killBalancer, restartBalancer},
-	func(p *plan, d dice) {
-		p.several(d)
-		p.MaxWarm, p.MaxDurable, p.MaxMemory = pick(d, 32, 64), 0, 1<<30
+	{ // adopted tasks take turns until the end
+		"tight adoptions", []feature{ballast, backlogs, graphs, failures}, []string{latest, latest, strict, plain},
+		[]actionKind{pause, cancelAll, repair}, []faultKind{killBalancer, restartBalancer},
+		func(p *plan, d dice) {
+			p.several(d)
+			p.MaxWarm, p.MaxDurable, p.MaxMemory = pick(d, 32, 64), 0, 1<<30
+		},
 	},
-}
-
-// dueBacklogs has more cold tasks become due than fit into memory. It has dice of its own too.
-var dueBacklogs = theme{
-	"due backlogs", []feature{surges, backlogs, priorities, deadlines}, []string{latest, plain},
-	[]actionKind{pause}, []faultKind{restartBalancer},
-	func(p *plan, d dice) { p.MaxWarm, p.MaxDurable, p.Keys = pick(d, 12, 24), 0, 30 },
+	{ // more cold tasks become due than fit into memory
+		"due backlogs", []feature{surges, backlogs, priorities, deadlines}, []string{latest, plain},
+		[]actionKind{pause}, []faultKind{restartBalancer},
+		func(p *plan, d dice) { p.MaxWarm, p.MaxDurable, p.Keys = pick(d, 12, 24), 0, 30 },
+	},
+	{
+		"duplicates", []feature{uniques, runs, priorities, backlogs, failures}, []string{plain, strict},
+		[]actionKind{pause, cancelAll, retryAll, retryOne}, []faultKind{killBalancer, failWrites, loseAnswers},
+		func(p *plan, d dice) { p.MaxWarm, p.Keys = pick(d, 12, 24), pick(d, 2, 4) },
+	},
+	{
+		"retried runs", []feature{signals, failures, repeatedSteps}, []string{plain},
+		[]actionKind{retryOne, retryOne, cancelOne}, nil,
+		func(p *plan, _ dice) { p.enoughWorkers() },
+	},
+	{
+		"overflows", []feature{backlogs, floods}, []string{plain}, nil, nil,
+		func(p *plan, _ dice) {
+			p.Workers = []workerPlan{{Serves: everyBalancer, Slots: 1}}
+			p.Keys, p.MaxMemory, p.MaxDurable = 30, 64<<10, 0
+			p.remove(longHandlers)
+		},
+	},
 }
 
 // press adds a theme to the plan. In half of the plans, it also replaces the other functions, actions

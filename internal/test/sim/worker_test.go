@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -38,7 +37,9 @@ func (w *world) newWorker(number int) *process {
 	var lives atomic.Int32
 	p.run = func(l *life) {
 		handlers := worker.Handlers{}
-		maps.Copy(handlers, w.plan.handlers)
+		if w.plan.has(newLives) {
+			handlers = w.cartHandlers(l)
+		}
 		for _, name := range append([]string{plain, callback, tick}, w.plan.Functions...) {
 			handlers[name] = func(ctx context.Context, t worker.Task) ([]byte, error) { return w.handle(ctx, t, p.name, l) }
 		}

@@ -120,6 +120,9 @@ func (w *world) configure() error {
 func (w *world) load() {
 	ctx, cancel := context.WithTimeout(w.ctx, loadTime)
 	defer cancel()
+	if w.plan.has(newLives) {
+		w.addCarts()
+	}
 	if w.plan.has(ballast) {
 		w.addBallast()
 	}
@@ -136,6 +139,14 @@ func (w *world) load() {
 	}
 	if w.plan.has(signals) {
 		actors.Go(func() { w.sendSignals(ctx) })
+	}
+	if w.plan.has(uniques) {
+		for number := range competitors {
+			actors.Go(func() { w.compete(ctx, number) })
+		}
+	}
+	if w.plan.has(rushes) {
+		actors.Go(w.rush)
 	}
 	if w.plan.has(floods) {
 		actors.Go(func() { w.flood(ctx) })
@@ -162,7 +173,8 @@ func (w *world) load() {
 
 // dial returns a client that is closed when the world ends.
 func (w *world) dial(name, principal string, serves int) *client.Client {
-	c, err := client.Dial(w.addressOf(serves), client.WithToken(w.token(principal)), client.WithDialOptions(w.dialer(w.network.Host(), name)))
+	wire := client.WithDialOptions(w.dialer(w.network.Host(), name), grpc.WithChainUnaryInterceptor(w.countCopies))
+	c, err := client.Dial(w.addressOf(serves), client.WithToken(w.token(principal)), wire)
 	if err != nil {
 		panic(err)
 	}

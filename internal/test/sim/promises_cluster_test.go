@@ -25,12 +25,14 @@ func (f *findings) checkTroubleStaysApart(s *story) {
 		return
 	}
 	own := func(o *fault) bool { return o.target == s.probe || o.target == "" && o.kind != stopBroker }
-	replaced := func(r storeReport) bool { // such a balancer drains, and stores nothing meanwhile
-		return r.balancer == s.probe && r.failure == task.ErrFenced.Error() && r.overlaps(s.sent)
-	}
-	drain := span{s.sent.from - f.plan.DrainTimeout, s.sent.to}
-	mayBeReplaced := !f.undisturbed(drain, own) && f.history.firstTakeover(span{0, s.sent.to}) != never
-	excused := !f.undisturbed(s.sent, own) || mayBeReplaced && slices.ContainsFunc(f.history.reports, replaced)
+	// A balancer that was replaced during a fault stores nothing while it drains, and then exits.
+	drain := f.plan.DrainTimeout
+	exit := func(o *fault) bool { return o.kind == down && o.target == s.probe }
+	exitsSoon := !f.history.calm(span{s.sent.from, s.sent.to + drain}, exit)
+	replaced := slices.ContainsFunc(f.troubled(own), func(trouble span) bool {
+		return trouble.overlaps(span{s.sent.from - drain, s.sent.to}) && f.history.firstTakeover(trouble) != never
+	})
+	excused := !f.undisturbed(s.sent, own) || replaced && exitsSoon
 	if f.judges(enqueueIsQuick, excused) && s.sent.length() > quick {
 		f.report(troubleStaysApart, []*story{s}, "a plain Enqueue at %s has taken %v", s.probe, s.sent.length())
 	}

@@ -16,7 +16,7 @@ const minSearchPage = 16
 //
 //   - The frontier meets each task once. It takes those whose keys have room, and skips the others.
 //   - The sweep returns to the skipped tasks of hungry keys: those that are under their limits, with an empty queue.
-//     It only moves forwards until no hungry key is ahead, so one sweep serves many keys.
+//     While no key is ready, it moves forwards until no hungry key is ahead, so one sweep serves many keys.
 //
 // Neither takes a task before an earlier one of its key. The places in this type have no IDs, to save memory.
 type overflowSearch struct {
@@ -272,10 +272,12 @@ func (s *overflowSearch) aimSweep() bool {
 			earliest = minPlace(earliest, sk.first)
 		}
 	}
+	// While keys wait for slots, those ahead get hungry one by one, and the sweep would never return to the others.
+	leavesKeyBehind := s.ready() > 0 && earliest.Compare(next) < 0
 	switch {
 	case len(s.hungry) == 0:
 		return false
-	case next == afterAll:
+	case next == afterAll || leavesKeyBehind:
 		s.beginSweep(earliest)
 	case next != s.sweep.at:
 		s.beginSweep(next)

@@ -107,6 +107,42 @@ func TestOverflow_BacklogOfAHigherPriority_GetsTheMemoryFirst(t *testing.T) {
 	}
 }
 
+func TestOverflow_SlotsAreBusy_NoKeyWaitsForTheLaterTasksOfOthers(t *testing.T) {
+	const keys, block = 4, 10
+	r := newColdRig(t, Options{MaxWarmTasks: 12})
+	r.join("f", 1, 0)
+	r.join("g", 6, 0)
+	for n := range 6 {
+		long := r.task(9000+n, "")
+		long.Function = "g"
+		r.enqueue(long)
+	}
+	r.running = nil // they keep half of the memory
+	keyOf := map[string]string{}
+	for n := range 200 {
+		tk := r.task(n, fmt.Sprint(n/block%keys))
+		keyOf[tk.ID] = tk.Key
+		r.s.admission.allowSurplus()
+		r.enqueue(tk)
+		if n%3 == 0 {
+			r.answer(0, nil)
+		}
+	}
+	r.drain()
+	for turn, id := range r.started["f"] {
+		overtaken := 0
+		for _, other := range slices.Backward(r.started["f"][:turn]) {
+			if keyOf[other] == keyOf[id] {
+				break
+			}
+			overtaken += btoi(other > id)
+		}
+		if overtaken > block {
+			t.Errorf("%d later tasks have started while the key of %s had no turn", overtaken, id)
+		}
+	}
+}
+
 func TestOverflow_TaskIsExplained_NamesTheOverflowAndTheLimitOfItsKey(t *testing.T) {
 	r := newTenantRig(t, oneAnHour, arrivals["in turns"])
 	r.join("f", 3, 0)

@@ -7,31 +7,27 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A knownFault is a way in which the product breaks promises. It fails no seed, and
+// A knownFault is a way in which the product breaks promises. It fails no seed that it explains, and
 // docs/start/promises.md names it. Delete its entry with its fix.
 //
 // A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks,
 // and if it neither loses nor repeats a task.
 type knownFault struct {
 	what     string
-	seed     uint64 // that has shown it
+	seed     uint64 // that has shown it; 0 if none is known for the present load
 	promises []promise
 	explains func(f *findings, o finding) bool // nil while the cause is unknown: then it excuses nothing
 }
 
 var knownFaults = []knownFault{
-	{"a bulk cancel holds the cold end of a line for two minutes", 1042, []promise{workStarts}, behindHeldLine},
-	{"a key whose queue runs empty forgets the turns that it has had", 599328024180, []promise{turnsAreTaken}, besideForgottenKey},
-	{"an adopter frees the place of a stopped handler when its worker is drained", 599328024289, []promise{limitsHold}, besideDrainedOrphan},
-	{"a task that has expired unrecorded just before all balancers stop gets the grace", 5382, []promise{inItsTime}, expiredBeforeOutage},
-	{"a linked balancer with a full memory returns tasks beside its free slots", 50667089381, []promise{workStarts}, returnedByFullPeer},
-	{"an enqueue that races the deletion of its dependency is cancelled, not refused", 927773702549, []promise{deletableOnceDone}, nil},
-	{"a reader of output stays open in a cluster after all tasks have ended; seen once", 616499717885, []promise{allIsCounted}, nil},
-	{"a run that wakes in a full memory is overtaken by a lower priority; seen once", 50667089225, []promise{priorityCounts}, nil},
-	{"a key gets a turn too many among linked balancers with little memory", 599328024274, []promise{turnsAreTaken}, nil},
-	{"an owner gets a turn too many while two balancers share one slot", 880448, []promise{turnsAreTaken}, nil},
-	{"a key of runs with signals gets turns too many while two balancers share one slot", 1001352, []promise{turnsAreTaken}, nil},
-	{"a balancer reports trouble 12 s after its store is back; seen once", 599328023478, []promise{troubleIsReported}, nil},
+	{"a key whose queue runs empty forgets its turns", 7000185, []promise{turnsAreTaken}, besideForgottenKey},
+	{"a key or an owner gets a few turns too many with little memory or one slot", 551, []promise{turnsAreTaken}, nil},
+	{"a task in a full memory is overtaken by a lower priority", 43, []promise{priorityCounts}, waitsInOverflow},
+	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
+	{"a detached run in a full memory gets no room for a detached child", 7000429, []promise{everyTaskEnds}, nil},
+	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
+	{"a task that expires unrecorded before an outage gets the grace", 7000164, []promise{inItsTime}, expiredBeforeOutage},
+	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},
 }
 
 // overlaps reports whether a task had a version that is accepted while the task of a finding waited.
@@ -40,13 +36,6 @@ func (o finding) overlaps(f *findings, accept func(*storedTask, *version) bool) 
 		all := t.mayBe(func(v *version) bool { return accept(t, v) })
 		return len(all.within(spans{o.during})) > 0
 	})
-}
-
-func behindHeldLine(f *findings, o finding) bool {
-	cancelled := slices.ContainsFunc(f.history.actions, func(a *action) bool {
-		return a.kind == cancelAll && a.from < o.during.from && o.during.to < a.to+bulkCancelHolds
-	})
-	return cancelled && o.line.function == strict && o.overlaps(f, func(t *storedTask, v *version) bool { return v.cold && t.line == o.line })
 }
 
 // besideForgottenKey: the queue of the rival has run empty once for each turn that it has had too many.
@@ -62,23 +51,6 @@ func besideForgottenKey(f *findings, o finding) bool {
 		}
 	}
 	return len(empty) >= o.share.theirs-o.share.own-spareTurns
-}
-
-// returnedByFullPeer: balancers have the least memory, and one has taken back a handover of the function meanwhile.
-func returnedByFullPeer(f *findings, o finding) bool {
-	if !f.plan.Link || f.plan.MaxMemory > 64<<10 {
-		return false
-	}
-	for _, t := range f.history.storedInOrder {
-		for i := 1; i < len(t.versions) && t.line.function == o.line.function; i++ {
-			before, v := t.versions[i-1], t.versions[i]
-			undone := before.state == task.Running && v.lastAttempt().Number < before.lastAttempt().Number
-			if undone && v.overlaps(o.during) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // besideDrainedOrphan: a worker has left another balancer in good order while it ran a cancelled attempt.
@@ -110,6 +82,11 @@ func expiredBeforeOutage(f *findings, o finding) bool {
 			return false
 		})
 	})
+}
+
+// waitsInOverflow: the overflow of each priority has a search of its own, which does not wait for the others.
+func waitsInOverflow(f *findings, o finding) bool {
+	return o.overlaps(f, func(t *storedTask, v *version) bool { return v.overflow && t.id == o.stories[0].id })
 }
 
 // known returns the known fault that explains a finding, or nil. Nothing may change the history meanwhile.

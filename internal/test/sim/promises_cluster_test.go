@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -53,7 +52,7 @@ func (f *findings) checkTroubleIsReported() {
 		}
 		since := r.span
 		wentBack := strings.HasPrefix(r.failure, "the store has gone back")
-		if wentBack || r.failure == task.ErrFenced.Error() { // both stay true while the balancer drains
+		if wentBack && len(f.history.setbacks) > 0 { // that stays true while the balancer drains
 			since.from -= f.plan.DrainTimeout
 		}
 		if f.judges(noFalseAlarm, !f.undisturbed(since, own)) && r.failure != "" {

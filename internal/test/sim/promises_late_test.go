@@ -153,7 +153,7 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 				continue
 			}
 			bothWait := span{wait.from, min(v.from, wait.to)}
-			if c.judges(priorityOrders, c.mayBeOvertaken(queued, bothWait)) && v.from < wait.to {
+			if c.judges(priorityOrders, c.mayBeOvertaken(queued, t, bothWait)) && v.from < wait.to {
 				o := c.longWait(priorityCounts, c.history.stored[s.id], bothWait, other.id+" overtakes it")
 				o.stories = append(o.stories, other)
 				c.add(o)
@@ -163,9 +163,11 @@ func (c *capacity) checkNotOvertaken(s *story, queued *version, wait span) {
 }
 
 // mayBeOvertaken reports whether a rival may go before a queued task. The wait ends when one of them is assigned.
-func (f *findings) mayBeOvertaken(queued *version, wait span) bool {
+func (f *findings) mayBeOvertaken(queued *version, rival *storedTask, wait span) bool {
 	// The tasks that were in memory first may go before one in the overflow; see the exception of the promise.
-	if queued.overflow {
+	arrival := rival.versions[0]
+	cameLater := arrival.overflow && arrival.from >= queued.from
+	if queued.overflow && !cameLater {
 		return true
 	}
 	needsStore := wait

@@ -1,0 +1,76 @@
+package api_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker"
+)
+
+const branchLevels = 3
+
+// branches is a run in which each level starts the child "side", which sleeps, and calls the next level. The task below
+// the last level fails.
+type branches struct {
+	ids sync.Map // by payload
+}
+
+func (b *branches) handle(ctx context.Context, t worker.Task) ([]byte, error) {
+	payload := string(t.Payload)
+	b.ids.Store(payload, t.ID)
+	if strings.HasPrefix(payload, "side") {
+		return nil, worker.Sleep(ctx, "settle", time.Hour)
+	}
+	level := strings.Count(payload, ">")
+	if level == branchLevels {
+		time.Sleep(time.Second) // so that each side has started
+		return nil, worker.Do(ctx, "reserve", func(context.Context) error { return errors.New("down") })
+	}
+	_, err := worker.Start(ctx, "side", worker.ChildTask{Function: "ask", Payload: fmt.Append(nil, "side", level)})
+	if err != nil {
+		return nil, err
+	}
+	return worker.Call(ctx, "next", worker.ChildTask{Function: "ask", Payload: []byte(strings.Repeat(">", level+1))})
+}
+
+func (b *branches) id(payload string) string {
+	id, _ := b.ids.Load(payload)
+	return fmt.Sprint(id)
+}
+
+func TestRepair_ChildOfAnyAncestorIsDeleted_WarnsAndRefusesAnEndUser(t *testing.T) {
+	for level, want := range [branchLevels]string{"run > side", "run > next > side", "run > next > next > side"} {
+		t.Run(want, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &branches{}
+				r := startRun(t, "alice", b.handle)
+				time.Sleep(time.Minute)
+				repair := b.id(strings.Repeat(">", branchLevels)) + " --from reserve"
+				r.text(r.repair("alice", repair+" --dry-run"))
+				side := &pb.DeleteTaskRequest{TaskId: b.id(fmt.Sprint("side", level))}
+				r.text(r.tasks.DeleteTask(r.as("staff"), side))
+
+				resp, err := r.repair("staff", repair+" --dry-run")
+				if !slices.Equal(resp.GetPlan().GetDeletedChildren(), []string{want}) {
+					t.Errorf("the plan: %v, %v", resp.GetPlan(), err)
+				}
+				_, err = r.repair("alice", repair)
+				if status.Code(err) != codes.PermissionDenied {
+					t.Errorf("the user's repair: %v", err)
+				}
+				r.wantState("run", pb.TaskState_TASK_STATE_FAILED)
+			})
+		})
+	}
+}

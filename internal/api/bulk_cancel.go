@@ -7,6 +7,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // CancelTasks implements TaskService. No selected task may start because another has ended. So the
@@ -18,9 +19,12 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 		return nil, err
 	}
 	q.Among = task.UnfinishedStates
-	first, dry := req.GetPageToken() == "", req.GetDryRun()
+	token, dry := req.GetPageToken(), req.GetDryRun()
+	if token != "" && !dry {
+		return s.cancelPage(ctx, q, token)
+	}
 	var found []task.Record // all are listed before any is cancelled, since that changes the states of others
-	next, err := s.scan(ctx, q, req.GetPageToken(), everyTask, func(some []task.Record) error {
+	next, err := s.scan(ctx, q, token, everyTask, func(some []task.Record) error {
 		found = append(found, some...)
 		return nil
 	})
@@ -30,36 +34,59 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 	case dry:
 		return &pb.CancelTasksResponse{Matched: int64(len(found)), NextPageToken: next}, nil
 	}
-	b, paged := &bulk{}, !first || next != ""
-	if first {
-		if err := s.hold(ctx, found); err != nil {
-			return nil, failed(ctx, s.log.log, err)
-		}
+	if err := s.hold(ctx, found); err != nil {
+		return nil, failed(ctx, s.log.log, err)
 	}
-	if first && paged {
-		scheduled := q // the index spares it a backlog of queued tasks
-		scheduled.Among = 1 << task.Scheduled
-		if err := s.scanAll(ctx, scheduled, next, func(some []task.Record) error { return s.hold(ctx, some) }); err != nil {
+	if next != "" {
+		if err := s.holdRest(ctx, q, next); err != nil {
 			return nil, err
 		}
+		return s.cancelPage(ctx, q, "")
 	}
-	secondPass := paged && q.State == task.None
-	if secondPass {
-		found = slices.DeleteFunc(found, func(r task.Record) bool { return r.State == task.Running })
-	}
+	b := &bulk{}
 	if err := s.cancelListed(ctx, b, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	if secondPass && next == "" {
+	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load()}, nil
+}
+
+// cancelPage is one call of a bulk cancel that needs several. It cancels tasks as it lists them, so that the time
+// limit of the scan covers both.
+func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb.CancelTasksResponse, error) {
+	b, began := &bulk{}, time.Now()
+	secondPass := q.State == task.None
+	next, err := s.scan(ctx, q, token, everyTask, func(some []task.Record) error {
+		isLeft := func(r task.Record) bool { return secondPass && r.State == task.Running }
+		return s.cancelListed(ctx, b, slices.DeleteFunc(some, isLeft))
+	})
+	if err != nil {
+		return nil, err
+	}
+	renewalIsDue := token != "" && time.Now().Truncate(holdRenewal).After(began) // the first call has just held all
+	switch {
+	case next != "" && renewalIsDue:
+		err = s.holdRest(ctx, q, next)
+	case next == "" && secondPass:
 		err = s.scanAll(ctx, q, "", func(some []task.Record) error {
 			// The cancellations have stored callbacks, which must run.
-			return s.cancelListed(ctx, b, slices.DeleteFunc(some, func(r task.Record) bool { return task.IsCallbackID(r.ID) && r.State != task.Running }))
+			isCallback := func(r task.Record) bool { return task.IsCallbackID(r.ID) && r.State != task.Running }
+			return s.cancelListed(ctx, b, slices.DeleteFunc(some, isCallback))
 		})
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: next}, nil
+}
+
+// holdRenewal is how often a long bulk cancel holds its remaining tasks again. Its calls share no state, so a
+// call does that if the clock passes a multiple of this time meanwhile.
+const holdRenewal = dispatch.HoldTime / 4
+
+// holdRest holds the tasks of all pages from token on.
+func (s *Tasks) holdRest(ctx context.Context, q task.Query, token string) error {
+	q.Among = 1 << task.Scheduled // the index spares it a backlog of queued tasks
+	return s.scanAll(ctx, q, token, func(some []task.Record) error { return s.hold(ctx, some) })
 }
 
 // scanAll is like scan, but continues to the last task.
@@ -72,12 +99,13 @@ func (s *Tasks) scanAll(ctx context.Context, q task.Query, token string, use fun
 }
 
 // hold holds those of the tasks that the end of another could release. Under keep-latest, such a task
-// is SCHEDULED although it is due.
+// is SCHEDULED although it is due, or until the end of its hold.
 func (s *Tasks) hold(ctx context.Context, tasks []task.Record) error {
 	var waiting []task.Record
 	for i := range tasks {
 		r := &tasks[i]
-		forItsKey := r.State == task.Scheduled && (time.Until(r.Due) < clockSkew || s.backend.LineKind(r.Function) != task.NoLine)
+		dueOrHeld := time.Until(r.Due) < dispatch.HoldTime+clockSkew
+		forItsKey := r.State == task.Scheduled && (dueOrHeld || s.backend.LineKind(r.Function) != task.NoLine)
 		if r.Waiting() || r.AwaitsChildren() || forItsKey {
 			waiting = append(waiting, *r)
 		}

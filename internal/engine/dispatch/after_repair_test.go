@@ -137,7 +137,7 @@ func TestAfter_RetryWouldCloseACycleThroughAnotherFunction_TaskKeepsItsPlace(t *
 				wantCause(t, d, "last", "between", "DEPENDENCY_MISSING")
 				return
 			}
-			time.Sleep(holdTime)
+			time.Sleep(HoldTime)
 			runNode(t, d, "between")
 			wantInputs(t, runNode(t, d, "step"), "between")
 		})
@@ -157,7 +157,7 @@ func TestAfter_RetryWouldCloseACycleInAnyLine_TaskKeepsItsPlace(t *testing.T) {
 			if a := runNode(t, d, "step"); a.TaskID != "first" {
 				t.Errorf("%s runs", a.TaskID)
 			}
-			time.Sleep(holdTime)
+			time.Sleep(HoldTime)
 			runNode(t, d, "between")
 			wantInputs(t, runNode(t, d, "step"), "between")
 		})
@@ -189,7 +189,7 @@ func TestHoldTasks_OthersAreCancelled_HeldOnesStartOnlyAfterTheHold(t *testing.T
 			t.Fatal(err)
 		}
 		for _, want := range []task.State{task.Scheduled, task.Queued} {
-			time.Sleep(holdTime - time.Second)
+			time.Sleep(HoldTime - time.Second)
 			for _, h := range held {
 				if r, _ := d.Task(t.Context(), h.ID); r.State != want {
 					t.Errorf("%s is %v, want %v", h.ID, r.State, want)

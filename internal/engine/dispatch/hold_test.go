@@ -20,7 +20,7 @@ func wantHeld(t *testing.T, d *Dispatcher, id, awaited string) {
 		t.Fatal(err)
 	}
 	for _, want := range [][]string{nil, {id}} {
-		if ids := startsWithin(t, ses, holdTime*3/4); !slices.Equal(ids, want) {
+		if ids := startsWithin(t, ses, HoldTime*3/4); !slices.Equal(ids, want) {
 			t.Fatalf("these tasks have started: %v; want %v", ids, want)
 		}
 		checkInvariants(t, d)

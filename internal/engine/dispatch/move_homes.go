@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 )
@@ -95,10 +96,23 @@ func (d *Dispatcher) moveHomesIfAsked() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dismissJoined(func(function string) bool { return slices.Contains(h.functions, function) })
-	d.state.Disown(d.now(), h.functions)
+	// Calls have gone on during the move. Those that have changed a moved task must ask its next holder.
+	for id, function := range d.state.Disown(d.now(), h.functions) {
+		d.committer.join().refuse(id, &StoreError{&NotHeldError{Journal: journals[function]}})
+	}
 	d.homes.left(h.functions, journals)
 	d.settle()
 	h.done <- nil
+}
+
+// movedAway returns the error for a change that the group has not written, because its task went to another
+// balancer; otherwise nil.
+func (g *group) movedAway(id string) error {
+	err := g.refusal(id)
+	if _, moved := errors.AsType[*NotHeldError](err); moved {
+		return err
+	}
+	return nil
 }
 
 // departure is how far a home has come in a hand-over.

@@ -97,7 +97,7 @@ func (s signalSender) awaitWrite(ctx context.Context) error {
 		return err
 	}
 	if g.refusal(s.to.TaskID) != nil {
-		return errTaskRefused
+		return orError(g.movedAway(s.to.TaskID), errTaskRefused)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

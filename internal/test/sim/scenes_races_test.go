@@ -3,12 +3,15 @@ package sim
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/gen/reason"
 	"reparto/worker"
 )
@@ -128,5 +131,89 @@ func TestWatch_TaskEndsAndIsDeletedWhilePollsFail_IsReportedAsGone(t *testing.T)
 		if changes != 2 || ctx.Err() != nil {
 			s.Errorf("the call has ended after %d changes, with %v; want 2", changes, ctx.Err())
 		}
+	})
+}
+
+// Each change is repeated afterwards or read back, at the balancer that has got the home.
+func TestDrain_TaskIsChangedWhileItsHomeMoves_AcknowledgedChangeStays(t *testing.T) {
+	signal := client.Signal{Name: "paid", ID: "once"}
+	for name, c := range map[string]struct {
+		change func(context.Context, *member, string) error
+		stays  func(context.Context, *member, string) (bool, error)
+	}{
+		"signal": {
+			func(ctx context.Context, at *member, id string) error {
+				_, err := at.Send(ctx, id, signal)
+				return err
+			},
+			func(ctx context.Context, at *member, id string) (bool, error) {
+				again, err := at.Send(ctx, id, signal)
+				return again.Existed, err
+			},
+		},
+		"new time": {
+			func(ctx context.Context, at *member, id string) error {
+				_, err := at.Reschedule(ctx, id, client.NewTime{Delay: 3 * time.Hour})
+				return err
+			},
+			func(ctx context.Context, at *member, id string) (bool, error) {
+				info, err := at.Get(ctx, id)
+				return time.Until(info.RunAt) > 2*time.Hour, err
+			},
+		},
+		"cancel": {
+			func(ctx context.Context, at *member, id string) error {
+				_, err := at.CancelTask(ctx, id)
+				return err
+			},
+			func(ctx context.Context, at *member, id string) (bool, error) {
+				info, err := at.Get(ctx, id)
+				return info.State == client.Cancelled, err
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(s *scene) {
+				home := s.balancer(0)
+				limits := admin.FunctionLimits{KeyOrder: admin.StrictOrder}
+				s.check(admin.New(home.Client).SetFunctionLimits(s.Context(), strict, limits))
+				tasks := make([]client.DurableTask, 100)
+				for i := range tasks {
+					tasks[i] = client.DurableTask{Function: strict, Key: strconv.Itoa(i), Delay: time.Hour}
+				}
+				ids := s.enqueueAll(home, tasks)
+				next := s.balancer(1)
+				s.prolongDrain(home)
+				time.Sleep(5 * time.Second)
+				home.store.lag.Store(int64(farLag))
+
+				home.stop()
+				errs := make([]error, len(ids))
+				var changing sync.WaitGroup
+				for i, id := range ids {
+					changing.Go(func() { errs[i] = c.change(s.Context(), home, id) })
+					time.Sleep(farLag)
+				}
+				changing.Wait()
+
+				next.log.WaitFor(s, "tasks adopted")
+				for i, id := range ids {
+					stays, err := c.stays(s.Context(), next, id)
+					if errs[i] != nil || err != nil || !stays {
+						s.Errorf("change %d has returned %v; it stays: %v, %v", i, errs[i], stays, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// prolongDrain submits a long task, for which a drain of the balancer waits.
+func (s *scene) prolongDrain(b *member) {
+	s.worker(b, "busy", "long")
+	caller := s.newLife()
+	s.launch(caller, func() error {
+		_, err := b.Submit(caller.ctx, client.Task{Function: "long", Payload: []byte("5m"), Timeout: 10 * time.Minute})
+		return err
 	})
 }

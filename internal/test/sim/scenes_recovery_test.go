@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"reparto/client"
 	"reparto/client/admin"
 )
 
@@ -22,12 +21,7 @@ func TestStoreOutage_IsOver_IsNotReportedAnyMore(t *testing.T) {
 				s.options.Cluster.Lease = c.lease
 				b := s.balancer(0)
 				s.balancer(1)
-				s.worker(b, "w", "f")
-				caller := s.newLife()
-				s.launch(caller, func() error { // its task keeps a replaced balancer draining
-					_, err := b.Submit(caller.ctx, client.Task{Function: "f", Payload: []byte("5m"), Timeout: 10 * time.Minute})
-					return err
-				})
+				s.prolongDrain(b)
 				b.store.cut.Add(1)
 				time.Sleep(c.outage)
 				during, err := admin.New(b.Client).Server(s.Context())

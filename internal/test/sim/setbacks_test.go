@@ -51,6 +51,7 @@ func (h *history) beginReopening(l *life) {
 	l.reopening = &fault{span: span{h.now(), never}, kind: down, target: l.name}
 	h.faults, h.takeovers = append(h.faults, l.reopening), append(h.takeovers, l.reopening.from)
 	h.reopenings = append(h.reopenings, l.reopening.from)
+	l.backlogReads = nil // the new balancer knows nothing of them
 }
 
 // endReopening ends that, if it has begun. The caller holds h.mu.

@@ -133,7 +133,16 @@ func manualValues(t *testing.T) (all []string) {
 	return all
 }
 
-func clusterValues(t *testing.T) string { return manualValues(t)[0] }
+// clusterValues returns the manual's example for several balancers.
+func clusterValues(t *testing.T) string {
+	for _, values := range manualValues(t) {
+		if strings.Contains(values, "store: postgres") {
+			return values
+		}
+	}
+	t.Fatal("the manual has no values with PostgreSQL")
+	return ""
+}
 
 func jobValues(t *testing.T) string { return string(must(os.ReadFile(chart + "/jobs.yaml"))(t)) }
 

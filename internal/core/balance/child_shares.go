@@ -53,6 +53,12 @@ func (s *childShares) of(t *task.Task, kind childKind) (bytes *int, part int) {
 	}
 }
 
+// sharesWithDescendants reports whether the descendants of a child may need the same share as that child. All detached
+// children have the depth 0, and the blocked children of all depths have one share.
+func sharesWithDescendants(t *task.Task, kind childKind) bool {
+	return t.Parent().Detached || kind == blockedChild
+}
+
 // add counts the charge of a task, or ends that with the sign -1.
 func (s *childShares) add(t *task.Task, c runCharge, sign int) {
 	bytes, _ := s.of(t, c.childKind)

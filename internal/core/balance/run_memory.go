@@ -71,6 +71,9 @@ func (e *entry) runCost(all charge, mayCool bool) (c runCharge) {
 		return c
 	}
 	c.childKind = kindOfChild(&e.task, e.fn, mayCool)
+	if c.attempt > 0 && sharesWithDescendants(&e.task, c.childKind) {
+		return c // it must not keep out its own children; heldFunctions limits such attempts
+	}
 	if c.childKind != followingChild || watchesRelatives(&e.task) {
 		c.child = int32(all.pinnedBytes())
 	}

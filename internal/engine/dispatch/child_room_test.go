@@ -98,3 +98,31 @@ func TestChildren_PinnedOnesFillTheMemory_ParentKeepsItsAttempts(t *testing.T) {
 		w.wantBackOff(reason.QueueFull, func() Save { return pinned("one more") })
 	})
 }
+
+func TestChildren_RunningParentIsAChildAndFillsTheMemory_StillStart(t *testing.T) {
+	for kind, change := range map[string]func(*Child){
+		"plain":    func(*Child) {},
+		"detached": func(c *Child) { c.Detach = true },
+		"with a dependency": func(c *Child) {
+			c.Task.SetAfter(task.After{IDs: []string{"gate"}, Count: 1, Open: 1, OmitResults: true})
+		},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			withRun(t, Options{Balance: balance.Options{MaxMemory: testMemory}}, func(t *testing.T, w *stepper) {
+				enqueueGraph(t, w.d, ownedBy("ann", dependent("gate")))
+				runNode(t, w.d, "gate")
+				start := func(function, name string) {
+					s := childSave(function, name)
+					change(&s.Children[0])
+					w.save(s)
+				}
+				start("f", "middle")
+				w.suspend(allOf("middle"))
+				w.take()
+				start("c", "first")
+				w.save(manySteps(2 * testMemory / ledger.NameBytes))
+				start("c", "second")
+			})
+		})
+	}
+}

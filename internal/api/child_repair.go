@@ -79,6 +79,10 @@ func (c *childRepair) planAncestors(ctx context.Context) error {
 	for _, name := range p.DeletedChildren {
 		c.graph.deletedRelatives = append(c.graph.deletedRelatives, top.ID+task.Inside+name)
 	}
+	if len(p.Unread) > 0 {
+		_, err = c.graph.backend.RetryTask(ctx, top.ID, dispatch.RetryOptions{DryRun: true, Limits: h.Limits})
+		return c.ancestorError(ctx, top, err)
+	}
 	return nil
 }
 

@@ -50,6 +50,8 @@ type RetryPlan struct {
 	Interrupted, Incomplete                           bool
 	// Rewind carries the plan out. It is nil for a plain retry.
 	Rewind *Rewind
+	// Unread has the IDs of the finished descendants that get a plain retry, and whose saves the History lacks.
+	Unread []string
 
 	// keep is how many names stay.
 	keep int
@@ -135,6 +137,9 @@ func (p *RetryPlan) continueChild(h *History, index int, path string) {
 		}
 	case c.Saves == nil:
 		p.Incomplete = true
+		if c.State.Terminal() {
+			p.Unread = append(p.Unread, c.ID)
+		}
 	default:
 		for i, step := range c.Saves.Steps {
 			if step.Kind == ChildStep && !step.StaysFailed(len(c.Saves.Steps)) {

@@ -25,12 +25,53 @@ func (h holder) planRewind(ctx context.Context, r *task.Record, opt RetryOptions
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkUnread(ctx, plan, opt.Limits); err != nil {
+		return nil, err
+	}
 	if opt.From != "" && r.Run().MarksEnd {
 		if err := h.awaitChildrensEnd(ctx, r); err != nil {
 			return nil, err
 		}
 	}
 	return plan.Rewind, h.checkCleanUpsEnded(ctx, history.Saves.CleanUpIDs())
+}
+
+// checkUnread returns an error if the retry would exceed the limits below the descendants that its plan has not read.
+// It reads one History at a time, so a large run need not fit into memory.
+func (h holder) checkUnread(ctx context.Context, plan *task.RetryPlan, limits task.RetryLimits) error {
+	if !limits.NoRepeats {
+		return nil
+	}
+	unread := slices.Clone(plan.Unread)
+	for len(unread) > 0 {
+		last := len(unread) - 1
+		below, err := h.checkDescendant(ctx, unread[last], limits)
+		if err != nil && !errors.Is(err, ErrDamaged) { // a damaged task can't continue
+			return err
+		}
+		unread = append(unread[:last], below...)
+	}
+	return nil
+}
+
+// checkDescendant checks the plain retry of a task against the limits, and returns RetryPlan.Unread.
+func (h holder) checkDescendant(ctx context.Context, id string, limits task.RetryLimits) ([]string, error) {
+	r, err := h.d.loadRecord(ctx, id)
+	if err != nil {
+		return nil, asStoreError(err)
+	}
+	if r == nil || !task.RetryableStates.Has(r.State) { // it has changed since the plan
+		return nil, nil
+	}
+	history, err := h.d.History(ctx, r, limits)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := history.Plan(task.Retry{})
+	if err != nil {
+		return nil, err
+	}
+	return plan.Unread, nil
 }
 
 // readNames returns the saves of a finished task without their values, and its failed steps.

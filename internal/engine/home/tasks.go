@@ -19,10 +19,10 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
 		KeepFailures: opt.KeepFailures, NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
 	}
+	t, err := r.retryHere(ctx, q) // before the time limit begins, since it may read a large run
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
 	for {
-		t, err := r.retryHere(ctx, q)
 		if errors.Is(err, dispatch.ErrNotHome) {
 			t, err = r.retryElsewhere(ctx, limited, q)
 		}
@@ -32,6 +32,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 		if err := r.awaitChange(ctx, limited); err != nil {
 			return nil, err
 		}
+		t, err = r.retryHere(ctx, q)
 	}
 }
 
@@ -56,7 +57,8 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.
 		return nil, dispatch.ErrNotHome
 	}
 	// retryHere has checked the limits. Only a retry from a name could repeat what the task has saved since then.
-	if q.KeepFailures || q.NoRepeats && q.From != "" {
+	q.NoRepeats = q.NoRepeats && q.From != ""
+	if q.KeepFailures || q.NoRepeats {
 		q.Retry, q.Repair = "", q.Retry
 	}
 	return r.change(ctx, limited, journal, t, q)

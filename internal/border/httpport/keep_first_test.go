@@ -24,7 +24,7 @@ func TestTasks_KeepFirst_LeadsToTheUnfinishedTask(t *testing.T) {
 	}
 }
 
-func TestFunctions_UniqueHeader_AnswersWithTheHolder(t *testing.T) {
+func TestFunctions_UniqueHeader_AnswersWithTheOriginal(t *testing.T) {
 	p := open(t, api.Options{}, Options{})
 	const path, async = "/v1/functions/idle", "Prefer: respond-async"
 	p.do("POST", path, "1", async, "Idempotency-Key: a", "Reparto-Unique: v", "Reparto-Unique-Until-Start: 1")

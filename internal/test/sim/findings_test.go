@@ -45,7 +45,7 @@ const (
 	decisionsStay     promise = "26 a run keeps its decisions"
 	signalsArrive     promise = "27 a signal is taken once, in its order"
 	cleanUpsRun       promise = "28 a clean-up runs unless its parent succeeds"
-	oneHolder         promise = "29 a unique value has one holder"
+	oneOriginal       promise = "29 a unique value has one original"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )

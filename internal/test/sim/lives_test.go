@@ -162,7 +162,7 @@ func (c *cart) checkKeepsValue(ctx context.Context, user *client.Client) error {
 	duplicate.ID, duplicate.Delay = c.task.ID+"-duplicate", reminderDelay
 	holder, err := user.Enqueue(ctx, duplicate)
 	if err == nil && holder != c.task.ID {
-		c.w.findings.report(oneHolder, nil, "%s has begun again, and its duplicate is stored", c.task.ID)
+		c.w.findings.report(oneOriginal, nil, "%s has begun again, and its duplicate is stored", c.task.ID)
 	}
 	return err
 }

@@ -3,9 +3,9 @@ package sim
 import "slices"
 
 var (
-	onlyHolder        = newCheck(oneHolder, "no two tasks hold it at a time")
-	droppedForHolder  = newCheck(oneHolder, "a duplicate is dropped for a task that holds it during the call")
-	holderStartsLater = newCheck(oneHolder, "a task that frees it at its start has not started before that call")
+	onlyOriginal        = newCheck(oneOriginal, "no two tasks hold it at a time")
+	droppedForOriginal  = newCheck(oneOriginal, "a duplicate is dropped for a task that holds it during the call")
+	originalStartsLater = newCheck(oneOriginal, "a task that frees it at its start has not started before that call")
 )
 
 // duplicates reports whether two tasks compete for one unique value.
@@ -57,18 +57,18 @@ func (f *findings) checkUnique(s *story) {
 	if s.task.Unique == "" {
 		return
 	}
-	f.checkOnlyHolder(s)
-	if s.firstID != "" && f.judges(droppedForHolder, f.history.mayHaveLost(s)) {
-		f.checkDroppedForHolder(s)
+	f.checkOnlyOriginal(s)
+	if s.firstID != "" && f.judges(droppedForOriginal, f.history.mayHaveLost(s)) {
+		f.checkDroppedForOriginal(s)
 	}
 }
 
-// checkOnlyHolder: no task is stored while another one holds its value. One that frees the value in its first
+// checkOnlyOriginal: no task is stored while another one holds its value. One that frees the value in its first
 // write may have had its turn at any moment of its call.
-func (f *findings) checkOnlyHolder(s *story) {
+func (f *findings) checkOnlyOriginal(s *story) {
 	h := f.history
 	for _, v := range h.versionsOf(s.id) {
-		if !v.new || !v.sure || !v.unfinished() || !f.judges(onlyHolder, v.setBack) {
+		if !v.new || !v.sure || !v.unfinished() || !f.judges(onlyOriginal, v.setBack) {
 			continue
 		}
 		for _, o := range h.stories {
@@ -78,35 +78,35 @@ func (f *findings) checkOnlyHolder(s *story) {
 			held := h.surelyHeld(o)
 			storedBeside := len(spans{{s.sent.from, v.to}}.without(held)) == 0
 			if storedBeside || len(h.surelyHeld(s).within(held)) > 0 {
-				f.report(oneHolder, []*story{s, o}, "%s gets the value that %s holds during %v", s.id, o.id, held)
+				f.report(oneOriginal, []*story{s, o}, "%s gets the value that %s holds during %v", s.id, o.id, held)
 			}
 		}
 	}
 }
 
-// checkDroppedForHolder: the task in the answer has held the value during the call, and gets an outcome.
-func (f *findings) checkDroppedForHolder(s *story) {
+// checkDroppedForOriginal: the task in the answer has held the value during the call, and gets an outcome.
+func (f *findings) checkDroppedForOriginal(s *story) {
 	h := f.history
-	holder := h.byID[s.firstID]
-	if holder == nil || !s.duplicates(holder) {
-		f.report(oneHolder, []*story{s}, "%s was answered with %s, which is no duplicate", s.id, s.firstID)
+	original := h.byID[s.firstID]
+	if original == nil || !s.duplicates(original) {
+		f.report(oneOriginal, []*story{s}, "%s was answered with %s, which is no duplicate", s.id, s.firstID)
 		return
 	}
-	about := []*story{s, holder}
-	if !slices.ContainsFunc(h.mayHaveHeld(holder), s.sent.overlaps) {
-		f.report(oneHolder, about, "%s was dropped for %s, which did not hold the value then", s.id, holder.id)
+	about := []*story{s, original}
+	if !slices.ContainsFunc(h.mayHaveHeld(original), s.sent.overlaps) {
+		f.report(oneOriginal, about, "%s was dropped for %s, which did not hold the value then", s.id, original.id)
 	}
-	if f.settled && !f.storedBy(holder, never, func(v *version) bool { return v.state.Terminal() }) {
-		f.report(oneHolder, about, "%s was dropped for %s, which has got no outcome", s.id, holder.id)
+	if f.settled && !f.storedBy(original, never, func(v *version) bool { return v.state.Terminal() }) {
+		f.report(oneOriginal, about, "%s was dropped for %s, which has got no outcome", s.id, original.id)
 	}
 	if len(s.attempts) > 0 && f.arrivedOnce(s) {
-		f.report(oneHolder, about, "%s was dropped, and has run", s.id)
+		f.report(oneOriginal, about, "%s was dropped, and has run", s.id)
 	}
-	if !holder.task.UniqueUntilStart || len(holder.attempts) == 0 {
+	if !original.task.UniqueUntilStart || len(original.attempts) == 0 {
 		return
 	}
-	mayStartAnew := h.predatesSetback(holder) || !f.storedOnce(holder)
-	if f.judges(holderStartsLater, mayStartAnew) && holder.attempts[0].from < s.sent.from {
-		f.report(oneHolder, about, "%s was dropped for %s, which had started before", s.id, holder.id)
+	mayStartAnew := h.predatesSetback(original) || !f.storedOnce(original)
+	if f.judges(originalStartsLater, mayStartAnew) && original.attempts[0].from < s.sent.from {
+		f.report(oneOriginal, about, "%s was dropped for %s, which had started before", s.id, original.id)
 	}
 }

@@ -25,22 +25,31 @@ func TestMain(m *testing.M) {
 type shell struct {
 	*testing.T
 	dir string
+	bin string // the first directory of the PATH
 	env []string
 }
 
 func newShell(t *testing.T) *shell {
 	testkit.Program(t, "jq")
 	bin, address := t.TempDir(), testkit.FreePort(t)
-	s := &shell{T: t, dir: t.TempDir(), env: []string{
+	s := &shell{T: t, dir: t.TempDir(), bin: bin, env: []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "REPARTO_GRPC=" + address, "REPARTO_BALANCER=" + address,
 		"REPARTO_HTTP=127.0.0.1:0", "REPARTO_LEGACY_CLIENTS=127.0.0.1:0", "REPARTO_LEGACY_WORKERS=127.0.0.1:0",
 		"REPARTO_CONNECT_TIMEOUT=" + testkit.Patience.String(),
 	}}
-	for _, program := range binaries.Programs {
-		name := strings.TrimSuffix("reparto-"+program, "-client")
-		s.check(os.Symlink(binaries.Path(t, program), filepath.Join(bin, name)))
-	}
+	s.installToday()
 	return s
+}
+
+func (s *shell) installToday() { s.install(filepath.Dir(binaries.Path(s.T, "balancer"))) }
+
+// install replaces the installed programs with those of a directory. Running programs continue.
+func (s *shell) install(dir string) {
+	for _, program := range binaries.Programs {
+		link := filepath.Join(s.bin, strings.TrimSuffix("reparto-"+program, "-client"))
+		s.check(os.RemoveAll(link))
+		s.check(os.Symlink(filepath.Join(dir, program), link))
+	}
 }
 
 func (s *shell) check(err error) {
@@ -53,11 +62,18 @@ func (s *shell) check(err error) {
 var code = regexp.MustCompile("(?s)```\\w*\n(.*?)```|`([^`\n]+)`")
 
 // recipe returns the first block or span of code on a page of the manual that contains a text.
+// With "PAGE#Heading", the search covers only that section, up to the next heading.
 func (s *shell) recipe(page, text string) string {
 	s.Helper()
-	content, err := os.ReadFile("../../../docs/" + page)
+	file, heading, _ := strings.Cut(page, "#")
+	content, err := os.ReadFile("../../../docs/" + file)
 	s.check(err)
-	for _, found := range code.FindAllStringSubmatch(string(content), -1) {
+	section := string(content)
+	if heading != "" {
+		_, section, _ = strings.Cut(section, "# "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n##")
+	}
+	for _, found := range code.FindAllStringSubmatch(section, -1) {
 		commands := strings.TrimSpace(found[1] + found[2])
 		if strings.Contains(commands, text) {
 			return commands

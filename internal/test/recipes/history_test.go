@@ -106,3 +106,31 @@ func TestBlobCollection_ThreeObjects_DeletesOnlyTheOldOneWithoutATask(t *testing
 	s.start("reparto-worker")
 	s.run("reparto wait -o result kept; cmp large result")
 }
+
+func TestRestart_HangingJob_RunsAgainWithItsPayload(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := newShell(t)
+	s.serve("reparto-balancer")
+	s.start("reparto-worker --exec 'work=if mkdir begun; then sleep 600; else cat; fi'")
+	s.run("reparto enqueue --id JOB_ID work data")
+	s.await("ls", "begun reparto-data")
+
+	s.run(s.recipe("operate/troubleshooting.md", "reparto cancel"))
+	s.want("reparto wait JOB_ID", "data")
+}
+
+func TestScheduleDelete_NameWithoutANamespace_KeepsItsTasksAndTheNewSchedule(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := newShell(t)
+	s.serve("reparto-balancer")
+	s.run(`for name in django:nightly mysite.django:nightly; do
+			reparto schedule put $name --cron @daily --function report --paused
+		done
+		reparto schedule trigger django:nightly`)
+
+	s.run(s.recipe("guides/django.md", "schedule delete") + " django:nightly")
+	s.want("reparto schedule list | awk '/nightly/ { print $1 }'", "mysite.django:nightly")
+	s.want("reparto list --output json | jq -r .state", "QUEUED")
+}

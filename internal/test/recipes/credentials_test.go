@@ -13,6 +13,7 @@ func TestToken_SavedByAScript_MatchesItsLine(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	line := s.run(s.recipe("operate/auth.md", "new.json"))
+	s.want("stat -c '%n %a' *", "shop.token 600")
 	s.write("auth.yaml", "principals:\n- name: shop\n  submit: [sum]\n  tokens:\n  - "+line)
 	s.serve("reparto-balancer --auth auth.yaml")
 

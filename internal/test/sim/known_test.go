@@ -24,6 +24,7 @@ var knownFaults = []knownFault{
 	{"a key or an owner gets a few turns too many with little memory or one slot", 551, []promise{turnsAreTaken}, nil},
 	{"a task in a full memory is overtaken by a lower priority", 43, []promise{priorityCounts}, waitsInOverflow},
 	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
+	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
 	{"a task that expires unrecorded before an outage gets the grace", 7000164, []promise{inItsTime}, expiredBeforeOutage},
 	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},

@@ -25,6 +25,10 @@ func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	for _, page := range testkit.Scale(pages[:1], pages[1:]) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
+			countsTextClients := slices.ContainsFunc(steps, func(s pageStep) bool { return s.command == "reparto legacy" })
+			if countsTextClients {
+				testkit.Program(t, "nc")
+			}
 			term := newTerminal(t)
 			for _, s := range steps {
 				term.enter(s)

@@ -31,7 +31,8 @@ SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::byt
 	unnest($11::bytea[]), unnest($12::bigint[]), unnest($13::bigint[]), unnest($14::bigint[]), unnest($15::bigint[])`
 
 	// updateMarked has those of the statement for later changes.
-	updateMarked = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages), ` + setMarks + `
+	updateMarked = `UPDATE reparto.task t SET ` + assignMarked
+	assignMarked = `state = u.state, record = u.record, messages = coalesce(u.messages, t.messages), ` + setMarks + `
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[]),
 	unnest($6::bytea[]), unnest($7::bigint[]), unnest($8::bigint[]), unnest($9::bigint[]), unnest($10::bigint[])) u (id, journal, state, record, messages, shelf, place, seq, wake, bytes)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`

@@ -122,11 +122,16 @@ SELECT id, journal, function, owner, state, forget_at, reparto.drop_on(forget_at
 	CASE WHEN large THEN '{}' ELSE names END, CASE WHEN large THEN '{}' ELSE bodies END
 FROM ended e, LATERAL (SELECT array_agg(name), array_agg(body) FROM reparto.note WHERE task = ANY(ARRAY[e.id]) AND NOT e.large) n (names, bodies)`
 
-	// changedNotes selects the notes of those tasks ($1) whose record is stored as expected ($2) in the
-	// rows that replace TASKS. So it needs no answer of the balancer to skip changes that were in
-	// conflict. $3 has the number of each note's task.
-	changedNotes = `WITH stored AS (SELECT ARRAY(
-	SELECT u.record = ANY(ARRAY(SELECT record TASKS))
+	// changedTasks selects the notes of those unfinished tasks ($1) whose record is stored as expected ($2).
+	// So it needs no answer of the balancer to skip changes that were in conflict. $3 has the number of
+	// each note's task.
+	changedTasks = `WITH stored AS (SELECT ARRAY(
+	SELECT u.record = ANY(ARRAY(SELECT record ` + newestTask + `))
+	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
+` + selectChanged
+	// changedOutcomes is changedTasks for finished tasks.
+	changedOutcomes = `WITH stored AS (SELECT ARRAY(
+	SELECT u.record = ANY(ARRAY(SELECT record FROM reparto.outcome WHERE id = ANY(ARRAY[u.id])))
 	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
 ` + selectChanged
 	selectChanged = `changed AS (
@@ -226,12 +231,7 @@ func (w *taskNotes) QueueChanges(b *pgx.Batch) {
 	}
 }
 
-var (
-	changedTasks    = strings.Replace(changedNotes, "TASKS", newestTask, 1)
-	changedOutcomes = strings.Replace(changedNotes, "TASKS", "FROM reparto.outcome WHERE id = ANY(ARRAY[u.id])", 1)
-)
-
-// queue changes the notes that a statement like changedNotes selects. condition is its $2.
+// queue changes the notes that a statement like changedTasks selects. condition is its $2.
 func (c *noteChanges) queue(b *pgx.Batch, selection string, condition any) {
 	queue := func(sql string, n *noteColumns) {
 		if len(n.names) > 0 {
@@ -265,7 +265,7 @@ func readNotes(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[str
 	return found, err
 }
 
-// heldNotes is like changedNotes, for those tasks ($1) that are unfinished in one of some journals ($2).
+// heldNotes is like changedTasks, for those tasks ($1) that are unfinished in one of some journals ($2).
 const heldNotes = `WITH stored AS (SELECT ARRAY(
 	SELECT ARRAY(SELECT journal ` + newestTask + `) && $2::int[]
 	FROM unnest($1::text[]) WITH ORDINALITY u (id, number) ORDER BY number) AS tasks),

@@ -70,13 +70,11 @@ type updates struct{ tasks, newest, marked string }
 var (
 	updatesWithoutPhase = updates{updateTasks, updateNewest, updateMarked}
 	updatesWithPhase    = updates{
-		settingPhase(updateTasks, "t.wake"), settingPhase(updateNewest, "t.wake"), settingPhase(updateMarked, "u.wake"),
+		tasks:  `UPDATE reparto.task t SET phase = reparto.phase_of(u.state, t.wake), ` + assignTasks,
+		newest: `UPDATE reparto.task t SET phase = reparto.phase_of(u.state, t.wake), ` + assignNewest,
+		marked: `UPDATE reparto.task t SET phase = reparto.phase_of(u.state, u.wake), ` + assignMarked,
 	}
 )
-
-func settingPhase(update, wake string) string {
-	return strings.Replace(update, " SET ", " SET phase = reparto.phase_of(u.state, "+wake+"), ", 1)
-}
 
 // stateIndex says how to find the unfinished tasks of a state.
 type stateIndex struct {

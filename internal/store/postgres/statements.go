@@ -28,13 +28,15 @@ SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::byt
 	// the insertion waited for the task's end.
 	takeBack = `DELETE FROM reparto.task WHERE id = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[])` + hasRecord + `)) RETURNING id`
 
-	updateTasks = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
+	updateTasks = `UPDATE reparto.task t SET ` + assignTasks
+	assignTasks = `state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[])) u (id, journal, state, record, messages)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`
 
 	// updateNewest is updateTasks for rows that no other session changes meanwhile, which it would miss. It does not
 	// step over the versions of a row that an old snapshot keeps, one for each step of a run.
-	updateNewest = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
+	updateNewest = `UPDATE reparto.task t SET ` + assignNewest
+	assignNewest = `state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[])) u (id, journal, state, record, messages),
 LATERAL (SELECT ctid, journal ` + newestTask + `) newest (place, journal)
 WHERE t.ctid = newest.place AND newest.journal = u.journal`

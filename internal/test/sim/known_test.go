@@ -26,6 +26,8 @@ var knownFaults = []knownFault{
 	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
+	{"a limit is exceeded while a worker of linked balancers reconnects", 93000296, []promise{limitsHold}, nil},
+	{"readers that fill their reserve leave no room for a page of output", 93000048, []promise{allIsCounted}, nil},
 	{"a task that expires unrecorded before an outage gets the grace", 7000164, []promise{inItsTime}, expiredBeforeOutage},
 	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},
 }

@@ -118,8 +118,9 @@ func (h *history) firstTakeover(within span) moment {
 // cancel, only holds a place, and one of a submitted task is not stored. For these, the proof is that the
 // balancer has lost the worker, or another life has taken its tasks over.
 func (f *findings) provedGivenUp(a *attempt) moment {
-	if lost := f.history.lossOf(a); lost != never {
-		return lost - f.plan.tolerance()
+	lost := f.history.lossOf(a)
+	if lost != never {
+		lost -= f.plan.tolerance()
 	}
 	ended, from := moment(0), moment(0)
 	if assigned := f.history.assignmentOf(a); assigned != nil {
@@ -135,7 +136,8 @@ func (f *findings) provedGivenUp(a *attempt) moment {
 			ended = min(ended, f.history.at(v.attempts[i].Ended)-f.plan.tolerance())
 		}
 	}
-	return max(ended, f.firstLoss(a, from))
+	// A replaced balancer may try to store the loss long after its successor has ended the attempt.
+	return min(lost, max(ended, f.firstLoss(a, from)))
 }
 
 // firstLoss returns when a balancer first lost the worker of an attempt, or its tasks, after the attempt

@@ -98,8 +98,12 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	limited, cancel = context.WithTimeout(ctx, c.opt.Lease/2)
 	defer cancel()
 	adopt, pinned := c.room.choose(adopt)
-	for _, j := range adopt {
+	for i, j := range adopt {
 		adopted, err := c.store.Adopt(limited, j)
+		outOfTime := errors.Is(err, context.DeadlineExceeded)
+		if outOfTime && i > 0 { // the store works, and a later beat adopts the other journals
+			return next, nil
+		}
 		if err != nil {
 			return next, err
 		}

@@ -66,3 +66,32 @@ func TestMail_CanBeReadAgainAndNoneComes_StallEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestAdoption_TooManyJournalsForOneBeat_IsNoTroubleWithTheStore(t *testing.T) {
+	play(t, func(s *scene) {
+		s.options.Cluster.Lease = 4 * time.Second
+		survivor := s.balancer(0)
+		var lost []*member
+		var ids []string
+		for i := range 8 {
+			b := s.balancer(1 + i)
+			lost = append(lost, b)
+			ids = append(ids, s.enqueue(b, 1, "f", 0)...)
+		}
+		survivor.store.lag.Store(int64(400 * time.Millisecond))
+		for _, b := range lost {
+			b.store.cut.Add(1)
+		}
+
+		for range 200 {
+			time.Sleep(100 * time.Millisecond)
+			got, err := admin.New(survivor.Client).Server(s.Context())
+			s.check(err)
+			if got.StoreError != "" {
+				s.Fatalf("the survivor reports %q", got.StoreError)
+			}
+		}
+		s.worker(survivor, "w", "f")
+		s.wantOnce(survivor, ids...)
+	})
+}

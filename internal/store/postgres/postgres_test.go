@@ -98,18 +98,22 @@ func relayed(t testing.TB, p *servers.Postgres, url string) (*servers.Relay, str
 	return r, strings.Replace(url, server, r.Address, 1)
 }
 
-func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, open) }
+func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, open, testkit.Scale(promiseCases())) }
 
 func TestGuest_KeepsThePromise(t *testing.T) {
 	testkit.Long(t)
-	keepsThePromise(t, openGuest)
+	keepsThePromise(t, openGuest, testkit.Scale(promiseCases()))
 }
 
-func keepsThePromise(t *testing.T, open func(t testing.TB, url, node string) *Store) {
-	t.Parallel()
-	// The usual form has the cases with concurrency and faults, and the long form all others.
+// promiseCases returns the cases with concurrency and faults for the usual form, and all others for the long form.
+func promiseCases() (usual, long []storetest.Case) {
 	i := slices.IndexFunc(storetest.Cases, func(c storetest.Case) bool { return c.Name == "reads beside writes" })
-	for _, c := range testkit.Scale(storetest.Cases[i:], slices.Concat(storetest.Cases[:i], storetest.LargeCases)) {
+	return storetest.Cases[i:], slices.Concat(storetest.Cases[:i], storetest.LargeCases)
+}
+
+func keepsThePromise(t *testing.T, open func(t testing.TB, url, node string) *Store, cases []storetest.Case) {
+	t.Parallel()
+	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			direct := database(t)

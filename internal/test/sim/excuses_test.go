@@ -118,9 +118,8 @@ func (h *history) firstTakeover(within span) moment {
 // cancel, only holds a place, and one of a submitted task is not stored. For these, the proof is that the
 // balancer has lost the worker, or another life has taken its tasks over.
 func (f *findings) provedGivenUp(a *attempt) moment {
-	lost := f.history.lossOf(a)
-	if lost != never {
-		lost -= f.plan.tolerance()
+	if lost := f.history.lossOf(a); lost != never {
+		return lost - f.plan.tolerance()
 	}
 	ended, from := moment(0), moment(0)
 	if assigned := f.history.assignmentOf(a); assigned != nil {
@@ -136,8 +135,7 @@ func (f *findings) provedGivenUp(a *attempt) moment {
 			ended = min(ended, f.history.at(v.attempts[i].Ended)-f.plan.tolerance())
 		}
 	}
-	// A replaced balancer may try to store the loss long after its successor has ended the attempt.
-	return min(lost, max(ended, f.firstLoss(a, from)))
+	return max(ended, f.firstLoss(a, from))
 }
 
 // firstLoss returns when a balancer first lost the worker of an attempt, or its tasks, after the attempt

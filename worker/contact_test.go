@@ -20,3 +20,27 @@ func TestContact_Gap_HoldsStartsUntilALaterFrame(t *testing.T) {
 		}
 	}
 }
+
+func TestContact_SeveralGaps_OnlyTheLatestProbeEndsTheDoubt(t *testing.T) {
+	const interval = 5 * time.Second
+	var p pool
+	var probes []uint64
+	now := time.Unix(0, 0)
+	p.beginContact(interval, now)
+	for _, gaps := range []int{2, 1, 3} {
+		for range gaps {
+			now = now.Add(2 * interval)
+			probes = append(probes, p.frameRead(now))
+		}
+		for i, probe := range probes {
+			if further := p.frameRead(now); further != 0 {
+				t.Fatalf("a frame without a gap asks for the probe %d", further)
+			}
+			p.probeReturned(probe)
+			isLatest := i == len(probes)-1
+			if got := p.contact.allowsStart(now); got != isLatest {
+				t.Errorf("after the answer to probe %d of %v, a start is allowed: %v", i+1, probes, got)
+			}
+		}
+	}
+}

@@ -71,3 +71,36 @@ func TestRetention_Child_IsKeptWhileItsParentMayAskForIt(t *testing.T) {
 		}
 	}
 }
+
+func TestRetention_DescendantsWithoutSuccess_AreKeptAsLongAsTheirRun(t *testing.T) {
+	t.Parallel()
+	url := database(t)
+	s := open(t, url, "a")
+	states := []task.State{task.Failed, task.Failed, task.Cancelled, task.Expired, task.Failed}
+	var ids []string
+	// The first descendants are in the partition of their day, and the others are too old to have one.
+	for run, lapsed := range map[string]time.Duration{"recent": time.Second, "old": 365 * 24 * time.Hour} {
+		lineage := storetest.Lineage(run, time.Now().Add(-lapsed), states...)
+		lineage[0].ForgetAt = time.Now().Add(100 * time.Hour)
+		for _, r := range lineage {
+			storetest.Write(t, s, storetest.New(r))
+			ids = append(ids, r.ID)
+		}
+	}
+	wantAfterSweeps := func(want int) {
+		t.Helper()
+		for range states { // a sweep may delete only one level
+			if err := errors.Join(s.partition(t.Context(), 2), s.deleteOutcomes(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			execute(t, url, "UPDATE reparto.outcome_rest SET forget_at = forget_at - interval '25 hours'")
+		}
+		found, err := s.GetMany(t.Context(), ids)
+		if err != nil || len(found) != want {
+			t.Fatalf("%d tasks are kept, want %d; error %v", len(found), want, err)
+		}
+	}
+	wantAfterSweeps(len(ids))
+	execute(t, url, "UPDATE reparto.outcome SET forget_at = now() WHERE id IN ('recent', 'old')")
+	wantAfterSweeps(2) // the runs wait for the end of their partition
+}

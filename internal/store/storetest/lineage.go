@@ -1,0 +1,23 @@
+package storetest
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Lineage returns a finished run, its child, that child's child and so on, with one task for each state.
+func Lineage(id string, forgetAt time.Time, states ...task.State) []*task.Record {
+	lineage := []*task.Record{Parent(id, states[0])}
+	for above, state := range states[1:] {
+		child := Child(lineage[above].ID, "below", state)
+		child.HasSaves = true
+		child.Durable.Run.Origin = Epoch
+		child.Durable.Run.Parent.Depth = above + 1
+		lineage = append(lineage, child)
+	}
+	for _, r := range lineage {
+		r.Finished, r.ForgetAt = forgetAt.Add(-time.Hour), forgetAt
+	}
+	return lineage
+}

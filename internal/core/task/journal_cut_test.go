@@ -1,0 +1,48 @@
+package task
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// afterFailure returns a run with a step, a kept failure, and these calls. Their names begin with their kinds.
+func afterFailure(calls []string) *History {
+	kinds := map[string]StepKind{"step": PlainStep, "undo": CleanUp, "mark": Checkpoint}
+	h := &History{Record: &Record{State: Failed}, Saves: &Saves{Steps: []Step{{Name: "reserve", Kind: PlainStep}}}}
+	h.Task = Task{ID: "run", HasSaves: true, Durable: &Durable{}}
+	h.Failed = []FailedStep{{StepFailure: StepFailure{Name: "bank"}, Names: 1, Kept: true}}
+	run := Run{Names: 1 + len(calls), Journal: RunJournal{Records: 1, Attempt: 1}}
+	for _, name := range calls {
+		kind := kinds[strings.TrimRight(name, "123")]
+		h.Saves.Steps = append(h.Saves.Steps, Step{Name: name, Kind: kind})
+		if kind == CleanUp {
+			run.CleanUps++
+		}
+	}
+	h.SetRun(run)
+	return h
+}
+
+// TypeScript's journal skips clean-ups, and Go's skips checkpoints. Their workers forget the failure unless the
+// assignment has the first step after it.
+func TestPlan_CleanUpsOrCheckpointsFollowAFailure_TheNextStepIsAnAnchor(t *testing.T) {
+	for _, between := range []string{"undo1", "mark1", "undo1 undo2", "undo1 mark1 undo2", "mark1 undo1 mark2"} {
+		calls := strings.Fields(between + " step1 step2")
+		for i, from := range calls {
+			retry := Retry{From: from, KeepFailures: i == 0} // from later names, the failure stays in any case
+			p, err := afterFailure(calls).Plan(retry)
+			if err != nil {
+				t.Fatalf("%v from %s: %v", calls, from, err)
+			}
+			anchors, _ := p.Rewind.Run.PendingCut()
+			isRemoved := from != "step2"
+			if slices.Contains(anchors, "step1") != isRemoved || slices.Contains(anchors, "step2") {
+				t.Errorf("%v from %s: the anchors are %v", calls, from, anchors)
+			}
+			if len(p.KeptFailures) != 1 {
+				t.Errorf("%v from %s: the kept failures are %v", calls, from, p.KeptFailures)
+			}
+		}
+	}
+}

@@ -4,6 +4,7 @@ import { runInNewContext } from "node:vm";
 import { json, Retry, type HandlerOptions } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, test } from "vitest";
+import { longestWait } from "../src/worker/crash.js";
 import { balancer, client, logger, node } from "./setup.js";
 
 async function start(options: object = {}) {
@@ -29,6 +30,28 @@ test("a handler that never returns after a stray error loses its slot, and its t
   await worker.prints(`hook ${id}`);
   worker.child.kill("SIGTERM");
   await expect(tasks.wait(id)).rejects.toMatchObject({ reason: "PANIC" });
+});
+
+test("an error in an async listener ends a task without a retry, and frees its slot", async () => {
+  const { tasks } = await start({ slots: 2 });
+  const ends = await Promise.allSettled([
+    tasks.run("narrow", "listener hangs", { attemptTimeout: "1h" }),
+    tasks.run("job", "listener hangs", { attemptTimeout: "1h", maxAttempts: 1 }),
+  ]);
+  const panic = { reason: { message: expect.stringContaining("unhandled rejection") } };
+  expect(ends).toMatchObject([panic, panic]);
+  await tasks.submit("ping", "");
+});
+
+test.each([
+  ["unhandled rejection", true, 30_000],
+  ["unhandled rejection", false, 5000],
+  ["uncaught exception", true, 5000],
+  ["uncaught exception", false, 5000],
+  ["exit", true, 5000],
+] as const)("after an %s, with a retry: %s, a handler has %d ms to return", (kind, willRetry, ms) => {
+  for (const deadline of [performance.now() + 1_800_000, Infinity])
+    expect(longestWait({ deadline, cancelled: undefined }, kind, willRetry)).toBe(ms);
 });
 
 describe.each([false, true])("with processes: %s", (processes) => {

@@ -2,6 +2,7 @@
 // Its handlers end their attempts in other ways than by throwing. It prints what runs, and what onError gets.
 
 import { once } from "node:events";
+import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { defineJob, Fail, Worker } from "@reparto/sdk/node";
 
@@ -11,6 +12,10 @@ const never = new Promise(() => {});
 const troubles = {
   rejection: () => void Promise.reject(new Error("busy")),
   fail: () => void Promise.reject(new Fail("REFUSED")),
+  listener: () =>
+    Readable.from([])
+      .resume()
+      .on("end", async () => JSON.parse("[")),
   exception: () =>
     setImmediate(() => {
       throw new Error("busy");

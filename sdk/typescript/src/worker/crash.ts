@@ -16,10 +16,10 @@ import { Suspended } from "./steps/errors.js";
 import type { StrayKind } from "./strays.js";
 
 // How long a handler keeps its slot if it does not return. It may await what the failed code should have settled.
-/** A handler usually goes on after a rejection, so a longer `attemptTimeout` replaces this. */
-const AFTER_REJECTION_MS = 30_000;
-/** A callback that has thrown usually leaves its handler waiting for ever. */
-const AFTER_EXCEPTION_MS = 5000;
+/** A handler often goes on after a rejection, and its retry should not run beside it. */
+const LONG_WAIT_MS = 30_000;
+/** For a task that is not retried, and after a callback has thrown, which usually leaves its handler waiting. */
+const SHORT_WAIT_MS = 5000;
 /** The share of an attempt's remaining time for which a final failure may wait. A timeout would replace it. */
 const FINAL_SHARE = 0.9;
 
@@ -71,10 +71,13 @@ function judge(job: Job, offer: Offer, kind: StrayKind, error: unknown): Failure
   };
 }
 
-function longestWait(job: Job, kind: StrayKind, willRetry: boolean): number {
+/** Returns for how many milliseconds a handler that does not return keeps its slot. */
+export function longestWait(
+  job: Pick<Job, "deadline" | "cancelled">,
+  kind: StrayKind,
+  willRetry: boolean,
+): number {
   const left = job.deadline - performance.now();
-  const untilTimeout = job.assigned.attemptRemainingMs ? left : 0;
-  const wait =
-    kind === "unhandled rejection" ? Math.max(AFTER_REJECTION_MS, untilTimeout) : AFTER_EXCEPTION_MS;
+  const wait = willRetry && kind === "unhandled rejection" ? LONG_WAIT_MS : SHORT_WAIT_MS;
   return willRetry || job.cancelled ? wait : Math.min(wait, FINAL_SHARE * left);
 }

@@ -12,7 +12,6 @@ import (
 	"reparto/internal/engine/payloads"
 	"reparto/internal/host/heap"
 	"reparto/internal/server/metrics"
-	"reparto/internal/store/file"
 	"reparto/internal/store/postgres"
 )
 
@@ -27,7 +26,7 @@ func DefaultOptions() Options {
 		Cluster:  Cluster{Name: postgres.DefaultCluster, Lease: cluster.DefaultLease, Connections: postgres.DefaultConnections},
 		Link:     Link{Grace: link.DefaultGrace},
 		Blobs:    Blobs{Min: payloads.DefaultMin, Max: payloads.DefaultMax},
-		Disk:     file.Options{MinFree: file.DefaultMinFree, Checkpoints: file.DefaultCheckpoints, CheckpointLimit: file.DefaultCheckpointLimit},
+		Disk:     defaultDiskOptions(),
 		Dispatch: dispatch.DefaultOptions(),
 		API:      api.DefaultOptions(),
 		RPC:      grpcport.DefaultOptions(),

@@ -12,7 +12,6 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/redact"
-	"reparto/internal/store/file"
 	"reparto/internal/store/memory"
 )
 
@@ -36,22 +35,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 	}
 	switch technology, where, _ := strings.Cut(o.StoreName, ":"); technology {
 	case "file":
-		disk := s.o.Disk
-		disk.Log, disk.CloseLimit, disk.AwaitRoom = s.o.Log, o.StoreLimit, true
-		if s.metrics != nil {
-			disk.OnDamage = s.metrics.StoreDamaged
-		}
-		if !file.Exists(where) {
-			o.WorkerWait = min(o.WorkerWait, firstWorkerWait)
-		}
-		f, err := file.Open(ctx, where, disk)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrStore, err)
-		}
-		o.Store, o.StoreFull, o.Survives = f, f.Full, func() bool { return true }
-		o.Cold, o.Contents = f, f
-		s.o.API.Checkpoint = f.Checkpoint
-		return f.Close, nil
+		return s.openFile(ctx, where, o)
 	case "postgres", "postgresql":
 		p, err := s.openPostgres(ctx, o)
 		if err != nil {

@@ -15,7 +15,8 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// leaveDormant stores two runs that have a clean-up and wait for an answer, and stops once all six tasks are cold.
+// leaveDormant stores two runs that have a clean-up and wait for an answer. Once all six tasks are cold, it adds a
+// repaired run and stops.
 func leaveDormant(t *testing.T, by programs, location, dir string) {
 	t.Helper()
 	address := testkit.FreePort(t)
@@ -36,6 +37,8 @@ func leaveDormant(t *testing.T, by programs, location, dir string) {
 		})
 	}
 	w.leave()
+	f := &filler{balancer: b, report: newReport(), round: "only"}
+	f.addRepaired()
 	stop(t, b.Process)
 }
 
@@ -82,9 +85,14 @@ func TestFixtures_DormantRuns_GoOn(t *testing.T) {
 			t.Fatal("the fixture is missing: run .ci/fixture HEAD dormant")
 		}
 		for _, path := range all {
+			commit := strings.Split(strings.TrimSuffix(filepath.Base(path), ".zip"), "-")[2]
 			for name, k := range kinds {
 				dir := filepath.Join(unpack(t, path), name)
-				today(t).openForRuns(t, k.restore(t, dir), dir).wantDormantToGoOn()
+				b := today(t).openForRuns(t, k.restore(t, dir), dir)
+				b.wantDormantToGoOn()
+				if storesAnchors(t, commit) {
+					b.wantAnchors("only.repaired")
+				}
 			}
 		}
 	})

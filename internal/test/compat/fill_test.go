@@ -132,6 +132,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addSignals()
 	f.addLaterLife()
 	f.addFailedSteps()
+	f.addRepaired()
 	if !blobs {
 		return
 	}

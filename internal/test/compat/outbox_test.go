@@ -38,6 +38,7 @@ var releasedOutboxSteps = []string{
 	"bdd733bcdf8099ff00522ca94a2c4a2b5183b01e2ec722b26e85d7c857c0944c",
 	"24f45dbd57b865231d8ebd2062542f33be99e08a0c9f6cb35863e58929389139",
 	"ca87d2ba68820e7d3fa9bbd0f823230ccde61532ceeaa2bb681c0606ffb62c85",
+	"25463a3affd31a423ccd08c4206f4c26e51b4cea886e1f61613bc51f1d7af560",
 }
 
 func TestOutboxSteps_Released_NeverChange(t *testing.T) {

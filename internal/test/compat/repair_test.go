@@ -10,10 +10,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
 func TestRepair_BesideTheLastReleaseWithout_ChangesNothing(t *testing.T) {
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	release := released(t, "9c8046e6")
 	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()

@@ -51,6 +51,9 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantLaterLives(r.tasks.Tasks)
 	b.wantSignalsToWake(r.tasks.Tasks)
 	b.wantStepsToBeRepeated(r.tasks.Tasks)
+	if storesAnchors(t, commit) {
+		b.wantAnchors("early.repaired", "late.repaired")
+	}
 	b.wantManualTasksToTakeAnswers(r.requests[shop].Tasks)
 	b.wantDuplicatesToBeDropped(r.tasks.Tasks)
 }

@@ -1,0 +1,12 @@
+# Every key that the release has added, and a principal that gets a warning. The token is abc.
+principals:
+  - name: operators
+    tokens: ["sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"]
+    administer: true
+  - name: app
+    subjects: [{issuer: https://id.example, any: true}, {issuer: https://partner.example, any: true}]
+    submit: [sum]
+    repeat_successes: true
+issuers:
+  - {issuer: https://id.example, audience: reparto, jwks_file: keys.json}
+  - {issuer: https://partner.example, audience: reparto, jwks_file: keys.json}

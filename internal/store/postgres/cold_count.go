@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgdial"
 	"reparto/internal/store/record"
 )
 
@@ -60,6 +61,7 @@ GROUP BY shelf HAVING sum(tasks) > 0`, journals)
 // recount makes the tasks warm that have left the state in which they became cold, and those in
 // lines. It corrects the counts by a difference, so that writes can go on meanwhile.
 func recount(ctx context.Context, db *pgxpool.Pool, journal int32, counts string) error {
+	ctx = pgdial.Long(ctx)
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, liftLimits(true)); err != nil {
 			return err

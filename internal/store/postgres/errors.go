@@ -18,6 +18,8 @@ import (
 const (
 	fenced       = "RP001" // error code of the function reparto.fence
 	lockTimeout  = "55P03"
+	cancelled    = "57014"
+	serverFull   = "53300"
 	deadlock     = "40P01"
 	readOnly     = "25006"
 	noTable      = "42P01"
@@ -27,17 +29,17 @@ const (
 
 // remedies say what to do about an error code of PostgreSQL. %s is the database.
 var remedies = map[string]string{
-	"3D000":  "create it: createdb %s",
-	"3F000":  "the tables of the balancer are missing: start a balancer with --migrate auto",
-	"42P01":  "the tables of the balancer are missing: start a balancer with --migrate auto",
-	"42501":  "use the user that owns the schema reparto; if there is no such schema, let this one create it: GRANT CREATE ON DATABASE %s TO ...",
-	"28000":  "check the user in the store's URL and the server's pg_hba.conf",
-	"28P01":  "check the password: in the store's URL, PGPASSWORD or ~/.pgpass",
-	"53300":  "end stale sessions, raise max_connections or the CONNECTION LIMIT of the role or database, or lower --pg-connections",
-	"53100":  "free space on the server's disk",
-	readOnly: "the server is a standby or read-only: use the address of the primary, or those of all servers",
-	"57P03":  "the server is starting or stopping; the balancer tries again",
-	"57014":  "the server is slow, or another session holds a lock",
+	"3D000":    "create it: createdb %s",
+	"3F000":    "the tables of the balancer are missing: start a balancer with --migrate auto",
+	"42P01":    "the tables of the balancer are missing: start a balancer with --migrate auto",
+	"42501":    "use the user that owns the schema reparto; if there is no such schema, let this one create it: GRANT CREATE ON DATABASE %s TO ...",
+	"28000":    "check the user in the store's URL and the server's pg_hba.conf",
+	"28P01":    "check the password: in the store's URL, PGPASSWORD or ~/.pgpass",
+	serverFull: "end stale sessions, raise max_connections or the CONNECTION LIMIT of the role or database, or lower --pg-connections",
+	"53100":    "free space on the server's disk",
+	readOnly:   "the server is a standby or read-only: use the address of the primary, or those of all servers",
+	"57P03":    "the server is starting or stopping; the balancer tries again",
+	cancelled:  "the server is slow, or another session holds a lock",
 }
 
 // explain adds the attempted operation and a remedy to an error. If ctx has ended, the cause
@@ -113,6 +115,11 @@ func broken(err error) bool {
 		return pg.Code == readOnly || pg.Code == "57P01" || pg.Code == "57P02" || strings.HasPrefix(pg.Code, "08") // a failover, an administrator or a crash
 	}
 	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer) && !errors.Is(err, task.ErrUnindexed)
+}
+
+// interrupted reports whether a time limit or its caller has ended a call, which casts no doubt on its connection.
+func interrupted(err error) bool {
+	return isCode(err, cancelled) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // mayTakeEffect reports whether a transaction that has returned err may have been committed, or may yet be.

@@ -16,7 +16,7 @@ import (
 // lockSession takes the lock that shows others that this process is connected. It is
 // shared, since the server may not have noticed the end of an earlier connection.
 func (s *Store) lockSession(ctx context.Context, conn *pgx.Conn) error {
-	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("SET synchronous_commit = off; SELECT pg_advisory_lock_shared(%d)", s.holder)).ReadAll()
+	_, err := conn.Exec(ctx, fmt.Sprintf("SET synchronous_commit = off; SELECT pg_advisory_lock_shared(%d)", s.holder))
 	return err
 }
 

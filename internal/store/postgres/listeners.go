@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"reparto/internal/store/postgres/pgdial"
 	"reparto/internal/wire/loop"
 )
 
@@ -25,7 +26,7 @@ var errNoLinkKey = errors.New(`the tables are too old to have the link's key: ru
 // close the session, and keep reading from it.
 func (s *Store) ConnectLink(ctx context.Context) (conn *pgx.Conn, key []byte, err error) {
 	var config pgx.ConnConfig
-	if err := s.configure(ctx, &config); err != nil {
+	if err := s.configure(ctx, &config, 0); err != nil {
 		return nil, nil, err
 	}
 	conn, err = pgx.ConnectConfig(ctx, &config)
@@ -76,7 +77,11 @@ func (s *Store) watchListeners() {
 	for loop.Sleep(s.life, s.o.Lease) {
 		ctx, cancel := context.WithTimeout(s.life, s.o.Lease)
 		var ended int
-		err := s.reads.QueryRow(ctx, endFrozenListeners, uint32(lockListener), 2*s.o.Lease.Seconds()).Scan(&ended)
+		var b pgx.Batch
+		b.Queue(pgdial.AsLoginRole)
+		end := b.Queue(endFrozenListeners, uint32(lockListener), 2*s.o.Lease.Seconds())
+		end.QueryRow(func(row pgx.Row) error { return row.Scan(&ended) })
+		err := s.reads.SendBatch(ctx, &b).Close()
 		cancel()
 		if err != nil {
 			s.o.Log.Debug("PostgreSQL: can't look for frozen listeners; the balancer tries again", "error", err)

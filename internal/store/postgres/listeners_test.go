@@ -35,8 +35,8 @@ func TestConnectLink_Key_IsOnePerDatabase(t *testing.T) {
 func TestListener_DoesNotRead_IsEndedUnlessItIsTheApplications(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url := database(t)
-	s, err := Open(t.Context(), url, Options{Node: "a", Migrate: true, Lease: 3 * time.Second})
+	_, url := asLimitedRole(t, "assumed", 0) // this role can neither see nor end the sessions of the login
+	s, err := Open(t.Context(), url+"&role=assumed", Options{Node: "a", Migrate: true, Lease: 3 * time.Second})
 	check(t, err)
 	defer closeStore(t, s)
 	frozen, _, err := s.ConnectLink(t.Context())

@@ -1,6 +1,7 @@
 package pgdial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -47,7 +48,12 @@ var errReplaced = errors.New("another server has taken the place of this one")
 // Add makes the connection that c describes one of those of f. Use each c for one connection.
 func (f *Follower) Add(c *pgconn.Config) {
 	r := &route{f: f, dial: c.DialFunc, lookup: c.LookupFunc, resolved: map[string]string{}}
-	c.DialFunc, c.AfterConnect = r.open, r.identify
+	c.DialFunc = r.open
+	c.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.ConnectTimeout, defaultPatience)) // pgconn's limit has ended
+		defer cancel()
+		return r.identify(ctx, conn)
+	}
 	f.mu.Lock()
 	host, address := f.host, f.address
 	f.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 )
 
 // Pooler starts a PgBouncer in front of the server until the test ends, and returns its address.
-// mode is session or transaction.
-func (p *Postgres) Pooler(t T, mode string) (address string) {
+// mode is session or transaction. It admits the user reparto, and the given roles.
+func (p *Postgres) Pooler(t T, mode string, roles ...string) (address string) {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -24,7 +24,7 @@ func (p *Postgres) Pooler(t T, mode string) (address string) {
 	dir, err := os.MkdirTemp("", "reparto-pooler-")
 	if err == nil {
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
-		address, err = p.configurePooler(dir, mode)
+		address, err = p.configurePooler(dir, mode, roles)
 	}
 	if err != nil {
 		t.Fatalf("configure PgBouncer: %v", err)
@@ -49,14 +49,18 @@ func (p *Postgres) Pooler(t T, mode string) (address string) {
 	return ""
 }
 
-func (p *Postgres) configurePooler(dir, mode string) (address string, err error) {
+func (p *Postgres) configurePooler(dir, mode string, roles []string) (address string, err error) {
 	if address, err = freeport.Find(); err != nil {
 		return "", err
 	}
 	_, port, _ := strings.Cut(address, ":")
 	users := filepath.Join(dir, "users")
+	var logins strings.Builder
+	for _, role := range append([]string{"reparto"}, roles...) {
+		fmt.Fprintf(&logins, "%q \"\"\n", role)
+	}
 	for name, text := range map[string]string{
-		users: "\"reparto\" \"\"\n",
+		users: logins.String(),
 		filepath.Join(dir, "config"): fmt.Sprintf("[databases]\n* = host=127.0.0.1 port=%s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\n"+
 			"unix_socket_dir =\nauth_type = trust\nauth_file = %s\npool_mode = %s\n", p.Port, port, users, mode),
 	} {

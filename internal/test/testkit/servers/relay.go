@@ -2,6 +2,7 @@ package servers
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"os"
 	"sync"
@@ -25,6 +26,7 @@ type Relay struct {
 	delay   time.Duration
 	changed chan struct{} // closed when fault changes
 	open    map[net.Conn]bool
+	silent  map[net.Conn]bool // those that were open at the last Silence
 	closed  bool
 }
 
@@ -80,6 +82,19 @@ func (r *Relay) Set(f Fault) {
 	}
 }
 
+// Silence drops all that the open connections send from now on, and closes none of them. New connections work.
+func (r *Relay) Silence() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.silent = maps.Clone(r.open)
+}
+
+func (r *Relay) isSilent(c net.Conn) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.silent[c]
+}
+
 // Redirect sends new connections to another server, as when a name gets another address.
 func (r *Relay) Redirect(to string) {
 	r.mu.Lock()
@@ -123,6 +138,9 @@ func (r *Relay) accept() {
 // comes from the server.
 func (r *Relay) forward(to, from net.Conn, answers bool) {
 	defer func() {
+		if r.isSilent(from) { // Cut closes both sides
+			return
+		}
 		_, _ = to.Close(), from.Close()
 		r.mu.Lock()
 		delete(r.open, to)
@@ -135,7 +153,7 @@ func (r *Relay) forward(to, from net.Conn, answers bool) {
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the answer is complete, and lost
 			return
 		}
-		if n > 0 {
+		if n > 0 && !r.isSilent(from) {
 			fault, delay := r.wait(answers)
 			time.Sleep(delay)
 			if answers && fault == LoseAnswers {

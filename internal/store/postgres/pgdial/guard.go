@@ -1,0 +1,173 @@
+package pgdial
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/wire/loop"
+)
+
+// cancelPause precedes each request to cancel a statement. Most statements end sooner, and a request costs the server
+// a process.
+const cancelPause = 100 * time.Millisecond
+
+// Guard limits the waits of the connection that c describes. Use each c for one connection. It covers Exec, Query and
+// SendBatch of pgx.Conn, but neither Ping nor the methods of pgconn.
+//
+// A statement fails with ErrSilent if its connection has gone silent; see silence.go.
+//
+// If the context of a statement ends, the server is asked to cancel the statement. The call then returns the server's
+// answer, and the connection stays usable. Without an answer within grace, the call fails with ErrSilent. With a grace
+// of 0, pgx closes the connection at once.
+func (v Server) Guard(c *pgx.ConnConfig, grace time.Duration) {
+	g := &guard{server: v, grace: grace}
+	g.install(c)
+}
+
+// guard is the tracer of one connection.
+type guard struct {
+	server Server
+	grace  time.Duration
+	long   bool // all statements count as Long
+
+	dialed atomic.Pointer[meteredSocket] // the latest socket, which may be that of a request to cancel
+	socket atomic.Pointer[meteredSocket] // that of the session; nil before the first statement
+}
+
+func (g *guard) install(c *pgx.ConnConfig) {
+	dial := c.DialFunc
+	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		session := g.socket.Load()
+		if session != nil && session.abandoned.Load() { // a pool would wait for pgx's own request to cancel
+			return nil, ErrSilent
+		}
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		socket := &meteredSocket{Conn: conn, opened: time.Now()}
+		g.dialed.Store(socket)
+		return socket, nil
+	}
+	c.Tracer = g
+	if g.grace > 0 {
+		c.OnNotice = failUnreplicatedCommit
+	}
+}
+
+// failUnreplicatedCommit closes a connection whose commit was cancelled in its wait for a synchronous standby. The
+// server only warns of that, and then reports success for a transaction that a failover would lose.
+func failUnreplicatedCommit(conn *pgconn.PgConn, n *pgconn.Notice) {
+	if n.Routine == "SyncRepWaitForLSN" {
+		_ = conn.Close(context.Background()) // sends five bytes to a server that has just answered
+	}
+}
+
+// TraceQueryStart implements pgx.QueryTracer.
+func (g *guard) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	return g.start(ctx, conn, delimitsTransaction(data.SQL))
+}
+
+// TraceQueryEnd implements pgx.QueryTracer.
+func (*guard) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryEndData) { finish(ctx) }
+
+// TraceBatchStart implements pgx.BatchTracer.
+func (g *guard) TraceBatchStart(ctx context.Context, conn *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return g.start(ctx, conn, false)
+}
+
+// TraceBatchQuery implements pgx.BatchTracer.
+func (*guard) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+
+// TraceBatchEnd implements pgx.BatchTracer.
+func (*guard) TraceBatchEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchEndData) { finish(ctx) }
+
+func delimitsTransaction(sql string) bool {
+	verb, _, _ := strings.Cut(sql, " ")
+	return strings.EqualFold(verb, "begin") || strings.EqualFold(verb, "commit") || strings.EqualFold(verb, "rollback")
+}
+
+// statement is a running statement or batch. Its watchers become goroutines only if it is slow or its caller leaves.
+type statement struct {
+	conn   *pgconn.PgConn
+	socket *meteredSocket
+
+	end          context.CancelFunc // signals the statement's end to the watchers
+	stopWatchers []func() bool      // each reports whether it has kept its watcher from starting
+	watchers     sync.WaitGroup
+}
+
+type statementKey struct{}
+
+// start returns the context with which pgx runs a statement. An essential one runs to its end even if ctx has ended,
+// since pgx would close the connection after its failure.
+func (g *guard) start(ctx context.Context, conn *pgx.Conn, essential bool) context.Context {
+	if ctx.Err() != nil && !essential {
+		return ctx // pgx sends nothing
+	}
+	g.socket.CompareAndSwap(nil, g.dialed.Load())
+	detached := context.WithoutCancel(ctx)
+	running, end := context.WithCancel(detached)
+	s := &statement{conn: conn.PgConn(), socket: g.socket.Load(), end: end}
+
+	patience := cmp.Or(g.server.Patience, defaultPatience)
+	s.watchers.Add(1)
+	s.stopWatchers = append(s.stopWatchers, time.AfterFunc(patience, func() {
+		defer s.watchers.Done()
+		if g.awaitSilence(running, s, patience) {
+			s.socket.abandon()
+		}
+	}).Stop)
+	if g.grace == 0 {
+		return context.WithValue(ctx, statementKey{}, s)
+	}
+
+	s.watchers.Add(1)
+	s.stopWatchers = append(s.stopWatchers, context.AfterFunc(ctx, func() {
+		defer s.watchers.Done()
+		if !s.interrupt(running, g.grace, essential) {
+			s.socket.abandon()
+		}
+	}))
+	return context.WithValue(detached, statementKey{}, s)
+}
+
+// finish ends the watchers of a statement, and waits for them. pgx may call it twice.
+func finish(ctx context.Context) {
+	s, started := ctx.Value(statementKey{}).(*statement)
+	if !started {
+		return
+	}
+	s.end()
+	for _, stop := range s.stopWatchers {
+		if stop() {
+			s.watchers.Done()
+		}
+	}
+	s.watchers.Wait()
+	if s.socket.abandoned.Load() { // the answer may have arrived just before, and a pool would keep the connection
+		_ = s.conn.Close(ctx)
+	}
+}
+
+// interrupt asks the server to cancel the statement, and reports whether that has ended within grace. It repeats the
+// request, which the server ignores between two statements of a batch. It awaits the confirmation of each request,
+// which could otherwise cancel a later statement.
+func (s *statement) interrupt(running context.Context, grace time.Duration, essential bool) bool {
+	limited, cancel := context.WithTimeout(context.WithoutCancel(running), grace)
+	defer cancel()
+	for limited.Err() == nil && loop.Sleep(running, min(cancelPause, grace/4)) {
+		if !essential {
+			_ = s.conn.CancelRequest(limited) // the statement may still end by itself
+		}
+	}
+	return limited.Err() == nil
+}

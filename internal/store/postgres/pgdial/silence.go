@@ -1,0 +1,162 @@
+package pgdial
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/wire/loop"
+)
+
+// A proxy or a firewall may drop a session and leave its socket open. A time limit can't tell that from a statement
+// that builds an index for an hour. So when no byte has moved for Server.Patience, a second connection asks the server
+// whether it is working on the statement.
+
+const (
+	defaultPatience = 20 * time.Second
+	// longLooks is how many looks in a row must fail to reach the server before a Long statement is given up.
+	longLooks = 6
+	// lookTimeout is for the query of a look.
+	lookTimeout = 5 * time.Second
+	// transitTime is how long an answer may take that the server has sent just before a look.
+	transitTime = time.Second
+	// writeChunk is the size of the parts in which a large request shows its progress.
+	writeChunk = 256 << 10
+)
+
+// ErrSilent is the error of a statement whose connection was closed for lack of an answer.
+var ErrSilent error = silentError{}
+
+// silentError is a net.Error that counts as a timeout. pgconn may replace any other error with "conn closed".
+type silentError struct{}
+
+func (silentError) Error() string   { return "the connection to the database has gone silent" }
+func (silentError) Timeout() bool   { return true }
+func (silentError) Temporary() bool { return false }
+
+type longKey struct{}
+
+// Long marks statements that run without a statement_timeout. They keep waiting while the server refuses the second
+// connection. Others are overdue by then, and are given up.
+func Long(ctx context.Context) context.Context { return context.WithValue(ctx, longKey{}, true) }
+
+// awaitSilence returns true once the connection of s counts as silent, or false when running ends.
+func (g *guard) awaitSilence(running context.Context, s *statement, patience time.Duration) bool {
+	long := g.long || running.Value(longKey{}) != nil
+	unreachable := 0
+	for pause := patience - s.socket.quiet(); loop.Sleep(running, pause); {
+		pause = patience - s.socket.quiet()
+		if pause > 0 {
+			unreachable = 0
+			continue
+		}
+		pause = patience
+		works, err := g.server.isWorking(running, s.conn.PID(), patience/2)
+		if isUnreachable(err) {
+			unreachable++
+		} else {
+			unreachable = 0
+		}
+		mayWork := err != nil && long && unreachable < longLooks
+		if works || mayWork {
+			continue
+		}
+		if loop.Sleep(running, transitTime) && s.socket.quiet() >= patience {
+			return true
+		}
+	}
+	return false
+}
+
+// isUnreachable reports whether the network has failed, which includes timeouts. A refusal shows that the server is up.
+func isUnreachable(err error) bool {
+	_, refused := errors.AsType[*pgconn.PgError](err)
+	_, ofNetwork := errors.AsType[net.Error](err)
+	hungUp := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return !refused && (ofNetwork || hungUp)
+}
+
+// AsLoginRole makes the rest of a transaction act as the role that has logged in. Another role, which a parameter of
+// the connection may have set, can neither see what the sessions of that login do, nor end them.
+const AsLoginRole = "SELECT set_config('role', 'none', true)"
+
+// selectWorking reports whether the session $1 does something else than to wait for its client. A pooler makes up
+// process IDs, as $2 shows. Then any session of the user counts that has been busy for $3 seconds.
+const selectWorking = `SELECT EXISTS (SELECT FROM pg_stat_activity
+WHERE datname = current_database() AND usename = session_user AND pid <> pg_backend_pid()
+AND wait_event_type IS DISTINCT FROM 'Client'
+AND CASE WHEN pg_backend_pid() = $2::bigint THEN pid = $1::bigint
+	ELSE coalesce(least(xact_start, query_start) < now() - make_interval(secs => $3), true) END)`
+
+// isWorking asks the server about a session whose statement is older than age.
+func (v Server) isWorking(ctx context.Context, pid uint32, age time.Duration) (works bool, _ error) {
+	config, err := v.Config(ctx)
+	if err != nil {
+		return false, err
+	}
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return false, err
+	}
+	defer Close(ctx, conn)
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	var b pgx.Batch
+	b.Queue(AsLoginRole)
+	look := b.Queue(selectWorking, int64(pid), int64(conn.PgConn().PID()), age.Seconds())
+	look.QueryRow(func(row pgx.Row) error { return row.Scan(&works) })
+	err = conn.SendBatch(ctx, &b).Close()
+	return works, err
+}
+
+// meteredSocket records when bytes have last moved.
+type meteredSocket struct {
+	net.Conn
+	opened    time.Time
+	moved     atomic.Int64 // a time.Duration since opened
+	abandoned atomic.Bool
+}
+
+// quiet returns the time since bytes have last moved.
+func (s *meteredSocket) quiet() time.Duration {
+	return time.Since(s.opened) - time.Duration(s.moved.Load())
+}
+
+// abandon makes the present and all later reads and writes fail with ErrSilent.
+func (s *meteredSocket) abandon() {
+	s.abandoned.Store(true)
+	_ = s.Close() // its user gets the error
+}
+
+// Read implements net.Conn.
+func (s *meteredSocket) Read(p []byte) (int, error) { return s.record(s.Conn.Read(p)) }
+
+// Write implements net.Conn.
+func (s *meteredSocket) Write(p []byte) (written int, _ error) {
+	for chunk := range slices.Chunk(p, writeChunk) {
+		n, err := s.record(s.Conn.Write(chunk))
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}
+
+func (s *meteredSocket) record(n int, err error) (int, error) {
+	if n > 0 {
+		s.moved.Store(int64(time.Since(s.opened)))
+	}
+	if err != nil && s.abandoned.Load() {
+		return n, ErrSilent
+	}
+	return n, err
+}

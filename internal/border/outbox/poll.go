@@ -30,7 +30,8 @@ func (r *Relay) poll(ctx context.Context, conn *pgx.Conn) (w work, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	err = conn.QueryRow(ctx, selectWork).Scan(&w.tasks, &w.signals, &w.taken)
-	if err != nil && !conn.IsClosed() { // the round has its own settings, and reports what still fails
+	answered := ctx.Err() == nil && !conn.IsClosed()
+	if err != nil && answered { // the round has its own settings, and reports what still fails
 		return everything, nil
 	}
 	return w, err

@@ -1,0 +1,81 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
+)
+
+// An idle relay only polls. In these tests, no other row makes it begin a round.
+
+// awaitIdle returns once the relay's last statement is a poll.
+func (s *shop) awaitIdle() {
+	s.t.Helper()
+	const polls = `SELECT count(*)::text FROM pg_stat_activity
+WHERE datname = current_database() AND query LIKE 'SELECT tasks, signals%'`
+	testkit.Eventually(s.t, "the relay polls", func() bool { return s.text(polls) != "0" })
+}
+
+func TestIdleRelay_DistantRowsBecomeDue_EachArrives(t *testing.T) {
+	t.Parallel()
+	s := newShop(t).startBalancer("--max-ttl", "1s", "--default-ttl", "1s")
+	s.relay()
+	s.awaitIdle()
+	s.exec(`SELECT reparto_outbox.enqueue('f', 'x', jsonb_build_object('task_id', d, 'delay', d))
+FROM unnest('{2s,4s,400d}'::text[]) d`)
+	s.leaves("400d=")
+	s.awaitIdle()
+	s.exec(`SELECT reparto_outbox.enqueue('f', 'x', jsonb_build_object('task_id', 'again', 'run_at', now() + '2s'))`)
+	s.leaves("400d=")
+	if got := s.tasks(); len(got) != 3 {
+		t.Errorf("the tasks are %v", got)
+	}
+}
+
+func TestIdleRelay_EarlierRelayHasSetARowAside_RowArrives(t *testing.T) {
+	t.Parallel()
+	s := newShop(t).inProcess()
+	s.enqueue("f", `{"task_id":"a","delay":"3s"}`)
+	s.exec("UPDATE reparto_outbox.task SET refusal = ''")
+	s.relay()
+	s.leaves("")
+	s.task("a")
+}
+
+func TestIdleRelay_LoneSignalOrRetriedRow_IsSent(t *testing.T) {
+	t.Parallel()
+	s := newShop(t).inProcess()
+	s.enqueue("f", `{"task_id":"a"}`)
+	s.exec("UPDATE reparto_outbox.task SET refusal = 'MAY_NOT_SUBMIT'")
+	s.relay()
+	s.awaitIdle()
+	command(t, cli.OK, "will be sent again: 1", "retry", "--from", s.url, "a")
+	s.leaves("")
+	s.awaitIdle()
+	s.exec("SELECT reparto_outbox.send('a', 'paid')")
+	testkit.Eventually(t, "the signal arrives", func() bool {
+		return s.text("SELECT count(*)::text FROM reparto_outbox.signal") == "0"
+	})
+}
+
+func TestIdleRelay_ConnectionGoesSilent_SaysSoAndContinues(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := newShop(t).inProcess()
+	server := "127.0.0.1:" + servers.SharedPostgres(t).Port
+	network := servers.NewRelay(t, server)
+	s.url = strings.Replace(s.url, server, network.Address, 1)
+	log, _ := s.relay()
+	s.awaitIdle()
+	network.Silence()
+	s.enqueue("f", "{}")
+	s.leaves("")
+	if !strings.Contains(log.String(), "the database does not answer") {
+		t.Error("the log does not name the silence")
+	}
+}

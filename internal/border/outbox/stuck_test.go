@@ -1,0 +1,68 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+)
+
+func TestReady_RoundWaitsForAConnection_FailsBeforeTheRoundDoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lent := make(chan struct{})
+		lend := func(context.Context, func(context.Context, *pgx.Conn) error) error {
+			<-lent
+			return nil
+		}
+		r := NewRelay(nil, Options{Lend: lend, Poll: time.Minute, Log: slog.New(slog.DiscardHandler)})
+		go r.Run(t.Context())
+		time.Sleep(longRound + time.Second)
+		if err := r.Ready(); !errors.Is(err, errLongRound) {
+			t.Errorf("during the wait: %v", err)
+		}
+		close(lent)
+		for range 10 {
+			time.Sleep(longRound + time.Second)
+			if err := r.Ready(); err != nil {
+				t.Errorf("between two rounds: %v", err)
+			}
+		}
+	})
+}
+
+func TestStoreOutage_Answers_OnlyALastingFailureOfTheStoreCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := &pb.Enqueued{Error: &pb.Error{Reason: string(reason.StoreUnavailable)}}
+		full := &pb.Enqueued{Error: &pb.Error{Reason: string(reason.QueueFull)}}
+		stored, apart := &pb.Enqueued{}, &pb.Enqueued{SendApart: true}
+		var outage storeOutage
+		for i, step := range []struct {
+			takes   time.Duration
+			results []*pb.Enqueued
+			stuck   bool
+		}{
+			{longOutage, []*pb.Enqueued{full}, false},
+			{longOutage / 2, []*pb.Enqueued{failed}, false},
+			{longOutage / 2, []*pb.Enqueued{apart, failed}, true},
+			{usualHold, nil, true},
+			{0, []*pb.Enqueued{failed, stored}, false},
+			{sendTimeout, []*pb.Enqueued{failed}, true},
+			{time.Minute, nil, false}, // another relay has taken the rows
+			{0, []*pb.Enqueued{failed}, false},
+		} {
+			sent := time.Now()
+			time.Sleep(step.takes)
+			outage.note(sent, step.results)
+			if err := outage.err(); (err != nil) != step.stuck {
+				t.Errorf("step %d: got %v", i, err)
+			}
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"reparto"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
@@ -69,5 +70,36 @@ func TestGuide_Application_DoesWhatThePageSays(t *testing.T) {
 	p.Signal(syscall.SIGTERM)
 	if code := p.Exit(); code != 0 {
 		t.Errorf("it has ended with %d", code)
+	}
+}
+
+func TestGuide_PoolSetsAnotherRole_AdviceWorksAlsoThroughAPooler(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/guides/embedded.md")
+	check(t, err)
+	advice := regexp.MustCompile("`(CREATE ROLE .*?)`").FindStringSubmatch(string(page))[1]
+	p := servers.NewPostgres(t)
+	p.Execute(t, "CREATE ROLE shop_owner", "CREATE ROLE web LOGIN NOINHERIT IN ROLE shop_owner", advice)
+	pooler := p.Pooler(t, "session", "balancer")
+	for name, hasTables := range map[string]bool{"fresh": false, "used": true} {
+		p.Execute(t, "CREATE DATABASE "+name+" OWNER shop_owner")
+		application := strings.Replace(p.URL(name), "reparto@", "web@", 1) + "&role=shop_owner"
+		db := connect(t, application)
+		if hasTables {
+			check(t, start(t, reparto.Options{Store: application}).Close())
+		}
+		direct := strings.Replace(p.URL(name), "reparto@", "balancer@", 1)
+		pooled := strings.Replace(direct, "127.0.0.1:"+p.Port, pooler, 1)
+		wantRefusal(t, reparto.Options{Store: pooled + "&role=shop_owner"}, "unsupported startup parameter")
+		web := start(t, reparto.Options{Store: pooled})
+		work(t, start(t, reparto.Options{Store: direct}), doubling)
+		login := connect(t, pooled)
+		login.execute(`GRANT USAGE ON SCHEMA reparto_outbox TO shop_owner;
+GRANT EXECUTE ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes TO shop_owner`)
+		wantRelayed(t, db, web)
+		if login.count("pg_stat_activity WHERE usename = session_user AND query = '<insufficient privilege>'") > 0 {
+			t.Error("the login can't see the sessions of the replicas")
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os/exec"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"reparto/client"
 	"reparto/internal/cli"
 	"reparto/internal/test/testkit"
+	"reparto/worker"
 )
 
 // These tests are about the relay inside reparto-balancer.
@@ -120,4 +122,36 @@ CREATE TRIGGER note AFTER DELETE ON reparto_outbox.task EXECUTE FUNCTION note()`
 	if changed := s.text("SELECT changed FROM seen"); changed != "" {
 		t.Errorf("the relay works with the store's %s", changed)
 	}
+}
+
+func TestBalancers_WorkerOnlyAtTheOther_LogNamesACureThatWorks(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := emptyShop(t)
+	start := func(node string, flags ...string) (*testkit.Process, string) {
+		flags = append(flags, "--store", s.url, "--outbox", "--node", node, "--lease", "5s")
+		return testkit.StartBalancer(t, binaries.Path(t, "balancer"), flags...)
+	}
+	ran := make(chan string, 10)
+	work := func(address string) {
+		handlers := worker.Handlers{"f": func(_ context.Context, task worker.Task) ([]byte, error) {
+			ran <- task.ID
+			return nil, nil
+		}}
+		quiet := worker.Options{Log: slog.New(slog.DiscardHandler)}
+		testkit.Background(t, func(ctx context.Context) error { return worker.Serve(ctx, address, handlers, quiet) })
+	}
+	without, _ := start("without")
+	s.enqueue("f", "{}")
+	s.leaves("")
+	with, address := start("with")
+	work(address)
+	cure := without.WaitLine(`find no worker.*function=f.*start all balancers with (--link) (\w+)`)[1:]
+
+	with.Kill()
+	without.Kill()
+	start("without", cure...)
+	_, address = start("with", cure...)
+	work(address)
+	testkit.Receive(t, "the job runs", ran)
 }

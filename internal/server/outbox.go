@@ -104,6 +104,9 @@ func (s *Server) runRelay(ctx context.Context) (wait func()) {
 			defer s.relay.close()
 			s.relay.Run(ctx)
 		})
+		if s.link == nil {
+			running.Go(func() { s.watchStranded(ctx) })
+		}
 	}
 	return running.Wait
 }

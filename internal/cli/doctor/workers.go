@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	advice "reparto/internal/wire/remedy"
 )
 
 // workersLimit exceeds the time for which a balancer waits for the others.
@@ -59,7 +60,7 @@ func workersFinding(c *pb.Coverage, counts map[string]int, linked bool) Finding 
 	}}
 	if len(without) > 0 && len(counts) > 0 && !linked {
 		f.Said += "; tasks at " + strings.Join(without, ", ") + " find no worker"
-		f.Do = "start all balancers with --link store, or connect the workers to every balancer"
+		f.Do = advice.ReachWorkers
 	}
 	if outdated := c.GetOutdatedNodes(); len(outdated) > 0 {
 		f.Said, f.Do = f.Said+"; too old to say: "+strings.Join(outdated, ", "), "finish the upgrade"

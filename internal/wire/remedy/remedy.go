@@ -13,6 +13,9 @@ import (
 	"sync/atomic"
 )
 
+// ReachWorkers is the advice for tasks whose workers are only at other balancers. An application always has a link.
+const ReachWorkers = "start all balancers with --link store, or connect the workers to every balancer"
+
 var inApplication atomic.Bool
 
 // InApplication makes Fit advise an application from now on.

@@ -299,6 +299,18 @@ func checkTransactions(e *example) {
 	e.serve("welcome", 1)
 	e.call("awaitWelcome", id)
 	e.equal(e.calls("welcome", 0), "[7]")
+
+	// An earlier attempt of the import has enqueued one of its jobs.
+	earlier := worker.Task{ID: "import"}.ChildID("8")
+	e.must(e.client.Enqueue(e.ctx, client.DurableTask{ID: earlier, Function: "welcome", Payload: []byte("8")}))
+	e.must(db.Exec(e.ctx, `SELECT reparto_outbox.enqueue('welcome-all', '[8,9,10]', '{"task_id":"import"}')`))
+	rows, err = db.Query(e.ctx, repartotest.TakeOutboxSQL)
+	noError(e.T, err)
+	e.balancer.RelayQuery(e.ctx, rows)
+	e.work()
+	e.finish("import", client.Succeeded)
+	e.equal(len(e.tasks(client.Filter{Function: "welcome"})), 4)
+	e.equal(e.calls("welcome", 4), "[7 8 9 10]")
 }
 
 func checkMiddleware(e *example) {

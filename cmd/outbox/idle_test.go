@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"reparto/internal/cli"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
@@ -35,32 +34,6 @@ FROM unnest('{2s,4s,400d}'::text[]) d`)
 	if got := s.tasks(); len(got) != 3 {
 		t.Errorf("the tasks are %v", got)
 	}
-}
-
-func TestIdleRelay_EarlierRelayHasSetARowAside_RowArrives(t *testing.T) {
-	t.Parallel()
-	s := newShop(t).inProcess()
-	s.enqueue("f", `{"task_id":"a","delay":"3s"}`)
-	s.exec("UPDATE reparto_outbox.task SET refusal = ''")
-	s.relay()
-	s.leaves("")
-	s.task("a")
-}
-
-func TestIdleRelay_LoneSignalOrRetriedRow_IsSent(t *testing.T) {
-	t.Parallel()
-	s := newShop(t).inProcess()
-	s.enqueue("f", `{"task_id":"a"}`)
-	s.exec("UPDATE reparto_outbox.task SET refusal = 'MAY_NOT_SUBMIT'")
-	s.relay()
-	s.awaitIdle()
-	command(t, cli.OK, "will be sent again: 1", "retry", "--from", s.url, "a")
-	s.leaves("")
-	s.awaitIdle()
-	s.exec("SELECT reparto_outbox.send('a', 'paid')")
-	testkit.Eventually(t, "the signal arrives", func() bool {
-		return s.text("SELECT count(*)::text FROM reparto_outbox.signal") == "0"
-	})
 }
 
 func TestIdleRelay_ConnectionGoesSilent_SaysSoAndContinues(t *testing.T) {

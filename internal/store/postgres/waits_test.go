@@ -207,6 +207,22 @@ func TestGuest_CallerGivesUpOnAFullServer_KeepsItsConnections(t *testing.T) {
 	}
 }
 
+func TestStore_CallerGivesUpBehindAPooler_KeepsItsConnections(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	p, direct := servers.SharedPostgres(t), database(t)
+	s := openWithLease(t, strings.Replace(direct, "127.0.0.1:"+p.Port, p.Pooler(t, "session"), 1), 10*time.Minute)
+	before := fillPool(t, s)
+	ctx, giveUp := context.WithCancel(t.Context())
+	result := inBackground(t, func() error { return errorOf(s.reads.Exec(ctx, "SELECT pg_sleep(600)")) })
+	awaitSession(t, session(t, direct), "wait_event = 'PgSleep'")
+	giveUp()
+	err := result()
+	if after := fillPool(t, s); !interrupted(err) || !slices.Equal(before, after) {
+		t.Errorf("got %v; the sessions were %v, and are %v", err, before, after)
+	}
+}
+
 func TestWrite_CallerGivesUpBeforeTheStandbyHasIt_Fails(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

@@ -1,0 +1,75 @@
+package outbox_test
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"reparto/internal/border/outbox"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
+	"reparto/repartotest"
+)
+
+// An idle relay only polls. In each step, no other row makes it begin a round. Most tests of the relay are in
+// cmd/outbox.
+func TestRelay_Idle_FindsEachKindOfWork(t *testing.T) {
+	db, err := pgxpool.New(t.Context(), servers.SharedPostgres(t).Database(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(db.Close)
+	execute := func(sql string) {
+		if _, err := db.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var turns atomic.Int64
+	lend := func(ctx context.Context, use func(context.Context, *pgx.Conn) error) error {
+		defer turns.Add(1)
+		return db.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(ctx, conn.Conn()) })
+	}
+	awaitGone := func(rows string) {
+		// Every relay makes a round once a minute, which would hide that it has missed the rows.
+		tooLate := turns.Load() + 3000
+		testkit.Eventually(t, "no row is left in "+rows, func() bool {
+			if turns.Load() > tooLate {
+				t.Fatalf("the relay keeps polling, and leaves %s", rows)
+			}
+			found, err := db.Exec(t.Context(), "SELECT FROM reparto_outbox."+rows)
+			return err == nil && found.RowsAffected() == 0
+		})
+		idle := turns.Load() + 3
+		testkit.Eventually(t, "the relay is idle", func() bool { return turns.Load() >= idle })
+	}
+	balancer := repartotest.Start(t).Client()
+	execute(outbox.SQL)
+	execute(`SELECT reparto_outbox.enqueue('f', 'x', '{"task_id":"first","delay":"1.9s"}');
+SELECT reparto_outbox.enqueue('f', 'x', '{"task_id":"second","delay":"3.9s"}');
+SELECT reparto_outbox.enqueue('f', 'x', '{"task_id":"refused"}');
+UPDATE reparto_outbox.task SET refusal = CASE id WHEN 'refused' THEN 'MAY_NOT_SUBMIT' ELSE '' END`)
+	o := outbox.Options{Lend: lend, Poll: 5 * time.Millisecond, Log: slog.New(slog.DiscardHandler)}
+	testkit.Background(t, func(ctx context.Context) error {
+		outbox.NewRelay(balancer, o).Run(ctx)
+		return nil
+	})
+
+	awaitGone("task WHERE id <> 'refused'") // which an earlier relay has set aside as distant
+	// The last look for distant rows may find the first signal.
+	for range 2 {
+		execute("SELECT reparto_outbox.send('first', 'paid')")
+		awaitGone("signal")
+	}
+	execute("UPDATE reparto_outbox.task SET refusal = NULL")
+	awaitGone("task")
+	for _, id := range []string{"first", "second", "refused"} {
+		if _, err := balancer.Get(t.Context(), id); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"reparto/client"
@@ -39,7 +38,7 @@ func enactWith(t *testing.T, balancers int, function string, change func(*plan),
 		p.Limits[latest] = admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster}
 	}
 	change(p)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := inWorld(t.Context(), p, "", func(w *world) {
 			home := max(slices.IndexFunc(w.balancers, func(b *balancer) bool { return w.isHome(b, function) }), 0)
 			c := &caller{w: w, Client: w.dial("caller", "", (home+1)%balancers)}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"reparto/client"
@@ -226,7 +225,7 @@ func TestStalls_ReadsFail_AreListedUntilTheyWork(t *testing.T) {
 
 func TestWatch_RightIsLost_EndsAsForAnUnknownTask(t *testing.T) {
 	p, dir := &plan{Balancers: 1, Features: []feature{owners}, Workers: []workerPlan{{Slots: 1}}}, t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		inWorld(t.Context(), p, dir, func(w *world) {
 			x := &episode{world: w, t: t, caller: &caller{w: w, Client: w.dial("ann", "ann", 0)}}
 			x.enqueue("a", plain, script{Takes: 10 * time.Second})

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -37,7 +36,7 @@ type scene struct {
 
 func play(t *testing.T, script func(*scene)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		script(&scene{T: t, network: memnet.New(), runs: map[string]int{}})
 	})
 }

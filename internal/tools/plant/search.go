@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// controlRuns is how often a seed runs without the fault. A seed does not fix the order of goroutines, so it may
-// fail by itself in some runs only. These miss one that does so in a third of them once in 130 times.
-const controlRuns = 12
+// controlOrders are the orders in which a seed runs without the fault. A fault shifts the order of goroutines, and
+// a seed may fail by itself in some orders only. These miss one that does so in a third of them once in 130 times.
+const controlOrders = "0-11"
 
 // A simulator runs the simulation with a fault switched on, or none for "", and returns what it prints.
 type simulator func(ctx context.Context, fault string, args ...string) string
@@ -21,7 +21,9 @@ func simulationAt(program string) simulator {
 	return func(ctx context.Context, fault string, args ...string) string {
 		sim := exec.CommandContext(ctx, program, append([]string{"-test.v", "-test.run", "^TestClusters_"}, args...)...)
 		sim.Dir, sim.Env = simulation, append(os.Environ(), switchVariable+"="+fault)
-		output, _ := sim.CombinedOutput() // it fails for a finding, and is killed at the limit
+		sim.Cancel = func() error { return sim.Process.Signal(os.Interrupt) } // so that it ends its seed's process
+		sim.WaitDelay = 5 * time.Second
+		output, _ := sim.CombinedOutput() // it fails for a finding, and is stopped at the limit
 		return string(output)
 	}
 }
@@ -46,7 +48,7 @@ func search(ctx context.Context, simulate simulator, fault string, o options) st
 		if len(findings) == 0 || seed == nil {
 			return ""
 		}
-		control := simulate(ctx, "", "-sim.seeds", seed[1], "-test.count", strconv.Itoa(controlRuns))
+		control := simulate(ctx, "", "-sim.seeds", seed[1]+"."+controlOrders)
 		for _, finding := range findings {
 			if ctx.Err() == nil && !strings.Contains(control, finding) {
 				return finding

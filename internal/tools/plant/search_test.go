@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// flakySimulation fails by itself with seed 3, though without a fault only in the fifth run. Seed 7 shows one fault.
+// flakySimulation fails by itself with seed 3, though without a fault only in the order 5. Seed 7 shows one fault.
 func flakySimulation(_ context.Context, fault string, args ...string) (output string) {
 	number := func(flag string) int {
 		n, _ := strconv.Atoi(args[slices.Index(args, flag)+1])
@@ -17,7 +17,9 @@ func flakySimulation(_ context.Context, fault string, args ...string) (output st
 	}
 	const broken = "seed %d breaks promise \"16 every task ends\": why\n"
 	if fault == "" {
-		if number("-sim.seeds") == 3 && number("-test.count") >= 5 {
+		var seed, lastOrder int
+		_, _ = fmt.Sscanf(args[1], "%d.0-%d", &seed, &lastOrder)
+		if seed == 3 && lastOrder >= 5 {
 			return fmt.Sprintf(broken, 3)
 		}
 		return ""

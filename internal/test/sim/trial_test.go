@@ -1,0 +1,173 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A trial is a seed, and the number of one of the orders in which its goroutines can run.
+type trial struct{ seed, order uint64 }
+
+func (r trial) String() string {
+	return strings.TrimSuffix(fmt.Sprintf("%d.%d", r.seed, r.order), ".0")
+}
+
+// parseTrials reads a list such as "7,8.3,10-19,7.0-99". The order follows the dot, and is 0 by default.
+func parseTrials(list string) (trials []trial, _ error) {
+	for text := range strings.SplitSeq(list, ",") {
+		seedRange, orderRange, hasOrder := strings.Cut(text, ".")
+		if !hasOrder {
+			orderRange = "0"
+		}
+		seeds, err := parseRange(seedRange)
+		if err != nil {
+			return nil, err
+		}
+		orders, err := parseRange(orderRange)
+		if err != nil {
+			return nil, err
+		}
+		for _, seed := range seeds {
+			for _, order := range orders {
+				trials = append(trials, trial{seed, order})
+			}
+		}
+	}
+	return trials, nil
+}
+
+// A verdict is what a trial has shown. It passes between processes as JSON.
+type verdict struct {
+	Failures, Notes []string
+	Log             []string // of all processes; only with failures
+	Counts          map[string]int
+	Judged, Excused map[string]int // by check
+	Length          time.Duration  // simulated; 0 if the trial did not run to its end
+	Trace           string         // see history.trace
+}
+
+func (f *findings) verdict() verdict {
+	v := verdict{Counts: f.history.counts, Length: f.length, Trace: f.history.trace()}
+	v.Judged, v.Excused = map[string]int{}, map[string]int{}
+	for c, n := range f.tally {
+		v.Judged[c.String()], v.Excused[c.String()] = n.judged, n.excused
+	}
+	for path, n := range v.Counts {
+		if strings.HasPrefix(path, "exception: ") {
+			v.Notes = append(v.Notes, fmt.Sprintf("%s (%d times)", path, n))
+		}
+	}
+	for _, o := range f.broken {
+		known := f.known(o)
+		if known != nil && !*failKnown {
+			v.Counts["KNOWN: "+known.what]++
+			v.Notes = append(v.Notes, fmt.Sprintf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text))
+			continue
+		}
+		v.Counts["BROKEN: "+string(o.promise)]++
+		v.Failures, v.Log = append(v.Failures, f.tell(o)), f.history.log
+	}
+	return v
+}
+
+func (v verdict) tally() tally {
+	all := tally{}
+	for _, c := range allChecks {
+		all[c] = cases{v.Judged[c.String()], v.Excused[c.String()]}
+	}
+	return all
+}
+
+// run simulates the trial in a subtest, which fails for each promise that it breaks.
+func (r trial) run(ctx context.Context, t *testing.T) (v verdict) {
+	t.Run(fmt.Sprint("seed=", r), func(t *testing.T) {
+		if isExact() {
+			v = r.inChildProcess(ctx, t)
+			v.Notes = append(v.Notes, "trace "+v.Trace)
+		} else {
+			v = r.inThisProcess(t)
+		}
+		if len(v.Failures) > 0 {
+			failWithReplay(t, r.target(), strings.Join(slices.Concat(v.Failures, v.Notes, v.Log), "\n"))
+		}
+		for _, text := range slices.Concat(v.Failures, v.Notes) {
+			t.Log(text)
+		}
+		if t.Failed() && *showLog {
+			t.Log("\n" + strings.Join(v.Log, "\n"))
+		}
+	})
+	return v
+}
+
+// target returns the arguments with which make replays the trial.
+func (r trial) target() string { return fmt.Sprint("replay SEED=", r) }
+
+func (r trial) inThisProcess(t *testing.T) verdict {
+	watchdog := time.AfterFunc(longestRun-time.Minute, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %v does not end: look for a goroutine that runs, or waits for a mutex", r))
+	})
+	defer watchdog.Stop()
+	t.Chdir(t.TempDir()) // so that no log has the directory's random name
+	var f *findings
+	inBubble(t, func(t *testing.T) { f = simulate(t.Context(), planOf(r.seed), ".") })
+	return f.verdict()
+}
+
+var verdictFile = flag.String("sim.verdict", "", "set in child processes: the file for the trial's verdict")
+
+func (r trial) inChildProcess(ctx context.Context, t *testing.T) (v verdict) {
+	file := filepath.Join(t.TempDir(), "verdict")
+	output, err := runApart(ctx, t, seedsTest, "-sim.exact="+r.String(), "-sim.verdict="+file)
+	fmt.Printf("%s", output) // a panic, or lines for debugging
+	if err != nil {
+		failWithReplay(t, r.target(), string(output))
+		t.Fatalf("seed %v has crashed: %v", r, err)
+	}
+	encoded, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(encoded, &v)
+	}
+	if err != nil {
+		t.Fatalf("read the verdict: %v", err)
+	}
+	return v
+}
+
+// writeVerdict is the work of the process that inChildProcess starts.
+func writeVerdict(t *testing.T) {
+	trials, err := parseTrials(*exactOrder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	encoded, err := json.Marshal(trials[0].inThisProcess(t))
+	if err == nil {
+		err = os.WriteFile(*verdictFile, encoded, 0o600)
+	}
+	if err != nil {
+		t.Fatalf("write the verdict: %v", err)
+	}
+}
+
+func TestParseTrials_RangesAndOrders_NameEachTrial(t *testing.T) {
+	got, err := parseTrials("7,8.10,10-11,7.0-1")
+	if err != nil || fmt.Sprint(got) != "[7 8.10 10 11 7 7.1]" {
+		t.Errorf("got %v, %v", got, err)
+	}
+	for _, invalid := range []string{"", "7.", "x", "3-1", "1.2.3", "-1"} {
+		got, err := parseTrials(invalid)
+		if err == nil {
+			t.Errorf("%q names %v", invalid, got)
+		}
+	}
+}

@@ -133,10 +133,10 @@ func (pg *Pager) hasRoomForShelf(f *function, name task.Shelf) bool {
 // offer makes a restored task cold with the next write if there is no room for it.
 func (pg *Pager) offer(e *entry) {
 	e.d.offered = true
-	if _, cold := pg.shelfFor(e, pg.pressure()-len(pg.core.Writes.changed)); cold {
+	_, cold := pg.shelfFor(e, pg.pressure()-len(pg.core.Writes.changed))
+	e.d.offered = cold
+	if cold || e.parked() { // no search finds a parked task that stays warm, so wroteParked must release it
 		pg.core.Writes.touch(e)
-	} else {
-		e.d.offered = false
 	}
 }
 

@@ -1,6 +1,8 @@
 package balance
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"reparto/internal/core/balance/ring"
@@ -24,6 +26,19 @@ type coldRead struct {
 	last    *entry // the task that was queued last: the next one probably belongs beside it
 	emptied []*shelf
 	pause   bool // see Loaded
+}
+
+// byPriority returns the indices of the shelves, the most urgent first. The searches of overflows need that order;
+// see yieldsTo.
+func (rd *coldRead) byPriority() []int {
+	order := make([]int, len(rd.shelves))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Compare(rd.shelves[a].name.Priority, rd.shelves[b].name.Priority)
+	})
+	return order
 }
 
 func (pg *Pager) want(sh *shelf) {
@@ -164,8 +179,8 @@ func (pg *Pager) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 	}
 	pg.now = now
 	pg.core.deferAssigning()
-	for i, sh := range rd.shelves {
-		pg.loadShelf(now, sh, p.Shelves[i], rd.query.Shelves[i].Limit)
+	for _, i := range rd.byPriority() {
+		pg.loadShelf(now, rd.shelves[i], p.Shelves[i], rd.query.Shelves[i].Limit)
 	}
 	if rd.query.ByWake.Limit > 0 {
 		pg.loadByWake(now, p.ByWake)

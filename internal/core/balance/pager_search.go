@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -31,6 +32,7 @@ type overflowSearch struct {
 	explored        bool       // no task is beyond the frontier
 	sweeps          int        // the number of the present sweep, from 1
 	sweepBegan      task.Place // the present sweep has met all tasks from here to its cursor
+	tookAt          int64      // the task.Place.At of the task that the search has taken last
 
 	// reading is the cursor for which the shelf was last read. It is nil if the pager last read the head of the
 	// overflow.
@@ -107,15 +109,35 @@ func (s *overflowSearch) ready() int {
 }
 
 // needsKeys reports whether the search should bring more keys into memory, because fewer than the given number are
-// ready. If many overflows have used up the memory, it reports that only while the owner has no ready key at any
-// priority.
+// ready, and no other search goes first.
 func (s *overflowSearch) needsKeys(keys int) bool {
+	return s.lacksKeys(keys) && !slices.ContainsFunc(s.shelf.placeholder.key.owner.searches, s.yieldsTo)
+}
+
+// lacksKeys reports whether fewer than the given number of keys are ready. If the memory is used up, one is enough.
+func (s *overflowSearch) lacksKeys(keys int) bool {
 	pg := s.pager
 	inMemory := pg.core.counts.waitingDurables() - pg.tasks
-	if inMemory < threeQuarters(pg.core.opt.MaxWarmTasks)+max(pg.window()/2, minSearchPage) {
-		return s.ready() < keys
+	if inMemory >= threeQuarters(pg.core.opt.MaxWarmTasks)+max(pg.window()/2, minSearchPage) {
+		keys = 1
 	}
-	return s.shelf.placeholder.key.owner.readyKeys == [priorities]int32{}
+	return s.ready() < keys
+}
+
+// enoughKeys returns the number of ready keys from which a search begins no read.
+func (s *overflowSearch) enoughKeys() int { return s.pager.overflowPage()/2 + 1 }
+
+// yieldsTo reports whether the backlog of a higher priority waits for slots. Any key that this search added would get
+// turns, and its tasks would overtake that backlog. Tasks that have aged enough may do so.
+func (s *overflowSearch) yieldsTo(other *overflowSearch) bool {
+	goesFirst := other.shelf.name.Priority < s.shelf.name.Priority && other.rank() < s.rank()
+	return goesFirst && other.shelf.tasks > 0 && !other.lacksKeys(other.enoughKeys())
+}
+
+// rank estimates the rank of the tasks that leave the overflow next. The head alone stands still in a full memory.
+func (s *overflowSearch) rank() int64 {
+	since := time.Unix(0, max(s.shelf.from.At, s.tookAt))
+	return s.pager.core.rankOf(&s.shelf.placeholder.task, since)
 }
 
 // reviewKey updates the owner's counts of ready keys and its searches, after the queues or the gate of a named key have
@@ -144,7 +166,7 @@ func (s *overflowSearch) wake() {
 }
 
 func (s *overflowSearch) due() bool {
-	fewAreReady := s.needsKeys(s.pager.overflowPage()/2 + 1)
+	fewAreReady := s.needsKeys(s.enoughKeys())
 	return fewAreReady && (len(s.hungry) > 0 || s.mayExplore())
 }
 
@@ -340,6 +362,7 @@ func (s *overflowSearch) take(now time.Time, r *task.ColdRecord) bool {
 		return false
 	}
 	pg.read.pause = true
+	s.tookAt = r.Cold.At
 	_, passed := pg.load(now, r)
 	e = pg.core.tasks.byID[r.ID]
 	if passed && e.isUnsettled() && e.parked() {

@@ -1,0 +1,122 @@
+package balance
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// adoptTasks adds queued tasks of another balancer, each of which has lost so many processes.
+func (r *coldRig) adoptTasks(crashes int, tasks ...*task.Task) {
+	adoption := r.s.Adopt(r.now)
+	for _, tk := range tasks {
+		stored := task.Record{Task: *tk, State: task.Queued, Enqueued: r.now, Due: r.now, CountedLost: crashes}
+		stored.Seq = r.s.tasks.nextSeq()
+		for n := range crashes {
+			stored.Attempts = append(stored.Attempts, task.Attempt{
+				Number: n + 1, Token: uint64(n + 1), Started: r.now, Ended: r.now,
+				Failure: &task.Failure{Reason: task.ReasonWorkerLost},
+			})
+		}
+		must(r.store.Write(r.t.Context(), []task.Change{{Record: &stored, New: true}}))
+		adoption.Add(r.now, []task.Record{stored})
+	}
+	adoption.End()
+	r.settle()
+}
+
+// adoptPinned takes up memory with so many tasks of another function.
+func (r *coldRig) adoptPinned(count int) {
+	r.s.LimitFunction(r.now, "g", task.FunctionLimits{KeyOrder: task.StrictOrder})
+	var tasks []*task.Task
+	for n := range count {
+		tk := r.task(50_000+n, fmt.Sprint(n))
+		tk.Function = "g"
+		tasks = append(tasks, tk)
+	}
+	r.adoptTasks(0, tasks...)
+}
+
+// adoptBacklog adds two tasks for each tenant, and returns the ID of the last.
+func (r *coldRig) adoptBacklog(priority int) string {
+	var tasks []*task.Task
+	for n := range 2 * tenants {
+		tk := r.task(1000*priority+n, fmt.Sprint(n%tenants))
+		tk.Priority = priority
+		tasks = append(tasks, tk)
+	}
+	r.adoptTasks(0, tasks...)
+	return tasks[len(tasks)-1].ID
+}
+
+func TestOverflow_AdoptionFillsTheMemory_HigherPriorityGoesFirst(t *testing.T) {
+	for _, size := range []struct{ warm, pinned int }{{64, 48}, {64, 80}, {512, 384}} {
+		for _, arrival := range [][]int{{2, 4}, {5, 4, 2}} {
+			t.Run(fmt.Sprint(size, arrival), func(t *testing.T) {
+				r := newColdRig(t, Options{MaxWarmTasks: size.warm})
+				r.adoptPinned(size.pinned)
+				last := map[int]string{}
+				for _, priority := range arrival {
+					last[priority] = r.adoptBacklog(priority)
+				}
+				// The tasks outside an overflow may go first, and a page of each once the first one runs out.
+				allowed := len(arrival) * (2*tenants + r.s.Pager.overflowPage())
+				for _, sh := range r.s.Pager.overflows {
+					allowed -= sh.tasks
+				}
+				r.join("f", 1, 0)
+				r.drain()
+				overtakers := slices.Index(r.started["f"], last[2]) + 1 - 2*tenants
+				if overtakers > allowed || len(r.started["f"]) != len(arrival)*2*tenants {
+					t.Errorf("%d tasks have started, and %d of them too early", len(r.started["f"]), overtakers)
+				}
+			})
+		}
+	}
+}
+
+func TestOverflow_HigherPriorityKeepsArriving_AgedTasksStart(t *testing.T) {
+	r := newColdRig(t, Options{MaxWarmTasks: 64, Aging: time.Second})
+	r.adoptPinned(48)
+	r.adoptBacklog(2)
+	aged := r.adoptBacklog(4)
+	r.advance(time.Minute)
+	r.join("f", 1, 0)
+	for n := range 7 * tenants {
+		later := r.task(10_000+n, fmt.Sprint(n%tenants))
+		later.Priority = 2
+		r.adoptTasks(0, later)
+		r.answer(0, nil)
+	}
+	if !slices.Contains(r.started["f"], aged) {
+		t.Errorf("an aged task still waits after %d others", len(r.started["f"]))
+	}
+}
+
+func TestOverflow_HigherPriorityIsAtItsLimits_LowerOneStarts(t *testing.T) {
+	r := newTenantRig(t, oneAnHour, arrivals["in turns"])
+	r.adoptPinned(80)
+	idle := r.task(9999, "newcomer")
+	idle.Priority = task.Idle
+	r.adoptTasks(0, idle)
+	r.join("f", 1, 0)
+	r.drain()
+	if !slices.Contains(r.started["f"], idle.ID) {
+		t.Error("the task waits beside a free slot")
+	}
+}
+
+func TestOverflow_AdoptedTaskCannotBecomeCold_Starts(t *testing.T) {
+	r := newTenantRig(t, oneAnHour, arrivals["in turns"])
+	r.s.opt.SharedFate = true
+	r.join("f", 3, 0)
+	r.drain()
+	suspect := r.task(9999, "newcomer")
+	r.adoptTasks(crashesOfASuspect, suspect)
+	if !slices.Contains(r.started["f"], suspect.ID) {
+		t.Error("the task waits beside a free slot")
+	}
+}

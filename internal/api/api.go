@@ -58,6 +58,8 @@ type Tasks struct {
 	calls     sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
 	scans     chan struct{} // holds a token for each watch that searches the store
 	taskReads chan struct{} // holds a token for each reader of output that reads its task
+
+	waitingReaders waitingReaders
 }
 
 // Admin implements AdminService.

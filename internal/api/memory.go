@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -67,4 +68,27 @@ func pace(ctx context.Context, held *account.Holding, bytes int) error {
 			return status.FromContextError(ctx.Err()).Err()
 		}
 	}
+}
+
+// waitingReaders are the readers of output that wait for memory. A new reader must leave room for one of them.
+// Otherwise new readers would keep the reserve full, and none would ever get a page.
+type waitingReaders struct {
+	count atomic.Int64
+	bytes atomic.Int64 // what the latest one has asked for
+}
+
+// need returns the bytes that a new reader must leave free.
+func (w *waitingReaders) need() int {
+	if w.count.Load() == 0 {
+		return 0
+	}
+	return int(w.bytes.Load())
+}
+
+// pace calls the function pace, and counts the reader as waiting meanwhile.
+func (w *waitingReaders) pace(ctx context.Context, held *account.Holding, bytes int) error {
+	w.bytes.Store(int64(bytes))
+	w.count.Add(1)
+	defer w.count.Add(-1)
+	return pace(ctx, held, bytes)
 }

@@ -2,6 +2,8 @@ package api_test
 
 import (
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,4 +69,38 @@ func TestStreamOutput_OthersTakeTheMemory_WaitsBrieflyAndLosesNothing(t *testing
 			}
 		})
 	}
+}
+
+func TestStreamOutput_ReadersFillTheirReserve_AllGetTheOutput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readers, limit, arrivals = 200, 16 << 20, 2 * time.Second
+		a := &account.Account{}
+		s := withOutput(t, a, 20)
+		a.SetLimit(limit)
+		a.Set(account.Other, limit)
+		began := time.Now()
+		var all sync.WaitGroup
+		var served atomic.Int32
+		for n := range time.Duration(readers) {
+			// The first response takes until the reserve is full. So the readers begin to wait one by one.
+			send := func(*pb.ReadOutputResponse) error {
+				time.Sleep(time.Until(began.Add(arrivals + 2*n*arrivals/readers)))
+				return nil
+			}
+			all.Go(func() {
+				time.Sleep(n * arrivals / readers)
+				for time.Since(began) < 20*time.Second {
+					if s.StreamOutput(t.Context(), &pb.ReadOutputRequest{TaskId: "a"}, send) == nil {
+						served.Add(1)
+						return
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+			})
+		}
+		all.Wait()
+		if served.Load() != readers {
+			t.Errorf("%d of %d readers have got the output", served.Load(), readers)
+		}
+	})
 }

@@ -28,10 +28,11 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 	if err != nil {
 		return err
 	}
-	held, err := s.takeMemory(ctx, account.Readers, streamBytes)
+	held, err := s.takeMemory(ctx, account.Readers, streamBytes+s.waitingReaders.need())
 	if err != nil {
 		return err
 	}
+	held.Overdraw(streamBytes)
 	defer held.Release()
 	return s.stream(ctx, func(ctx context.Context) error {
 		o := &outputStream{s: s, id: req.GetTaskId(), send: send, held: &held}
@@ -216,7 +217,7 @@ func (o *outputStream) awaitMemory(ctx context.Context, bytes int) error {
 	if err := o.rest(ctx); err != nil {
 		return err
 	}
-	return pace(ctx, o.held, bytes)
+	return o.s.waitingReaders.pace(ctx, o.held, bytes)
 }
 
 // readFailed returns the error of the call after one of a cursor.

@@ -352,14 +352,6 @@ func (p *plan) skewOf(balancer string) time.Duration {
 // tolerance is how far apart the times of two balancers can be.
 func (p *plan) tolerance() time.Duration { return 2*p.Skew + 10*time.Millisecond }
 
-// pagingTime is what a slow disk adds to the checks' limits on time. Waking a dormant run takes many calls in a row.
-func (p *plan) pagingTime() time.Duration {
-	if !p.has(slowDisk) {
-		return 0
-	}
-	return 20 * p.StoreLatency
-}
-
 // silence is how long one side of a session may hear nothing before it gives the session up.
 func (p *plan) silence() time.Duration { return 3*p.Heartbeat + p.Heartbeat/4 }
 

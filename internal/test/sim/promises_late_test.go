@@ -64,7 +64,7 @@ func (c *capacity) checkWaitsEnd(s *story) {
 		}
 		waiting = waiting.within(spans{{over + c.plan.tolerance(), c.length}})
 		late := c.withoutShortages(waiting.without(c.faults), t.line.function).longest()
-		if c.isTooLong(late) {
+		if c.isLate(t, late, startsWithin) {
 			c.reportWait(waitsAreTrue, t, late, fmt.Sprintf("its wait %s is over since %s", w.move.Name, short(over)))
 		}
 	}

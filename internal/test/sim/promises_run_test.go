@@ -170,8 +170,9 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if !seen || s.detached || v.missing || alive < ended-f.plan.tolerance() {
 			continue
 		}
-		due := f.afterCalm(ended, f.plan.endsWithin(), anyFault)
-		if f.judges(childIsCancelled, !f.oneStretch(s, span{ended, alive})) && alive > due {
+		calm := spans{{ended, alive}}.without(f.troubled(anyFault)).longest()
+		judged := f.judges(childIsCancelled, !f.oneStretch(s, span{ended, alive}))
+		if judged && f.isLate(h.stored[s.id], calm, endsWithin) {
 			f.report(endsWithParent, about, "the child is unfinished %v after its parent", alive-ended)
 		}
 	}

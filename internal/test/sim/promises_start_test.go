@@ -15,11 +15,6 @@ var (
 	submittedStarts = newCheck(workStarts, "a submitted task begins soon")
 )
 
-// startsWithin is how long a task that may run can wait beside a free slot, without a fault.
-const startsWithin = 3 * time.Second
-
-func (f *findings) isTooLong(idle span) bool { return idle.length() > startsWithin+f.plan.pagingTime() }
-
 // capacity is when tasks could have started in a world, as far as workers and limits are concerned.
 type capacity struct {
 	*findings
@@ -230,7 +225,8 @@ func (c *capacity) checkAssigned(t *storedTask, v *version, wait span) {
 	}
 	open = c.withoutShortages(open.without(c.faults), t.line.function)
 	unknown := v.maybeSuspect() || c.history.mayBeOutdated(t, v, wait)
-	if idle := open.longest(); c.judges(readyStarts, len(open) == 0 || unknown) && c.isTooLong(idle) {
+	idle := open.longest()
+	if c.judges(readyStarts, len(open) == 0 || unknown) && c.isLate(t, idle, startsWithin) {
 		c.reportWait(workStarts, t, idle, "it may run, and a slot is free")
 	}
 }

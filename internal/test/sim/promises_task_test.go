@@ -145,9 +145,6 @@ func (f *findings) checkCallback(s *story) {
 	}
 }
 
-// endsWithin is how long a task may outlast its deadline or its parent without a fault.
-func (p *plan) endsWithin() time.Duration { return 5*time.Second + p.pagingTime() }
-
 // checkInItsTime: a task starts neither before its time nor after its deadline, and only the grace
 // after a time without any balancer moves that.
 func (f *findings) checkInItsTime(s *story) {
@@ -186,8 +183,9 @@ func (f *findings) checkDeadline(s *story, deadline moment) {
 		if f.judges(deadlineStays, moved(v.to)) && (h.at(v.ExpireAt)-deadline).Abs() > 2*slack {
 			f.report(inItsTime, about, "the deadline has moved to %s", short(h.at(v.ExpireAt)))
 		}
-		since := v.from - f.plan.endsWithin()
-		if since > max(deadline, s.sent.to) && f.judges(expiresInTime, moved(v.to) || !f.quiet(span{since, v.to})) && !v.ended() {
+		since, overdue := v.from-endsWithin-f.plan.wakeTime(), span{max(deadline, s.sent.to), v.from}
+		judged := since > overdue.from && f.judges(expiresInTime, moved(v.to) || !f.quiet(span{since, v.to}))
+		if judged && !v.ended() && f.isLate(h.stored[s.id], overdue, endsWithin) {
 			f.report(inItsTime, about, "the task is unfinished %v after its deadline", v.from-deadline)
 		}
 	}

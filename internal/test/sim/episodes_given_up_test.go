@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"reparto/client/admin"
+)
+
+// In these episodes, a balancer rightly gives up an attempt, and starts another task beside its handler. The checks
+// must find the proof of that, and must not excuse the time before it.
+
+// wantGivenUp requires that the first attempt of a stops counting between a moment and the start of b.
+func (x *episode) wantGivenUp(a, b *story, earliest moment) {
+	x.t.Helper()
+	first, next := x.attempt(a, 0), x.attempt(b, 0)
+	if first.to < next.from {
+		x.t.Fatal("the attempts don't overlap")
+	}
+	var proved moment
+	x.history.locked(func() { proved = x.findings.provedGivenUp(&first) })
+	if proved < earliest-x.plan.tolerance() || proved > next.from {
+		x.t.Errorf("the attempt is given up at %s, want %v", short(proved), span{earliest, next.from})
+	}
+}
+
+func TestGivenUp_AdopterCancels_TheCancelCounts(t *testing.T) {
+	apart := func(p *plan) {
+		p.Workers = []workerPlan{{Serves: 0, Slots: 1}, {Serves: 1, Slots: 1}}
+		p.ClaimWindow = 5 * time.Second
+	}
+	enactWith(t, 2, strict, apart, func(x *episode) {
+		a, b := x.enqueue("a", strict, script{Takes: time.Hour}), x.enqueue("b", strict, script{})
+		cut := x.history.begin(cutStore, x.home.name)
+		x.home.store.cut.Add(1)
+		time.Sleep(7 * time.Second)
+		x.must(x.caller.CancelTask(x.ctx, "a"))
+		time.Sleep(8 * time.Second)
+		x.end(x.workers[processNumber(x.home.name)], true, time.Hour)
+		time.Sleep(time.Minute)
+		x.wantGivenUp(a, b, cut.from+7*time.Second)
+	})
+}
+
+func TestGivenUp_WorkerReclaimsBeforeTheLossIsWritten_TheEndOfItsSessionCounts(t *testing.T) {
+	withoutWindow := func(p *plan) {
+		p.Workers = []workerPlan{{Slots: 1}, {Slots: 1}}
+		p.ReconnectWindow, p.StoreLatency = -1, 500*time.Millisecond
+		p.Limits[limited] = admin.FunctionLimits{MaxRunning: 1}
+	}
+	enactWith(t, 1, limited, withoutWindow, func(x *episode) {
+		a, b := x.enqueue("a", limited, script{Takes: 20 * time.Second}), x.enqueue("b", limited, script{})
+		x.processes.Go(func() { x.enqueue("occupies-the-disk", limited, script{}) })
+		time.Sleep(10 * time.Millisecond)
+		worker := x.workers[processNumber(x.attempt(a, 0).worker)]
+		broken := x.history.begin(breakWorker, worker.name)
+		worker.life.Load().host.Break()
+		x.history.heal(broken)
+		time.Sleep(time.Minute)
+		x.wantGivenUp(a, b, broken.from)
+	})
+}

@@ -69,6 +69,9 @@ func (pg *Pager) wakeOf(e *entry) time.Time {
 	return e.task.Deadline
 }
 
+// wakesSoon reports whether a task would have to be read again at once.
+func (pg *Pager) wakesSoon(e *entry) bool { return pg.wakeOf(e).Sub(pg.now) <= lookahead }
+
 // setIndexEntry records the index entry that a task in memory has in the store, or is about to get; nil: none.
 func (pg *Pager) setIndexEntry(e *entry, index *task.Cold) {
 	pg.indexed += btoi(index != nil) - btoi(e.d.cold != nil)
@@ -86,7 +89,7 @@ func (pg *Pager) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 	// A backlog that fails quickly would fill the memory with short backoffs.
 	anyTime := e.d.offered ||
 		e.state == task.Scheduled && e.attempt > 0 && pressure >= threeQuarters(pg.core.opt.MaxWarmTasks)
-	if !anyTime && pg.wakeOf(e).Sub(pg.now) <= lookahead {
+	if !anyTime && pg.wakesSoon(e) {
 		return name, false
 	}
 	if m := e.member(); m != nil {

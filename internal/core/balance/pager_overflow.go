@@ -44,13 +44,17 @@ func (pg *Pager) openOverflow(e *entry, name task.Shelf) {
 	}
 }
 
-// parkIfBehind puts a task that becomes QUEUED behind its overflow, and reports whether there is one.
+// parkIfBehind puts a task that becomes QUEUED behind its overflow, and reports whether it has.
 func (pg *Pager) parkIfBehind(e *entry) bool {
-	if len(pg.overflows) == 0 || e.d == nil || e.task.Key == "" || pg.loadingBytes > 0 || pinned(e).lasting() {
+	if len(pg.overflows) == 0 || e.d == nil || e.task.Key == "" || pg.loadingBytes > 0 {
 		return false
 	}
 	sh := e.overflow()
 	if sh == nil || e.before(sh.placeholder) {
+		return false
+	}
+	staysWarm := pinned(e) != notPinned || pg.wakesSoon(e)
+	if staysWarm { // its write would release it, and lower priorities would overtake it until then
 		return false
 	}
 	sh.park(e)

@@ -120,3 +120,28 @@ func TestOverflow_AdoptedTaskCannotBecomeCold_Starts(t *testing.T) {
 		t.Error("the task waits beside a free slot")
 	}
 }
+
+func TestOverflow_TaskStaysWarm_IsNotParkedUntilItsWrite(t *testing.T) {
+	for name, queue := range map[string]func(*coldRig, *task.Task){
+		"it expires soon": func(r *coldRig, tk *task.Task) {
+			tk.Deadline = r.now.Add(time.Second)
+			must(r.s.Submit(r.now, tk))
+		},
+		"its last attempt may still answer": func(r *coldRig, tk *task.Task) {
+			tk.AttemptTimeout, tk.Durable.Backoff.Initial = time.Second, time.Minute
+			r.enqueue(tk)
+			r.advance(5 * time.Second)
+			r.now = r.now.Add(2 * time.Minute)
+			r.s.Tick(r.now)
+		},
+	} {
+		r := newTenantRig(t, oneAnHour, arrivals["in turns"])
+		r.join("f", 3, 0)
+		r.drain()
+		tk := r.task(9999, "newcomer")
+		queue(r, tk)
+		if r.s.tasks.byID[tk.ID].parked() {
+			t.Errorf("%s: the task is parked", name)
+		}
+	}
+}

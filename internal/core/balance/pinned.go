@@ -44,9 +44,6 @@ func pinned(e *entry) pin {
 	return notPinned
 }
 
-// lasting reports whether the pin may hold for as long as the task waits.
-func (p pin) lasting() bool { return hasDependencies <= p && p <= leadsLine }
-
 // willBePinned reports whether a task that is not in the tables yet will probably get a lasting pin. f may be nil.
 func willBePinned(t *task.Task, f *function) bool {
 	return pinnedByAfter(t, f) || watchesRelatives(t) || f != nil && f.lined() && f.lineShelf(t.Owner, t.Key) == nil

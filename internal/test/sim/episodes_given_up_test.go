@@ -24,21 +24,31 @@ func (x *episode) wantGivenUp(a, b *story, earliest moment) {
 	}
 }
 
-func TestGivenUp_AdopterCancels_TheCancelCounts(t *testing.T) {
+func TestGivenUp_ReplacedBalancerNotesTheLossLate_TheAdopterCounts(t *testing.T) {
 	apart := func(p *plan) {
 		p.Workers = []workerPlan{{Serves: 0, Slots: 1}, {Serves: 1, Slots: 1}}
 		p.ClaimWindow = 5 * time.Second
 	}
 	enactWith(t, 2, strict, apart, func(x *episode) {
 		a, b := x.enqueue("a", strict, script{Takes: time.Hour}), x.enqueue("b", strict, script{})
+		// After its next message, the home no longer learns that it is replaced.
+		x.home.store.failReceive.Store(true)
+		x.enqueue("next-message", strict, script{})
 		cut := x.history.begin(cutStore, x.home.name)
 		x.home.store.cut.Add(1)
 		time.Sleep(7 * time.Second)
 		x.must(x.caller.CancelTask(x.ctx, "a"))
-		time.Sleep(8 * time.Second)
-		x.end(x.workers[processNumber(x.home.name)], true, time.Hour)
-		time.Sleep(time.Minute)
+		worker := x.workers[processNumber(x.home.name)]
+		x.history.begin(stallWorker, worker.name)
+		defer worker.life.Load().host.Shut()()
+		time.Sleep(x.plan.silence() + 10*time.Second)
 		x.wantGivenUp(a, b, cut.from+7*time.Second)
+
+		var noted moment
+		x.history.locked(func() { noted = x.history.lossOf(a.attempts[0]) })
+		if noted == never || noted < x.attempt(b, 0).from {
+			x.t.Errorf("the replaced balancer notes the loss at %s, want after the start of b", short(noted))
+		}
 	})
 }
 

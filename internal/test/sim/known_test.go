@@ -22,14 +22,12 @@ type knownFault struct {
 var knownFaults = []knownFault{
 	{"a key whose queue runs empty forgets its turns", 7000185, []promise{turnsAreTaken}, besideForgottenKey},
 	{"a key or an owner gets a few turns too many with little memory or one slot", 551, []promise{turnsAreTaken}, nil},
-	{"a task in a full memory is overtaken by a lower priority", 43, []promise{priorityCounts}, waitsInOverflow},
+	{"a task in a full memory is overtaken by a lower priority", 131000149, []promise{priorityCounts}, waitsInOverflow},
 	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
 	{"a task in the overflow waits beside a free slot on a slow disk", 94000009, []promise{workStarts}, nil},
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
-	{"a limit is exceeded while a worker of linked balancers reconnects", 93000296, []promise{limitsHold}, nil},
-	{"readers that fill their reserve leave no room for a page of output", 93000048, []promise{allIsCounted}, nil},
-	{"a task that expires unrecorded before an outage gets the grace", 7000164, []promise{inItsTime}, expiredBeforeOutage},
+	{"a task that expires unrecorded before an outage gets the grace", 131000009, []promise{inItsTime}, expiredBeforeOutage},
 	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},
 }
 

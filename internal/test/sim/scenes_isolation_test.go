@@ -123,7 +123,7 @@ func TestReplica_TaskKillsItAfterTheBriefIsolation_FailsAlone(t *testing.T) {
 		poison := client.DurableTask{ID: "poison", Function: "f", Payload: []byte("45s")}
 		_, err := a.replicas[0].Enqueue(a.Context(), poison)
 		a.check(err)
-		crashes := superviseReplicas(a.scene, diceOf(1, "slow"), a.replicas, append(a.ids, poison.ID))
+		crashes := superviseReplicas(a.scene, diceOf(1, "slow"), a.replicas, append(a.ids, poison.ID), 20*time.Minute)
 		for _, id := range a.ids {
 			_, err := a.outcome(a.replicas[0].member, id)
 			a.check(err)

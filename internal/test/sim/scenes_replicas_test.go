@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"crypto/rand"
 	"flag"
 	"fmt"
 	"testing"
@@ -51,6 +52,7 @@ func (r *replica) start(s *scene, number int) {
 	for _, f := range r.functions {
 		conn := testkit.Dial(s, m.address, append(worker.DialOptions(nil), grpc.WithContextDialer(m.host.Dial))...)
 		o := worker.Options{Slots: 8, DrainTimeout: time.Second, Log: m.log.Logger(0)}
+		o.ID = rand.Text() // the default has the name of the host, so a failure would not replay on another
 		s.launch(m.life, func() error {
 			defer conn.Close()
 			return worker.Run(working, conn, worker.Handlers{f: handle}, o)
@@ -92,7 +94,7 @@ func poisonReplicas(s *scene, d dice, replicas []*replica) {
 	_, err := replicas[0].Enqueue(s.Context(), poison)
 	s.check(err)
 
-	crashes := superviseReplicas(s, d, replicas, append(bystanders, poison.ID))
+	crashes := superviseReplicas(s, d, replicas, append(bystanders, poison.ID), 10*time.Minute)
 	for _, id := range bystanders {
 		if _, err := s.outcome(replicas[0].member, id); err != nil {
 			s.Errorf("a task beside the poison has ended with %v", err)
@@ -103,16 +105,20 @@ func poisonReplicas(s *scene, d dice, replicas []*replica) {
 	}
 }
 
-// superviseReplicas starts dead replicas again until the tasks have ended, and counts them.
-func superviseReplicas(s *scene, d dice, replicas []*replica, ids []string) (crashes int) {
+// superviseReplicas starts dead replicas again until the tasks have ended, and counts them. longest is the
+// time that the slowest task takes.
+func superviseReplicas(s *scene, d dice, replicas []*replica, ids []string, longest time.Duration) (crashes int) {
 	pause := pick(d, time.Second, 10*time.Second)
-	for began := time.Now(); len(ids) > 0; time.Sleep(pause) {
-		if time.Since(began) > 2*time.Hour || crashes > 30 {
+	// A trial may outlast its task, so after a crash the tasks may run one at a time.
+	oneByOne := time.Duration(len(ids)) * longest
+	for lastCrash := time.Now(); len(ids) > 0; time.Sleep(pause) {
+		if time.Since(lastCrash) > oneByOne || crashes > 30 {
 			s.Fatalf("the tasks %v are unfinished after %d crashes", ids, crashes)
 		}
 		for i, r := range replicas {
 			if r.isDead() {
 				crashes++
+				lastCrash = time.Now()
 				r.Close()
 				r.start(s, i)
 			}

@@ -65,16 +65,31 @@ func (st *streams) retire(s *session) bool {
 	if !st.accepting {
 		return false
 	}
-	s.retired = true
-	s.cancels, st.cancels = append(s.cancels, st.cancels...), st.cancels[:0]
+	st.setRetired(s)
 	st.accepting, st.lastErr = false, nil
 	now := time.Now()
 	for _, k := range st.inFlight.pending {
 		k.since = now // they had a stream until now
 	}
 	signal(st.expiryChanged)
-	signal(s.changed)
 	return true
+}
+
+// retireRefusing retires a stream whose balancer has refused a task because it stops. It reports whether the stream
+// was useful.
+func (st *streams) retireRefusing(s *session) (useful bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.setRetired(s)
+	signal(st.expiryChanged)
+	return s.useful(time.Now())
+}
+
+// setRetired leaves a stream and its cancellations to drainStream. The caller holds mu.
+func (st *streams) setRetired(s *session) {
+	s.retired = true
+	s.cancels, st.cancels = append(s.cancels, st.cancels...), st.cancels[:0]
+	signal(s.changed)
 }
 
 // drainStream serves a retired stream until its tasks have their outcomes, or it breaks.

@@ -205,9 +205,9 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 			k.existed, k.state, k.runAt = r.GetExisted() || e != nil, stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			k.ordered = r.GetOrdered()
 			stored = append(stored, k)
-		case passes(e.GetMetadata()["dependency_reason"]) && err != nil:
+		case failover.AnotherMayAccept(e.GetMetadata()["dependency_reason"]) && err != nil:
 			rest = append(rest, k)
-		case passes(e.GetReason()):
+		case failover.AnotherMayAccept(e.GetReason()):
 			err = fromFrame(e, k.wire.TaskId)
 			rest = append(rest, k)
 		default:
@@ -219,7 +219,9 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 	}
 	if slices.ContainsFunc(results, storeFailed) {
 		s.storeFailed = true
-		s.c.failover.StoreFailed()
+	}
+	if err != nil {
+		s.c.failover.Leave()
 		s.c.guard.forget()
 	}
 	s.batches.release(stored)
@@ -229,11 +231,6 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		s.fill()
 	}
 	return err != nil, err
-}
-
-// passes reports whether another balancer may accept a task that was refused for this reason.
-func passes(why string) bool {
-	return why == string(reason.Draining) || why == string(reason.StoreUnavailable)
 }
 
 func storeFailed(r *pb.Enqueued) bool {

@@ -36,6 +36,7 @@ type session struct {
 	sentBytes  int64
 	arrived    int64 // how many of them the balancer has received, as its outcomes show
 	retryAfter time.Duration
+	stopping   chan *Error // gets the first refusal of a stopping balancer that still runs tasks
 
 	liveness
 	silent atomic.Bool // watchSilence ended the stream
@@ -51,6 +52,7 @@ func newSession(st *streams, stream pb.TaskService_SubmitStreamClient, l *pb.Cli
 	s := &session{
 		serverID: l.GetServerId(), features: streamFeatures(l), heard: time.Now(),
 		streams: st, stream: stream, over: make(chan struct{}), began: time.Now(), changed: make(chan struct{}, 1),
+		stopping:    make(chan *Error, 1),
 		liveness:    liveness{answers: l.GetAnswersHeartbeats(), alert: make(chan struct{}, 1)},
 		maxPayload:  cmp.Or(max(l.GetMaxPayloadBytes(), 0), math.MaxInt64),
 		maxMessage:  cmp.Or(max(l.GetMaxMessageBytes(), 0), math.MaxInt64),
@@ -150,6 +152,9 @@ func (s *session) refused(k *call, err *Error) {
 		st.wake()
 		st.scheduleExpiry(k)
 		return
+	}
+	if st.accepting && s.inFlight > 0 { // otherwise the balancer ends the stream now
+		s.stopping <- err
 	}
 	st.disconnected(err, now)
 	s.retryAfter = max(s.retryAfter, err.RetryAfter)

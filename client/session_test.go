@@ -17,6 +17,10 @@ func refusal(n uint64) *pb.StreamOutcome {
 }
 
 func TestSubmit_StoppingBalancerRefuses_WaitsForTheNext(t *testing.T) {
+	synctest.Test(t, submitAtStoppingBalancer)
+}
+
+func submitAtStoppingBalancer(t *testing.T) {
 	b := newBalancer(t)
 	c := newTestClient(t, b)
 	refused := submitting(t.Context(), c, Task{Function: "refused"})
@@ -29,17 +33,16 @@ func TestSubmit_StoppingBalancerRefuses_WaitsForTheNext(t *testing.T) {
 	s.tasks(1)
 	s.answer(&pb.StreamOutcome{Number: number, Error: &pb.Error{Code: int32(codes.Unavailable), Reason: "DRAINING", Metadata: map[string]string{"attempts": "0"}}})
 	// From now on only cancellations are sent on that stream.
-	testkit.Eventually(t, "it is refused", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return !c.streams.accepting })
+	synctest.Wait()
 	later := submitting(t.Context(), c, Task{Function: "later"})
-	testkit.Eventually(t, "it waits", func() bool { c.mu.Lock(); defer c.mu.Unlock(); return len(c.inFlight.pending) == 2 })
+	synctest.Wait()
 	cancel()
 	if f := s.frame(); len(f.GetTasks()) != 0 || len(f.GetCancelNumbers()) != 1 {
 		t.Errorf("sent %v", f)
 	}
 	s.answer(&pb.StreamOutcome{Number: other, Error: &pb.Error{Code: int32(codes.Unavailable), Reason: "DRAINING", Metadata: map[string]string{"attempts": "1"}}})
 	wantError(t, wait(t, ran).err, "DRAINING") // it may have run
-	s.end <- draining()
-	s = b.stream()
+	s = b.stream()                             // although the first one is still open
 	for _, got := range s.tasks(2) {
 		if f := got.GetFunction(); f != "refused" && f != "later" {
 			t.Errorf("sent %v", got)

@@ -171,8 +171,21 @@ func (st *streams) serve(life context.Context) (useful bool, pause time.Duration
 		s.write()
 	}()
 	go func() { broke <- s.read() }()
+	finishApart := func() {
+		close(s.over)
+		leave = func() {} // drainStream needs it
+		st.running.Go(func() {
+			<-written // a Send to a balancer that hangs may block
+			st.drainStream(life, s, broke, cancel)
+		})
+	}
 	select {
 	case err = <-broke:
+	case refusal := <-s.stopping: // its running tasks may take long, and another balancer may accept new ones
+		useful = st.retireRefusing(s)
+		st.failover.Leave()
+		finishApart()
+		return useful, refusal.RetryAfter, refusal
 	case <-st.watchGoAway(ctx, s):
 		err = errGoAway
 	case <-st.watchStall(ctx, s):
@@ -180,12 +193,7 @@ func (st *streams) serve(life context.Context) (useful bool, pause time.Duration
 	}
 	if err == errGoAway || err == errStalled {
 		if st.retire(s) {
-			close(s.over)
-			leave = func() {} // drainStream needs it
-			st.running.Go(func() {
-				<-written // a Send to a balancer that hangs may block
-				st.drainStream(life, s, broke, cancel)
-			})
+			finishApart()
 			return true, 0, err
 		}
 		err = <-broke

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"reparto/gen/reason"
 	"reparto/internal/blob/transfer"
 	"reparto/internal/wire/dial"
 )
@@ -33,6 +34,9 @@ type runner struct {
 	// maxMessage is the balancer's limit for a message in the last session, in bytes.
 	maxMessage int
 	redial     redialWaits
+	// leaveConnection is set if the last session has ended at a balancer that stops. Its connection may stay open
+	// for long, while a new one reaches another balancer.
+	leaveConnection bool
 	// runID and registrations let the balancer recognize a registration that was abandoned.
 	runID         string
 	registrations uint64
@@ -107,6 +111,8 @@ func (r *runner) serve(ctx, base context.Context) error {
 		if !deliverBy.IsZero() && !time.Now().Before(deliverBy) {
 			return fmt.Errorf("%w for %v: %w", errUndeliverable, deliveryTimeout, end.err)
 		}
+		why, _ := balancerReason(end.err)
+		r.leaveConnection = end.drained || why == string(reason.Draining)
 		r.pause(ctx, base, end, r.redial.Next(end.lasted, end.drained))
 		if base.Err() != nil {
 			return context.Cause(base)

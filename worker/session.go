@@ -17,6 +17,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/internal/wire/dial"
 	"reparto/internal/wire/feature"
 	"reparto/worker/internal/names"
 )
@@ -165,7 +166,11 @@ func (r *runner) dial(ctx context.Context, s *session) (err error) {
 			}
 		}()
 	}
-	s.stream, err = pb.NewWorkerServiceClient(r.conn).Work(s.ctx, grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32), grpc.ForceCodecV2(wire.Codec{}))
+	call := s.ctx
+	if r.leaveConnection {
+		call = dial.OnNewConnection(call)
+	}
+	s.stream, err = pb.NewWorkerServiceClient(r.conn).Work(call, grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32), grpc.ForceCodecV2(wire.Codec{}))
 	return err
 }
 

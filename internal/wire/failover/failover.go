@@ -1,7 +1,7 @@
 // Package failover keeps a balancer that hangs from holding a client's calls. A process that is
 // frozen, or a machine that is lost, breaks no connection: its calls just get no answer. Another
 // balancer may be there for a new call, behind a proxy or under another address of the same name.
-// Calls also leave a balancer whose store fails.
+// Calls also leave a balancer that stops, or whose store fails.
 //
 //	tasks := pb.NewTaskServiceClient(failover.New(conn))
 //

@@ -11,7 +11,7 @@ import (
 // caller. Some proxies answer 404 while they have no balancer. For a method that has worked before,
 // that becomes UNAVAILABLE, so that the caller tries again.
 func (c *Conn) ended(method string, err error) error {
-	c.noteStore(err)
+	c.noteRefusal(err)
 	_, worked := c.worked.Load(method)
 	switch {
 	case err == nil && !worked:

@@ -54,7 +54,7 @@ func (s *stream) RecvMsg(m any) error {
 	if s.stopLimit != nil {
 		return s.opened(err)
 	}
-	s.conn.noteStore(err)
+	s.conn.noteRefusal(err)
 	return err
 }
 

@@ -6,7 +6,7 @@ import socket
 import subprocess
 
 import pytest
-from conftest import PATIENCE, Proxy, echo, refuse, until
+from conftest import PATIENCE, Proxy, echo, output, refuse, until
 
 from reparto import TLS, Client, NoVerdict, Worker, WorkerError, testing
 from reparto._transport import lookup as _lookup
@@ -172,3 +172,42 @@ async def test_caller_learns_that_no_store_works(fake, monkeypatch):
             with pytest.raises(NoVerdict) as refusal:
                 await call("a")
             assert refusal.value.reason == "STORE_UNAVAILABLE"
+
+
+def stopping(request, context):
+    refuse(context, "UNAVAILABLE", "DRAINING")
+
+
+async def test_client_leaves_an_address_that_drains(name, balancer, worker, fake):
+    await name.forward("127.0.0.1", fake(Enqueue=stopping, SubmitStream=stopping))
+    await name.forward("127.0.0.2", balancer.address)
+    name.listed = ["127.0.0.1", "127.0.0.2"]
+    async with worker, Client(f"localhost:{name.port}", connect_timeout=20) as both:
+        assert await both.submit("echo", b"a") == b"a"
+        assert await both.wait(await both.enqueue("echo", b"b")) == b"b"
+
+
+AFTER_THE_MAIN_THREAD = """
+import sys, threading, reparto
+client = reparto.SyncClient(sys.argv[1])
+def enqueue():
+    threading.main_thread().join()
+    try:
+        client.enqueue("echo")
+    except reparto.NoVerdict as error:
+        print(error.reason)
+threading.Thread(target=enqueue).start()
+"""
+
+
+def test_client_reconnects_after_the_main_thread_has_returned(fake, python):
+    peers = []
+
+    def stopping_once(request, context):
+        peers.append(context.peer())
+        if context.peer() == peers[0]:
+            stopping(request, context)
+        refuse(context, "RESOURCE_EXHAUSTED", "QUEUE_FULL")
+
+    program = python("-c", AFTER_THE_MAIN_THREAD, fake(Enqueue=stopping_once))
+    assert output(program) == "QUEUE_FULL\n"

@@ -110,3 +110,19 @@ test("a client leaves an address whose store fails", async () => {
   for (const id of ids) expect(await client(well.grpc).get(id)).toMatchObject({ state: "queued" });
   expect(refused).toBe(1);
 });
+
+test("a client leaves an address that drains", async () => {
+  const refuse = (): never => {
+    throw refusal(Code.Unavailable, "DRAINING");
+  };
+  const stopping = await fake((router) =>
+    router.service(TaskService, { enqueue: refuse, submitStream: refuse }),
+  );
+  const well = await balancer();
+  worker(well.grpc, { echo });
+  const name = await nameFor(stopping.url, well.grpc);
+  name.listed = ["127.0.0.1", "127.0.0.2"];
+  expect((await client(name.url).submit("echo", "a")).text()).toBe("a");
+  const id = await client(name.url).enqueue("echo", "b");
+  expect((await client(well.grpc).wait(id)).text()).toBe("b");
+});

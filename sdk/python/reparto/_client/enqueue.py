@@ -194,6 +194,8 @@ class Enqueuer:
             if error.reason == _store_refusals.REASON:
                 await self._await_store(batch, error, store.next_wait())
                 continue
+            if error.reason == "DRAINING":
+                self._unary.channels.leave()
             may_be_stored = _status.may_have_arrived(error)
             wait = self._unary.next_wait(waits, error)
             if any(entry.since == math.inf for entry in batch):
@@ -209,7 +211,7 @@ class Enqueuer:
 
     async def _await_store(self, batch: list[_Entry], error: NoVerdict, wait: float | None) -> None:
         """Prepare the next try after the store has failed, or fail the tasks if there is none."""
-        self._unary.channels.store_failed()
+        self._unary.channels.leave()
         for entry in batch:
             entry.task.fresh_id, entry.store_failed = False, True
             if wait is None:

@@ -13,6 +13,7 @@ from typing import Iterator
 from .._errors import Code, NoVerdict
 from .._time import ConnectTimeout, backoff, milliseconds
 from .._transport import features as _features
+from .._transport import lookup as _lookup
 from .._transport import status as _status
 from .._transport import wire as _wire
 from .._transport.channels import Channels, patiences
@@ -69,6 +70,8 @@ class Submitter:
         self._dial_at = 0.0
         self._worked_at = 0.0  # when the last useful stream was lost
         self._last_error: NoVerdict | None = None
+        self._moves = 0  # how many balancers were left because they stop
+        self._next_addresses: asyncio.Task[list[str]] | None = None  # for one stream after a move
         self._closed = False
 
     def submit(self, call: Call) -> None:
@@ -90,6 +93,7 @@ class Submitter:
     async def close(self) -> None:
         if self._timer:
             self._timer.cancel()
+        self._take_addresses()
         self._fail_waiting(_status.closed())
         self._current, self._closed = None, True
         for session in self._sessions:
@@ -146,6 +150,10 @@ class Submitter:
         self._current, session.retired = None, True
         if session.useful:
             self._waits, self._worked_at = backoff(2), time.monotonic()
+        if why.reason == "DRAINING":
+            self._moves += 1
+            lookup = _lookup.rotated(self.endpoint.address, self._moves)
+            self._next_addresses = self._loop.create_task(lookup)
         self._back_off(why)
 
     def remove(self, session: Session, error: NoVerdict) -> None:
@@ -158,10 +166,18 @@ class Submitter:
 
     def _dial(self) -> None:
         try:
-            self._current = Session(self, next(self._patiences))
+            self._current = Session(self, next(self._patiences), self._take_addresses())
             self._sessions.add(self._current)
         except NoVerdict as error:
             self._back_off(error)
+
+    def _take_addresses(self) -> list[str]:
+        """End the lookup for the next stream, and return its addresses if it has found them."""
+        lookup, self._next_addresses = self._next_addresses, None
+        if not lookup:
+            return []
+        lookup.cancel()
+        return lookup.result() if lookup.done() and not lookup.cancelled() else []
 
     def _back_off(self, error: NoVerdict) -> None:
         log.info("no stream to %s: %s", self.endpoint.address, error)
@@ -194,7 +210,7 @@ class Submitter:
 class Session:
     """One SubmitStream and the tasks in flight on it."""
 
-    def __init__(self, owner: Submitter, patience: float) -> None:
+    def __init__(self, owner: Submitter, patience: float, addresses: list[str]) -> None:
         self.calls: dict[int, Call] = {}
         self.capacity = 0  # until the limits arrive
         self.room = 0  # the capacity, or 0 while the balancer has to show that it answers
@@ -214,6 +230,7 @@ class Session:
             _PATH,
             self._receive,
             lambda: b"" if self.calls else None,
+            addresses,
         )
         self.stream.ended.add_done_callback(lambda ended: self._end(ended.result()))
 

@@ -115,29 +115,24 @@ class Channels:
         self._failed = True
         if _status.is_break(error) or error.code == Code.UNAVAILABLE:
             self.epoch += 1
-        if error.reason == _store_refusals.REASON:
-            self.store_failed()
+        if error.reason in (_store_refusals.REASON, "DRAINING"):
+            self.leave()
         elif self._addresses and _status.is_break(error):  # the name may have others by now
             self._addresses = []
             self._retire()
         return error
 
-    def store_failed(self) -> None:
-        """Make `move` leave the balancer."""
+    def leave(self) -> None:
+        """Make `move` leave the balancer, which stops or can't use its store."""
         self._move_due |= time.monotonic() >= self._moved_at + _MOVE_PAUSE
 
     async def move(self) -> None:
-        """After `store_failed`, give later calls a new channel, to the name's next address."""
+        """After `leave`, give later calls a new channel, to the name's next address."""
         if not self._move_due:
             return
         self._move_due, self._moved_at = False, time.monotonic()
-        try:
-            found = await _lookup.addresses(self.endpoint.address)
-        except (OSError, ValueError):
-            found = []
         self._moves += 1
-        first = self._moves % max(len(found), 1)
-        self._addresses = found[first:] + found[:first] if len(found) > 1 else []
+        self._addresses = await _lookup.rotated(self.endpoint.address, self._moves)
         self._retire()
 
     def notice_reconnect(self) -> None:

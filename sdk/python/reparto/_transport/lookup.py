@@ -34,3 +34,18 @@ async def addresses(target: str) -> list[str]:
         raise OSError("the name server does not answer") from None
     v4 = {f"{ip}:{port}" for family, *_, (ip, *_) in found if family == socket.AF_INET}
     return sorted(v4 or {f"[{ip}]:{port}" for *_, (ip, *_) in found})
+
+
+async def rotated(target: str, turns: int) -> list[str]:
+    """Return the addresses, with the first moved to the end `turns` times.
+
+    The list is empty if there is no choice, or if the lookup fails. gRPC then looks the name up.
+    """
+    try:
+        found = await addresses(target)
+    except (OSError, ValueError, RuntimeError):  # executors raise the last after the main thread
+        return []
+    if len(found) < 2:
+        return []
+    first = turns % len(found)
+    return found[first:] + found[:first]

@@ -9,7 +9,7 @@ import contextlib
 import logging
 import queue
 import threading
-from typing import Callable, Iterator
+from typing import Callable, Iterator, Sequence
 
 import grpc
 
@@ -42,6 +42,7 @@ class Stream:
         method: str,
         receive: Callable[[bytes], None],
         heartbeat: Callable[[], bytes | None],
+        addresses: Sequence[str] = (),
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._receive = receive
@@ -63,7 +64,7 @@ class Stream:
         self.read_at = _standing.now()
 
         headers = endpoint.headers()
-        self._channel = endpoint.open()
+        self._channel = endpoint.open(addresses)
         self._call = self._channel.stream_stream(method)(self._write(), metadata=headers)
         threading.Thread(target=self._read, name="reparto-stream", daemon=True).start()
 

@@ -40,8 +40,8 @@ type Send<T> = (options: { signal: AbortSignal; timeoutMs: number }) => Promise<
 export class Caller {
   readonly tasks: Client<typeof TaskService>;
   readonly features: Features;
-  /** Called when a balancer has answered STORE_UNAVAILABLE. */
-  onStoreFailed = () => {};
+  /** Called when a balancer has answered STORE_UNAVAILABLE or DRAINING, and another one may not. */
+  onRefused = () => {};
   readonly #closed = new AbortController();
   #warnedAt = -Infinity;
   #drainingAt = -Infinity;
@@ -161,7 +161,7 @@ export class Caller {
   /** Learns from an error of any call or stream. */
   note(error: NoVerdict): void {
     if (error.reason === "DRAINING") this.#drainingAt = performance.now();
-    if (isStoreFailure(error)) this.onStoreFailed();
+    if (isStoreFailure(error) || error.reason === "DRAINING") this.onRefused();
     if (isTemporary(error)) this.features.forget();
   }
 

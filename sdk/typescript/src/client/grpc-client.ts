@@ -15,7 +15,7 @@ export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Cl
   const transport = rememberRoutes(channel);
   const caller = new Caller(settingsOf(endpoint.url, options), transport, channel.check);
   channel.onChange = () => caller.features.forget();
-  caller.onStoreFailed = () => channel.storeFailed();
+  caller.onRefused = () => channel.leave();
   onAbort(caller.closed, () => channel.close());
   return new Client({
     caller,

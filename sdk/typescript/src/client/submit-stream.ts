@@ -159,6 +159,7 @@ export class SubmitStream {
     if (this.#retired) return;
     this.#retired = true;
     this.owner.onRetired(this, why);
+    if (why.reason === "DRAINING") this.#connection.demoteAddress();
     this.wake();
   }
 

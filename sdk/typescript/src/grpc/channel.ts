@@ -64,8 +64,8 @@ export class Channel implements Transport {
   readonly check: Check = () =>
     (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
 
-  /** Gives later calls a new connection, to the name's next address: another balancer may reach the store. */
-  storeFailed(): void {
+  /** Gives later calls a new connection, to the name's next address: another balancer may accept them. */
+  leave(): void {
     if (performance.now() - this.#movedAt < MOVE_PAUSE_MS) return;
     this.#movedAt = performance.now();
     this.#replace();

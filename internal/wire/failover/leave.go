@@ -13,19 +13,24 @@ import (
 	"reparto/internal/wire/dial"
 )
 
-// movePause is the shortest time between two connections that are made because of a store. The
+// movePause is the shortest time between two connections that are made because of a refusal. The
 // calls that are refused together cause only one.
 const movePause = 200 * time.Millisecond
 
-// moves decides which calls leave a balancer whose store fails.
+// moves decides which calls leave a balancer that stops, or whose store fails.
 type moves struct {
 	due  atomic.Bool
 	last atomic.Pointer[time.Time]
 }
 
-// StoreFailed makes the next call use a new connection, to the target's next address. Another
-// balancer may reach the store. Conn itself calls it if a whole call ends with STORE_UNAVAILABLE.
-func (c *Conn) StoreFailed() {
+// AnotherMayAccept reports whether another balancer may accept a call that was refused for this reason.
+func AnotherMayAccept(why string) bool {
+	return why == string(reason.Draining) || why == string(reason.StoreUnavailable)
+}
+
+// Leave makes the next call use a new connection, to the target's next address. Conn itself calls
+// it if a whole call is refused; see AnotherMayAccept.
+func (c *Conn) Leave() {
 	if last := c.moves.last.Load(); last == nil || time.Since(*last) >= movePause {
 		c.moves.due.Store(true)
 	}
@@ -40,14 +45,14 @@ func (m *moves) context(ctx context.Context) context.Context {
 	return dial.OnNextAddress(ctx)
 }
 
-// noteStore calls StoreFailed if err asks for that.
-func (c *Conn) noteStore(err error) {
+// noteRefusal calls Leave if err asks for that.
+func (c *Conn) noteRefusal(err error) {
 	if status.Code(err) != codes.Unavailable {
 		return
 	}
 	for _, d := range status.Convert(err).Details() {
-		if i, ok := d.(*errdetails.ErrorInfo); ok && i.GetDomain() == "reparto" && i.GetReason() == string(reason.StoreUnavailable) {
-			c.StoreFailed()
+		if i, ok := d.(*errdetails.ErrorInfo); ok && i.GetDomain() == "reparto" && AnotherMayAccept(i.GetReason()) {
+			c.Leave()
 		}
 	}
 }

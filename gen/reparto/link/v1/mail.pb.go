@@ -645,6 +645,198 @@ func (x *TasksAlerted) GetMissedIds() []string {
 	return nil
 }
 
+// CancelTasks passes a part of a bulk cancel on to the balancer that holds its tasks.
+type CancelTasks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TaskIds       []string               `protobuf:"bytes,1,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelTasks) Reset() {
+	*x = CancelTasks{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelTasks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelTasks) ProtoMessage() {}
+
+func (x *CancelTasks) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelTasks.ProtoReflect.Descriptor instead.
+func (*CancelTasks) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CancelTasks) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+// TasksCancelled follows CancelTasks, once the outcomes are in the store.
+type TasksCancelled struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many of the tasks are CANCELLED.
+	Cancelled int64 `protobuf:"varint,1,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// These may be unfinished, for example because another balancer has them by now.
+	MissedIds     []string `protobuf:"bytes,2,rep,name=missed_ids,json=missedIds,proto3" json:"missed_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TasksCancelled) Reset() {
+	*x = TasksCancelled{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TasksCancelled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TasksCancelled) ProtoMessage() {}
+
+func (x *TasksCancelled) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TasksCancelled.ProtoReflect.Descriptor instead.
+func (*TasksCancelled) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TasksCancelled) GetCancelled() int64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+func (x *TasksCancelled) GetMissedIds() []string {
+	if x != nil {
+		return x.MissedIds
+	}
+	return nil
+}
+
+// ProposeReplacement asks whether the receiver can replace the sender, which is about to stop.
+type ProposeReplacement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The memory of the sender's tasks that can't become cold.
+	PinnedBytes   int64 `protobuf:"varint,1,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProposeReplacement) Reset() {
+	*x = ProposeReplacement{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProposeReplacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProposeReplacement) ProtoMessage() {}
+
+func (x *ProposeReplacement) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProposeReplacement.ProtoReflect.Descriptor instead.
+func (*ProposeReplacement) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ProposeReplacement) GetPinnedBytes() int64 {
+	if x != nil {
+		return x.PinnedBytes
+	}
+	return 0
+}
+
+// ReplacementDecided answers ProposeReplacement.
+type ReplacementDecided struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the receiver is no replacement, for the sender's log. Empty: it is one.
+	Obstacle      string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplacementDecided) Reset() {
+	*x = ReplacementDecided{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplacementDecided) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplacementDecided) ProtoMessage() {}
+
+func (x *ReplacementDecided) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplacementDecided.ProtoReflect.Descriptor instead.
+func (*ReplacementDecided) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ReplacementDecided) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -695,7 +887,17 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\"-\n" +
 	"\fTasksAlerted\x12\x1d\n" +
 	"\n" +
-	"missed_ids\x18\x01 \x03(\tR\tmissedIdsB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"missed_ids\x18\x01 \x03(\tR\tmissedIds\"(\n" +
+	"\vCancelTasks\x12\x19\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds\"M\n" +
+	"\x0eTasksCancelled\x12\x1c\n" +
+	"\tcancelled\x18\x01 \x01(\x03R\tcancelled\x12\x1d\n" +
+	"\n" +
+	"missed_ids\x18\x02 \x03(\tR\tmissedIds\"7\n" +
+	"\x12ProposeReplacement\x12!\n" +
+	"\fpinned_bytes\x18\x01 \x01(\x03R\vpinnedBytes\"0\n" +
+	"\x12ReplacementDecided\x12\x1a\n" +
+	"\bobstacle\x18\x01 \x01(\tR\bobstacleB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once
@@ -709,18 +911,22 @@ func file_reparto_link_v1_mail_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_mail_proto_rawDescData
 }
 
-var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_reparto_link_v1_mail_proto_goTypes = []any{
-	(*AnswerTask)(nil),      // 0: reparto.link.v1.AnswerTask
-	(*TaskAnswered)(nil),    // 1: reparto.link.v1.TaskAnswered
-	(*RescheduleTask)(nil),  // 2: reparto.link.v1.RescheduleTask
-	(*TaskRescheduled)(nil), // 3: reparto.link.v1.TaskRescheduled
-	(*SendSignal)(nil),      // 4: reparto.link.v1.SendSignal
-	(*SignalSent)(nil),      // 5: reparto.link.v1.SignalSent
-	(*FollowOutput)(nil),    // 6: reparto.link.v1.FollowOutput
-	(*OutputFollowed)(nil),  // 7: reparto.link.v1.OutputFollowed
-	(*AlertTasks)(nil),      // 8: reparto.link.v1.AlertTasks
-	(*TasksAlerted)(nil),    // 9: reparto.link.v1.TasksAlerted
+	(*AnswerTask)(nil),         // 0: reparto.link.v1.AnswerTask
+	(*TaskAnswered)(nil),       // 1: reparto.link.v1.TaskAnswered
+	(*RescheduleTask)(nil),     // 2: reparto.link.v1.RescheduleTask
+	(*TaskRescheduled)(nil),    // 3: reparto.link.v1.TaskRescheduled
+	(*SendSignal)(nil),         // 4: reparto.link.v1.SendSignal
+	(*SignalSent)(nil),         // 5: reparto.link.v1.SignalSent
+	(*FollowOutput)(nil),       // 6: reparto.link.v1.FollowOutput
+	(*OutputFollowed)(nil),     // 7: reparto.link.v1.OutputFollowed
+	(*AlertTasks)(nil),         // 8: reparto.link.v1.AlertTasks
+	(*TasksAlerted)(nil),       // 9: reparto.link.v1.TasksAlerted
+	(*CancelTasks)(nil),        // 10: reparto.link.v1.CancelTasks
+	(*TasksCancelled)(nil),     // 11: reparto.link.v1.TasksCancelled
+	(*ProposeReplacement)(nil), // 12: reparto.link.v1.ProposeReplacement
+	(*ReplacementDecided)(nil), // 13: reparto.link.v1.ReplacementDecided
 }
 var file_reparto_link_v1_mail_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -741,7 +947,7 @@ func file_reparto_link_v1_mail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_mail_proto_rawDesc), len(file_reparto_link_v1_mail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

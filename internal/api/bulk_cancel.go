@@ -44,10 +44,40 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 		return s.cancelPage(ctx, q, "")
 	}
 	b := &bulk{}
-	if err := s.cancelListed(ctx, b, found); err != nil {
+	if err := s.cancelFound(ctx, b, q, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load()}, nil
+	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+}
+
+// maxCancelTime is how long the first call cancels the tasks that it has found. Clients give a call 30 s.
+const maxCancelTime = 15 * time.Second
+
+// cancelFound cancels all tasks that q selects, which are in the order of their listing. If that takes longer than
+// maxCancelTime, it sets b.next and leaves the rest to cancelPage.
+func (s *Tasks) cancelFound(ctx context.Context, b *bulk, q task.Query, found []task.Record) error {
+	began := time.Now()
+	var running []task.Record
+	for len(found) > 0 {
+		some := found[:min(len(found), maxChanging)]
+		found = found[len(some):]
+		var others []task.Record
+		for i := range some {
+			if q.State == task.None && some[i].State == task.Running { // the last call lists these again
+				running = append(running, some[i])
+			} else {
+				others = append(others, some[i])
+			}
+		}
+		if err := s.cancelListed(ctx, b, others); err != nil {
+			return err
+		}
+		if len(found) > 0 && time.Since(began) > maxCancelTime {
+			b.next = endAt(task.ByID, task.ByID.Position(&some[len(some)-1])).token
+			return nil
+		}
+	}
+	return s.cancelListed(ctx, b, running)
 }
 
 // cancelPage is one call of a bulk cancel that needs several. It cancels tasks as it lists them, so that the time
@@ -124,14 +154,26 @@ func (s *Tasks) cancelListed(ctx context.Context, b *bulk, tasks []task.Record) 
 	for _, running := range [...]bool{false, true} {
 		part := slices.DeleteFunc(slices.Clone(tasks), func(r task.Record) bool { return (r.State == task.Running) != running })
 		for some := range slices.Chunk(part, maxChanging) {
-			err := b.change(ctx, some, func(ctx context.Context, listed *task.Record) (bool, error) {
-				r, err := s.backend.CancelTask(ctx, listed.ID)
-				return err == nil && r.State == task.Cancelled, err
-			})
-			if err != nil {
+			if err := s.cancelTogether(ctx, b, some); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// cancelTogether cancels up to maxChanging tasks, in any order.
+func (s *Tasks) cancelTogether(ctx context.Context, b *bulk, tasks []task.Record) error {
+	if s.opt.Cluster != nil {
+		cancelled, left, err := s.opt.Cluster.CancelElsewhere(ctx, tasks)
+		if err != nil {
+			return err
+		}
+		b.changed.Add(cancelled)
+		tasks = left
+	}
+	return b.change(ctx, tasks, func(ctx context.Context, listed *task.Record) (bool, error) {
+		r, err := s.backend.CancelTask(ctx, listed.ID)
+		return err == nil && r.State == task.Cancelled, err
+	})
 }

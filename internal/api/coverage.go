@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/mail"
 )
 
@@ -15,6 +16,7 @@ import (
 type Cluster interface {
 	Mail() *mail.Box
 	CutOff() bool
+	CancelElsewhere(ctx context.Context, tasks []task.Record) (cancelled int64, left []task.Record, _ error)
 	WhileLeased(ctx context.Context) (_ context.Context, stop func())
 }
 

@@ -93,3 +93,38 @@ func TestDrain_HTTPRequestsOpen_AllAreAnswered(t *testing.T) {
 		}
 	})
 }
+
+func TestDrain_HTTPClientKeepsItsConnection_IsAskedToCloseIt(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site) {
+		host := memnet.New().Host()
+		b := s.balancer("a", Options{Store: "memory:", HTTP: HTTP{Address: siteAddress, Listener: host.Listen(siteAddress)}})
+		finish := make(chan struct{})
+		b.work(worker.Handlers{"hold": func(context.Context, worker.Task) ([]byte, error) { <-finish; return nil, nil }}, 1)
+		call := sendFrom(t, host, "POST", "/v1/functions/hold")
+		testkit.Eventually(t, "the task runs", func() bool { return b.s.dispatch.Info().Running == 1 })
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
+		client := http.Client{Transport: &http.Transport{DialContext: dial}}
+		defer client.CloseIdleConnections()
+		closes := func() bool {
+			resp, err := client.Head("http://" + siteAddress + "/healthz")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			return resp.Close
+		}
+
+		before := closes()
+		stopped := make(chan error)
+		go func() { stopped <- b.stop() }()
+		synctest.Wait()
+		if during := closes(); before || !during {
+			t.Errorf("the connection closes before the drain: %t, and during it: %t", before, during)
+		}
+		close(finish)
+		<-call
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -64,6 +64,9 @@ func (s *Server) Drain(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// Draining returns a channel that is closed when Drain begins.
+func (s *Server) Draining() <-chan struct{} { return s.events.draining }
+
 // endWithDrain ends the streams of other services, such as health, when all tasks are
 // done. Their handlers do not know of Drain; they return when the stream has ended.
 func (s *Server) endWithDrain(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {

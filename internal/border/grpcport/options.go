@@ -1,6 +1,7 @@
 package grpcport
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"reparto/internal/border/grpcport/descriptors"
+	"reparto/internal/engine/dispatch"
 )
 
 // Options configures a Server. A number that is zero or negative has the value of
@@ -27,6 +29,9 @@ type Options struct {
 	IntakeLimit int
 	// RegisterLimit is how long a Work stream may take to register.
 	RegisterLimit time.Duration
+	// AwaitClaimed delays a registration until the backend has the tasks that it claims. An error refuses the
+	// registration. Default: there is no delay.
+	AwaitClaimed func(context.Context, []dispatch.Claim) error
 	// MinPing is the shortest interval at which a peer may send pings. A peer that sends
 	// them more often is disconnected.
 	MinPing time.Duration

@@ -128,6 +128,11 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if err := caller.MayWork(reg.Functions); err != nil {
 		return nil, api.Refuse(err)
 	}
+	if s.opt.AwaitClaimed != nil { // not within admit, which takes one worker at a time
+		if err := s.opt.AwaitClaimed(waiting, reg.Running); err != nil {
+			return nil, api.Refuse(err)
+		}
+	}
 	return s.sessions.admit(stream.Context(), r, func() (dispatch.Session, error) { return s.attach(reg, r.GetDescriptors()) })
 }
 

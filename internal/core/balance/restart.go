@@ -50,6 +50,20 @@ func noWorker() task.Outcome {
 // Unclaimed returns how many tasks were ever restored as running, without those that their workers claimed in time.
 func (s *State) Unclaimed() int { return s.sessions.unclaimed }
 
+// SawRunning reports whether a claim names an attempt that a session of this State has held. An attempt that was only
+// restored is none.
+func (s *State) SawRunning(c Claim) bool {
+	e := s.tasks.named(c.TaskID, c.Token)
+	if e == nil {
+		return false
+	}
+	if e.current != nil && e.current.token == c.Token {
+		return true
+	}
+	past := e.findPast(c.Token, c.Attempt)
+	return past != nil && !past.lastHeard.IsZero()
+}
+
 // Reconnects reports whether the session's worker keeps its assignments when the balancer
 // restarts, and claims them afterwards.
 func (ses *Session) Reconnects() bool { return !ses.remote() && !ses.InProcess }

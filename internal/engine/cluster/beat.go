@@ -53,6 +53,10 @@ func (c *Cluster) runBeats(ctx context.Context) error {
 				c.log.Warn("this balancer can write to the store, but not renew its tasks there; other balancers will adopt them", "error", err, "after", c.opt.Lease)
 			}
 		}
+		if err == nil && c.isHurried() {
+			timer.Reset(hurriedInterval)
+			continue
+		}
 		if extra {
 			continue
 		}
@@ -62,6 +66,28 @@ func (c *Cluster) runBeats(ctx context.Context) error {
 		}
 		timer.Reset(max(wait, interval/20))
 	}
+}
+
+// hurriedInterval is the time between two beats while a journal is expected. It is below that of the shortest lease.
+const hurriedInterval = 100 * time.Millisecond
+
+// hurryBeats makes the beats come at hurriedInterval for some time, so that a journal is adopted as soon as it may be.
+func (c *Cluster) hurryBeats(length time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if !now.Before(c.hurried) {
+		loop.Wake(c.beatNow)
+	}
+	if until := now.Add(length); until.After(c.hurried) {
+		c.hurried = until
+	}
+}
+
+func (c *Cluster) isHurried() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Before(c.hurried)
 }
 
 // beat renews the journals once. It returns when the next adoption may be due; zero if

@@ -104,6 +104,8 @@ type Cluster struct {
 	room      adoptionRoom
 	beatNow   chan struct{} // wakes runBeats
 
+	slowAdoptions slowAdoptions // has its own lock
+
 	mu       sync.Mutex // guards what follows
 	rule     adoptionRule
 	journals []task.JournalInfo // as of the last beat
@@ -112,6 +114,7 @@ type Cluster struct {
 	// previous holds each adopted journal's state before adoption, until its tasks are loaded.
 	previous map[uint32]task.JournalInfo
 	renewed  time.Time        // start of the last beat that the store confirmed
+	hurried  time.Time        // until then, beats come at hurriedInterval
 	counts   dispatch.Sharing // without what follows from the other fields
 }
 
@@ -149,6 +152,7 @@ func New(s Store, o Options) (*Cluster, error) {
 		patience: o.Lease / 2, wanted: make(chan struct{}, 1), loading: map[uint32]int{},
 		measured: func() { loop.Wake(c.beatNow) },
 	}
+	c.slowAdoptions.since = map[task.Journal]time.Time{}
 	c.mail = mail.NewBox(s, roster{c}, o.AnswerLimit, o.Log)
 	c.watcher = watch.New(s, c.mail, func(id string) bool { return c.local.Holds(id) }, o.Log)
 	c.follows = follows{watcher: c.watcher, tasks: map[string]*followed{}, ready: make(chan struct{}, 1)}

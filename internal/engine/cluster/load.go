@@ -21,6 +21,24 @@ type load struct {
 	Features  []string                `json:",omitempty"`
 	Topics    bool                    `json:",omitempty"` // it answers questions about topics
 	Stalls    []stall.Stall           `json:",omitempty"`
+	Phase     phase                   `json:",omitempty"` // empty up to 0.8.0
+}
+
+// phase says whether a balancer is about to give its journals back.
+type phase string
+
+const (
+	serving  phase = "serving"
+	stopping phase = "stopping"
+)
+
+// keepsItsTasks reports whether the balancer may run its tasks again itself. One that reports no phase may be
+// stopping if it has no worker, and can't run them in any case.
+func (l *load) keepsItsTasks() bool {
+	if l.Phase == "" {
+		return l.Totals.Sessions > 0
+	}
+	return l.Phase == serving
 }
 
 // load returns the totals of this balancer, and at most limit functions after a name.
@@ -28,6 +46,10 @@ func (c *Cluster) load(after string, limit int) *load {
 	info := c.local.Info()
 	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names(), Topics: true, Stalls: info.Stalls}
 	l.Name, l.Room = c.holderName(c.ownJournal()), info.Room
+	l.Phase = serving
+	if info.Draining {
+		l.Phase = stopping
+	}
 	for i := range l.Stalls {
 		l.Stalls[i].Balancer = l.Name
 	}

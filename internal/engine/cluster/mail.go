@@ -30,6 +30,8 @@ func (c *Cluster) Mail() *mail.Box { return c.mail }
 // serveMail sets the handlers of all messages of this package.
 func (c *Cluster) serveMail() {
 	holdTasks.Serve(c.mail, c.holdForPeer)
+	cancelTasks.Serve(c.mail, c.cancelManyForPeer)
+	proposeReplacement.Serve(c.mail, c.decideReplacement)
 	alertTasks.Serve(c.mail, c.alertForPeer)
 	answerTask.Serve(c.mail, c.answerForPeer)
 	rescheduleTask.Serve(c.mail, c.rescheduleForPeer)

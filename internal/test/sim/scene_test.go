@@ -117,7 +117,12 @@ func (s *scene) balancerOn(store *memory.Store, number int) *member {
 // long as the payload says, and returns the worker's ID.
 func (s *scene) worker(at *member, id, function string) *life {
 	s.Helper()
-	handle := func(ctx context.Context, t worker.Task) ([]byte, error) {
+	return s.workerWith(at, id, worker.Handlers{function: s.sleeper(id)})
+}
+
+// sleeper returns the handler of the worker with this ID.
+func (s *scene) sleeper(id string) worker.Handler {
+	return func(ctx context.Context, t worker.Task) ([]byte, error) {
 		s.mu.Lock()
 		s.runs[t.ID]++
 		s.mu.Unlock()
@@ -127,7 +132,6 @@ func (s *scene) worker(at *member, id, function string) *life {
 		}
 		return []byte(id), err
 	}
-	return s.workerWith(at, id, worker.Handlers{function: handle})
 }
 
 // workerWith is worker with other handlers.

@@ -2,11 +2,13 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"reparto/client"
 	"reparto/client/admin"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -39,6 +41,39 @@ func TestCancelAll_TakesLongerThanAHold_NoSelectedTaskStarts(t *testing.T) {
 		}
 		if runs := s.runsOf(line[1].ID); runs > 0 || done.Changed != tasks {
 			s.Errorf("%d tasks were cancelled, and the second one has started %d times", done.Changed, runs)
+		}
+	})
+}
+
+func TestCancelAll_SlowStoreAwayFromTheHolder_CancelsEachTaskInSeveralCalls(t *testing.T) {
+	testkit.Slow(t)
+	play(t, func(s *scene) {
+		const tasks = 4000
+		s.options.Cluster.Lease = time.Minute
+		holder, other := s.balancer(0), s.balancer(1)
+		s.worker(holder, "w", "f")
+		all := make([]client.DurableTask, tasks)
+		for i := range all { // the first ones run, and are listed first
+			all[i] = client.DurableTask{ID: fmt.Sprintf("a%05d", tasks-i), Function: "f", Payload: []byte("1h")}
+		}
+		ids := s.enqueueAll(holder, all)
+		s.awaitRuns(1, ids[:4]...)
+		holder.store.lag.Store(int64(300 * time.Millisecond))
+
+		req, changed, calls := &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}}, int64(0), 0
+		for calls == 0 || req.PageToken != "" {
+			resp := &pb.CancelTasksResponse{}
+			s.within(25*time.Second, "a call", func() {
+				s.check(other.Invoke(s.Context(), pb.TaskService_CancelTasks_FullMethodName, req, resp))
+			})
+			req.PageToken = resp.GetNextPageToken()
+			changed += resp.GetChanged()
+			calls++
+		}
+
+		hasRun := func(id string) bool { return s.runsOf(id) > 0 }
+		if started := slices.ContainsFunc(ids[4:], hasRun); started || changed != tasks || calls == 1 {
+			s.Errorf("%d calls have cancelled %d tasks; a queued one has started: %t", calls, changed, started)
 		}
 	})
 }

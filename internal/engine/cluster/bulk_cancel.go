@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
+)
+
+var cancelTasks = mail.NewTopic[*linkpb.CancelTasks, *linkpb.TasksCancelled]("cancel-tasks")
+
+// CancelElsewhere cancels those of the tasks that other balancers hold, with one message for each journal. It returns
+// how many are cancelled, and the tasks that are left for Backend.CancelTask: those of this balancer, those of an older
+// one, and those that have moved. It returns a *dispatch.StoreError if a balancer does not answer in time; its tasks
+// may then be cancelled later.
+func (c *Cluster) CancelElsewhere(ctx context.Context, tasks []task.Record) (cancelled int64, left []task.Record, _ error) {
+	byJournal := map[uint32][]task.Record{}
+	for i := range tasks {
+		if r := &tasks[i]; c.isElsewhere(r) {
+			byJournal[r.Journal.ID] = append(byJournal[r.Journal.ID], *r)
+		} else {
+			left = append(left, *r)
+		}
+	}
+	for _, journal := range slices.Sorted(maps.Keys(byJournal)) {
+		some := byJournal[journal]
+		question := &linkpb.CancelTasks{}
+		for i := range some {
+			question.TaskIds = append(question.TaskIds, some[i].ID)
+		}
+		answer, err := cancelTasks.Ask(ctx, c.mail, journal, question)
+		switch {
+		case ctx.Err() != nil:
+			return 0, nil, ctx.Err()
+		case errors.Is(err, mail.ErrTooOld):
+			left = append(left, some...)
+		case err != nil:
+			err = fmt.Errorf("balancer %s holds some of the tasks: %w; ask again", c.holderName(journal), err)
+			return 0, nil, c.homes.AskFailed(err)
+		default:
+			cancelled += answer.GetCancelled()
+			hasEnded := func(r task.Record) bool { return !slices.Contains(answer.GetMissedIds(), r.ID) }
+			left = append(left, slices.DeleteFunc(some, hasEnded)...)
+		}
+	}
+	return cancelled, left, nil
+}
+
+// cancelManyForPeer cancels the tasks at the same time, so that the store writes them together.
+func (c *Cluster) cancelManyForPeer(ctx context.Context, m *linkpb.CancelTasks) (*linkpb.TasksCancelled, error) {
+	answer := &linkpb.TasksCancelled{}
+	var mu sync.Mutex // guards answer
+	var cancelling sync.WaitGroup
+	for _, id := range m.GetTaskIds() {
+		cancelling.Go(func() {
+			r, err := c.local.CancelTask(ctx, id)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case errors.Is(err, dispatch.ErrTaskNotFound):
+			case err != nil || !r.State.Terminal():
+				answer.MissedIds = append(answer.MissedIds, id)
+			case r.State == task.Cancelled:
+				answer.Cancelled++
+			}
+		})
+	}
+	cancelling.Wait()
+	return answer, nil
+}

@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
+)
+
+// withClaim gives a test two balancers, and the claim of a task that runs at the holder.
+func withClaim(t *testing.T, test func(t *testing.T, holder, other *balancer, claims []dispatch.Claim)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		holder, other := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{})
+		time.Sleep(3 * time.Second) // a beat, so that they know each other
+		holder.enqueue(t, "t")
+		a := <-holder.attach(t, "w").assigned
+		test(t, holder, other, []dispatch.Claim{{TaskID: a.TaskID, Attempt: a.Attempt, Token: a.Token}})
+	})
+}
+
+// awaitClaimed repeats AwaitClaimed as a worker repeats its registration.
+func (b *balancer) awaitClaimed(t *testing.T, claims []dispatch.Claim) (took time.Duration, refusals int) {
+	t.Helper()
+	began := time.Now()
+	for b.c.AwaitClaimed(t.Context(), claims) != nil {
+		if refusals++; refusals > 100 {
+			t.Fatal("the worker is refused for ever")
+		}
+	}
+	return time.Since(began), refusals
+}
+
+func TestAwaitClaimed_HolderStays_ReturnsAtOnce(t *testing.T) {
+	withClaim(t, func(t *testing.T, _, other *balancer, claims []dispatch.Claim) {
+		if took, refusals := other.awaitClaimed(t, claims); took > claimCheck || refusals > 0 {
+			t.Errorf("it took %v, with %d refusals", took, refusals)
+		}
+	})
+}
+
+func TestAwaitClaimed_HolderHangs_AdmitsTheWorkerAtTheLimit(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		holder.hang()
+		if took, refusals := other.awaitClaimed(t, claims); took != other.c.opt.AnswerLimit || refusals > 0 {
+			t.Errorf("it took %v, with %d refusals", took, refusals)
+		}
+	})
+}
+
+func TestAwaitClaimed_HolderNeverEndsItsDrain_RefusesOnlyForAClaimWindow(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		ctx, end := context.WithCancel(t.Context())
+		var draining sync.WaitGroup
+		defer draining.Wait()
+		defer end()
+		draining.Go(func() { _ = holder.Drain(ctx) })
+		synctest.Wait()
+		want := other.c.opt.AnswerLimit + other.Limits().ClaimWindow
+		if took, refusals := other.awaitClaimed(t, claims); took != want || refusals == 0 {
+			t.Errorf("it took %v, with %d refusals; want %v", took, refusals, want)
+		}
+	})
+}
+
+func TestAwaitClaimed_AmongManyOtherClaims_AdoptsBeforeTheNextBeat(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		for i := range 2 * claimPage {
+			claims = append(claims, dispatch.Claim{TaskID: fmt.Sprint("a", i), Finished: true})
+		}
+		claims = append(claims, claims[0], dispatch.Claim{TaskID: "\x00"})
+		holder.end()
+		time.AfterFunc(250*time.Millisecond, func() { _ = holder.c.Release(t.Context()) })
+		if took, _ := other.awaitClaimed(t, claims); took > 400*time.Millisecond || !other.Holds("t") {
+			t.Errorf("it took %v, and the task is adopted: %t", took, other.Holds("t"))
+		}
+		time.Sleep(time.Second)
+		if other.c.isHurried() {
+			t.Error("the beats are still hurried")
+		}
+	})
+}

@@ -1,0 +1,27 @@
+package server
+
+import "context"
+
+// findReplacement reports whether the workers of this stopping balancer can take their tasks to another one, so that
+// the drain need not wait for them; see Cluster.OneAddress.
+func (s *Server) findReplacement(ctx context.Context) bool {
+	mayBeReplaced := s.o.Cluster.OneAddress && s.cluster != nil && s.link == nil
+	if !mayBeReplaced || s.alone() {
+		return false
+	}
+	name, err := s.cluster.FindReplacement(ctx)
+	if err != nil {
+		s.o.Log.Info("no balancer replaces this one, so it waits for its running tasks", "reason", err)
+		return false
+	}
+	s.o.Log.Info("another balancer replaces this one, and its workers continue there", "balancer", name)
+	return true
+}
+
+// warnIfNeverReplaced warns if Cluster.OneAddress has no effect.
+func (s *Server) warnIfNeverReplaced() {
+	if s.o.Cluster.OneAddress && s.link != nil {
+		s.o.Log.Warn("--one-address has no effect with --link, whose workers may know only one balancer: " +
+			"a stop waits for running tasks")
+	}
+}

@@ -53,7 +53,7 @@ func (b *balancer) serve(l *life) {
 	o.Reopen = func(o *server.Options) error { return b.reopen(l, o) }
 	defer w.history.locked(func() { w.history.endReopening(l) })
 	connect := b.shareStore
-	if w.plan.Balancers == 1 {
+	if !w.plan.sharesStore() {
 		connect = b.openDisk
 	}
 	closeStore, err := connect(l, &o)

@@ -18,6 +18,7 @@ const (
 	killBalancer    faultKind = "kill a balancer"
 	killAll         faultKind = "kill all balancers"
 	restartBalancer faultKind = "restart a balancer"
+	deployBalancer  faultKind = "replace a balancer" // see deploys_test.go
 	// isolateBalancer stands for a freeze too. The balancer's timers go on, as those of a goroutine must.
 	isolateBalancer faultKind = "isolate a balancer"
 	stallBalancer   faultKind = "stall a balancer's network"
@@ -139,7 +140,7 @@ func (w *world) faultOf(kind faultKind, b *balancer, worker *process, length tim
 }
 
 func (w *world) storeFaultOf(kind faultKind, b *balancer) (target string, start func() (mend func())) {
-	if w.plan.Balancers == 1 && kind != slowStore {
+	if !w.plan.sharesStore() && kind != slowStore {
 		effect, applies := map[faultKind]faultfs.Kind{failWrites: faultfs.Fails, loseAnswers: faultfs.FailsAfter}[kind]
 		if disk := b.faulty.Load(); applies {
 			return b.name, func() func() { disk.Break(faultfs.Fault{Op: faultfs.Sync, Kind: effect}); return disk.Mend }

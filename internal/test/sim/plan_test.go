@@ -77,6 +77,7 @@ const (
 	rushes        feature = "rushes"         // of tasks with priorities and deadlines, beyond a quota
 	slowDisk      feature = "slow disk"
 	replicas      feature = "replicas" // see plan.Replicas
+	deploys       feature = "deploys"  // see deploys_test.go
 )
 
 // featureShares has the percentage of the plans that draw each feature. Themes add to that. Each feature has dice of
@@ -86,6 +87,7 @@ var featureShares = map[feature]int{
 	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
 	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
 	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
+	deploys: 15,
 }
 
 // The functions. Each of the last five has the limits that its name says.
@@ -102,18 +104,19 @@ const (
 
 // A plan is all that a seed decides before its world starts. A limit of 0 is the default.
 type plan struct {
-	Seed      uint64
-	Balancers int // one has the file store, and several share a store
-	Link      bool
-	Replicas  bool // each worker dies together with the balancer that it serves
-	Workers   []workerPlan
-	Features  []feature
-	Functions []string // of the callers' tasks
-	Actions   []actionKind
-	Faults    []faultKind
-	Keys      int
-	LongShare int // percent of the tasks that have long handlers
-	Theme     string
+	Seed       uint64
+	Balancers  int // see sharesStore
+	Link       bool
+	Replicas   bool // each worker dies together with the balancer that it serves
+	OneAddress bool // see server.Cluster
+	Workers    []workerPlan
+	Features   []feature
+	Functions  []string // of the callers' tasks
+	Actions    []actionKind
+	Faults     []faultKind
+	Keys       int
+	LongShare  int // percent of the tasks that have long handlers
+	Theme      string
 
 	// Faults begin during FaultTime, at most FaultsApart from each other. AimedShare percent of them
 	// wait for a point.
@@ -197,6 +200,12 @@ func (p *plan) fitFeatures(d dice) {
 	}
 	if p.has(replicas) {
 		p.moveWorkersInside(d)
+	}
+	if p.has(replicas) || p.has(setbacks) || p.has(ballast) { // they need their balancers
+		p.remove(deploys)
+	}
+	if p.has(deploys) {
+		p.addDeploys(d)
 	}
 	if !p.keepsTasks() {
 		p.remove(repeats)
@@ -329,6 +338,7 @@ func (p *plan) has(f feature) bool { return slices.Contains(p.Features, f) }
 // options returns the limits of each balancer.
 func (p *plan) options() (o server.Options) {
 	o.Cluster.Lease, o.DrainTimeout, o.API.MaxEnqueueBytes = p.Lease, p.DrainTimeout, p.MaxEnqueueBytes
+	o.Cluster.OneAddress = p.OneAddress
 	d, b := &o.Dispatch, &o.Dispatch.Balance
 	d.Heartbeat, d.ClaimWindow, d.DefaultRetention, d.MaxPayload, d.MaxReads = p.Heartbeat, p.ClaimWindow, p.Retention, p.MaxPayload, p.MaxReads
 	d.ReconnectWindow = p.ReconnectWindow

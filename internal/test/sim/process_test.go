@@ -40,7 +40,10 @@ type life struct {
 	host   *memnet.Host
 	frozen memnet.Gate // holds up all that the process does beside the network
 	killed chan struct{}
-	ready  func() // ends the fault that the end of the previous life began
+	exited chan struct{} // closed when its main function has returned
+	ready  func()        // ends the fault that the end of the previous life began
+	// replaced makes the supervisor start the next life beside this one. The sender must end this one.
+	replaced chan struct{}
 
 	mu      sync.Mutex // guards what follows
 	down    *fault     // set once the life is ending
@@ -55,16 +58,18 @@ func (w *world) supervise(p *process) {
 	for w.ctx.Err() == nil {
 		l := &life{name: p.name, ended: never, host: w.network.Host(), killed: make(chan struct{}), ready: ready, pause: time.Second}
 		l.ctx, l.stop = context.WithCancel(w.ctx)
+		l.exited, l.replaced = make(chan struct{}), make(chan struct{})
 		p.life.Store(l)
-		exited := make(chan struct{})
 		w.processes.Go(func() {
-			defer close(exited)
+			defer close(l.exited)
 			defer l.stop()
 			p.run(l)
 		})
 		select {
-		case <-exited:
+		case <-l.exited:
 		case <-l.killed:
+		case <-l.replaced:
+			continue
 		}
 		l.host.Kill()
 		down, pause := l.ending(w.history, p.name, 0)

@@ -45,7 +45,7 @@ func attemptsOf(tasks []*story) (all []*attempt) {
 
 // clusterWide reports whether the limits of a function hold for all balancers together.
 func (f *findings) clusterWide(function string) bool {
-	return f.plan.Balancers == 1 || function != limited || f.plan.Limits[limited].Scope == admin.ScopeCluster
+	return !f.plan.sharesStore() || function != limited || f.plan.Limits[limited].Scope == admin.ScopeCluster
 }
 
 // byScope divides attempts into those that count against the same limit.

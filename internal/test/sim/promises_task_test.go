@@ -218,7 +218,7 @@ func (f *findings) checkNoStaleStart(s *story) {
 			continue
 		}
 		// A balancer that is cut off from the store goes on with the attempts that it has stored.
-		replaced := f.plan.Balancers > 1 && !f.history.calm(span{a.delivery.at, a.from}, (*fault).hitsStore)
+		replaced := f.plan.sharesStore() && !f.history.calm(span{a.delivery.at, a.from}, (*fault).hitsStore)
 		if f.judges(lostDoesNotStart, replaced || !f.storedOnce(s)) && a.from > lost+f.unaware() {
 			f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-lost)
 		}
@@ -280,7 +280,7 @@ func (f *findings) checkCancelArrives(s *story) {
 // reconnected returns the end of the first span of this length, from a moment on, in which no fault keeps
 // the worker of an attempt from the holder of its task.
 func (f *findings) reconnected(a *attempt, from moment, length time.Duration) moment {
-	if f.plan.Balancers > 1 && f.plan.Workers[processNumber(a.worker)].Serves != everyBalancer {
+	if f.plan.sharesStore() && f.plan.Workers[processNumber(a.worker)].Serves != everyBalancer {
 		length += f.plan.ClaimWindow // it may be at another balancer, until the holder gives it up
 	}
 	return f.afterCalm(from, length, a.meets)

@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// In a plan with deploys, a lone balancer on the shared store is replaced as a container is: its next life starts and
+// takes the address over, and then the old one gets SIGTERM.
+
+// A deployment is one such replacement.
+type deployment struct {
+	overlap *fault // while both lives run
+	down    *fault // from the SIGTERM to the exit; nil before
+}
+
+// addDeploys leaves one balancer, whose workers know only its address.
+func (p *plan) addDeploys(d dice) {
+	p.Balancers, p.Link, p.Skew, p.OneAddress = 1, false, 0, d.chance(70)
+	for i := range p.Workers {
+		p.Workers[i].Serves = 0
+	}
+	p.Features = append(p.Features, longHandlers)
+	p.FaultTime = min(p.FaultTime, loadTime/3)
+	if d.chance(50) { // other faults excuse a second start
+		p.Faults = nil
+	}
+}
+
+// sharesStore reports whether the balancers have the shared store, and not the file store.
+func (p *plan) sharesStore() bool { return p.Balancers > 1 || p.has(deploys) }
+
+// deployAgainAndAgain replaces the balancer until ctx ends.
+func (w *world) deployAgainAndAgain(ctx context.Context) {
+	d := diceOf(w.plan.Seed, "deploys")
+	for sleep(ctx, d.between(5*time.Second, 40*time.Second)) {
+		w.deploy(w.balancers[0], d.between(0, pick(d, 100*time.Millisecond, 5*time.Second)))
+	}
+}
+
+// deploy stops the present life of a balancer once the next one has served for the overlap.
+func (w *world) deploy(b *balancer, overlap time.Duration) {
+	old, oldServer := b.life.Load(), b.server.Load()
+	if oldServer == nil || old.ctx.Err() != nil {
+		return
+	}
+	h := w.history
+	d := &deployment{overlap: h.begin(deployBalancer, b.name)}
+	defer h.heal(d.overlap)
+	h.count("fault: " + string(deployBalancer))
+	h.locked(func() { h.deployments = append(h.deployments, d) })
+	select {
+	case old.replaced <- struct{}{}:
+	case <-old.ctx.Done():
+		return
+	}
+	for sleep(old.ctx, 10*time.Millisecond) {
+		if next := b.server.Load(); next != nil && next != oldServer {
+			break
+		}
+	}
+	sleep(old.ctx, overlap)
+	down, _ := old.ending(h, b.name, 0)
+	h.locked(func() { d.down = down })
+	old.stop()
+	<-old.exited
+	old.host.Kill()
+	h.heal(down)
+}
+
+// besideDeploys selects the faults that are no part of a deploy.
+func (h *history) besideDeploys(o *fault) bool {
+	return !slices.ContainsFunc(h.deployments, func(d *deployment) bool { return o == d.overlap || o == d.down })
+}
+
+var continuesAcrossDeploy = newCheck(deployRestartsNothing, "a healthy worker keeps its attempt")
+
+// checkDeploysRestartNothing: an attempt of a durable task that runs during a deploy is not lost, which would start the
+// task again. An attempt that the new balancer cancels as unknown is lost after the claim window.
+func (f *findings) checkDeploysRestartNothing(s *story) {
+	h := f.history
+	for _, a := range s.attempts {
+		for _, d := range h.deployments {
+			if a.submitted || d.down == nil || !a.overlaps(d.down.span) {
+				continue
+			}
+			during := span{min(a.delivery.at, d.overlap.from), a.to + f.plan.ClaimWindow}
+			disturbs := func(o *fault) bool { return a.meets(o) && h.besideDeploys(o) }
+			excused := !f.undisturbed(during, disturbs) || len(spans{during}.within(h.shortages[""])) > 0
+			if f.judges(continuesAcrossDeploy, excused) && h.lossOf(a) != never {
+				f.report(deployRestartsNothing, []*story{s}, "attempt %d is lost in the deploy at %v", a.number, d.down.span)
+			}
+		}
+	}
+}

@@ -1,0 +1,105 @@
+//go:build unix
+
+package replace
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"reparto/internal/test/testkit"
+)
+
+// A language is the application in one language, with the processes that it has started.
+type language struct {
+	name      string
+	command   []string
+	processes []*testkit.Process
+}
+
+func onlyGo() []*language { return []*language{{name: "go", command: []string{os.Args[0]}}} }
+
+// allLanguages skips the test if an SDK can't run.
+func allLanguages(t testing.TB) []*language {
+	t.Helper()
+	python := []string{"env", "PYTHONPATH=../../../sdk/python", "/usr/bin/python3"}
+	for need, probe := range map[string][]string{
+		"grpcio": slices.Concat(python, []string{"-c", "import grpc, reparto"}),
+		"node":   {"node", "../../../sdk/typescript/dist/node.js"}, // "npm ci" builds it
+	} {
+		if out, err := exec.CommandContext(t.Context(), probe[0], probe[1:]...).CombinedOutput(); err != nil {
+			testkit.Missing(t, need, fmt.Errorf("%w: %s", err, out))
+		}
+	}
+	return append(onlyGo(),
+		&language{name: "python", command: append(python, "testdata/application.py")},
+		&language{name: "typescript", command: []string{"node", "testdata/application.mjs"}})
+}
+
+func (l *language) start(t testing.TB, args ...string) *testkit.Process {
+	t.Helper()
+	p := testkit.Start(t, exec.CommandContext(t.Context(), l.command[0], slices.Concat(l.command[1:], args)...))
+	l.processes = append(l.processes, p)
+	return p
+}
+
+type eventKind string
+
+const (
+	enqueued     eventKind = "enqueued" // a short job
+	shortStarted eventKind = "short"
+	longStarted  eventKind = "long"
+)
+
+type event struct {
+	taskID string
+	at     time.Time
+}
+
+// events returns what the processes have reported of one kind, in the order of time.
+func (l *language) events(kind eventKind) (all []event) {
+	for _, p := range l.processes {
+		for line := range strings.Lines(p.Stdout()) {
+			var id string
+			var ms int64
+			if _, err := fmt.Sscanf(line, string(kind)+" %s %d", &id, &ms); err == nil {
+				all = append(all, event{id, time.UnixMilli(ms)})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b event) int { return a.at.Compare(b.at) })
+	return all
+}
+
+// longestPause returns the longest time between two events, of those that end after a time.
+func longestPause(events []event, after time.Time) (longest time.Duration) {
+	for i := 1; i < len(events); i++ {
+		if events[i].at.After(after) {
+			longest = max(longest, events[i].at.Sub(events[i-1].at))
+		}
+	}
+	return longest
+}
+
+// timesOf returns when each task had its events.
+func timesOf(events []event) map[string][]time.Time {
+	times := map[string][]time.Time{}
+	for _, e := range events {
+		times[e.taskID] = append(times[e.taskID], e.at)
+	}
+	return times
+}
+
+// repeated returns how many tasks have several events.
+func repeated(events []event) (tasks int) {
+	for _, times := range timesOf(events) {
+		if len(times) > 1 {
+			tasks++
+		}
+	}
+	return tasks
+}

@@ -1,0 +1,150 @@
+//go:build unix
+
+package replace
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"reparto/internal/test/testkit"
+)
+
+// endless is a drain timeout that no test outlasts. With it, a test passes only if nothing waits for the drain.
+const endless = time.Hour
+
+func (s *site) wantRestarts(long int, begin setUp) {
+	s.Helper()
+	got := s.measure(begin(s))
+	if got.longRestarted != long || got.shortRestarted != 0 {
+		s.Errorf("%d long and %d short jobs have started again, want %d and 0", got.longRestarted, got.shortRestarted, long)
+	}
+}
+
+func TestReplace_OneAddress_WaitsForNoJobAndRestartsNone(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := &site{TB: t, languages: allLanguages(t), drainTimeout: endless}
+	s.wantRestarts(0, withBacklog(testkit.Scale(3000, 100_000), lone("--one-address")))
+}
+
+func TestReplace_Outbox_EachRowStartsOnce(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := &site{TB: t, languages: onlyGo(), drainTimeout: endless, flags: []string{"--outbox"}}
+	s.wantRestarts(0, lone("--one-address"))
+}
+
+func TestDrain_BalancerWaitsForLongJobs_ClientsGoOnAtTheNext(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := &site{TB: t, languages: allLanguages(t), drainTimeout: endless}
+	old, startNext := s.startLone()
+	s.beginLongJobs()
+	startNext()
+	old.Signal(syscall.SIGTERM)
+	old.WaitLine("stopping")
+	s.awaitEnqueues()
+	if old.Count("msg=stopped") > 0 {
+		t.Fatal("the old balancer has not waited for its jobs")
+	}
+	s.finishLongJobs()
+	s.awaitShortJobs()
+}
+
+func TestDeploy_JobsOutlastTheDrain_RestartAsTheManualSays(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		begin    setUp
+		restarts int
+	}{
+		"a directory":  {inDirectory, 0},
+		"one balancer": {lone(), 0},
+		"several":      {several("--claim-window", "2s"), longJobs},
+		"linked":       {several("--claim-window", "2s", "--link", "store", "--handover-after", "1m"), longJobs},
+		"embedded":     {embedded, longJobs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &site{TB: t, languages: onlyGo(), drainTimeout: 2 * time.Second}
+			s.wantRestarts(c.restarts, c.begin)
+		})
+	}
+}
+
+// lastRelease returns the path of its balancer.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	dir := os.Getenv("REPARTO_TEST_RELEASES")
+	if dir == "" {
+		testkit.Missing(t, "releases", errors.New("REPARTO_TEST_RELEASES is not set: run .ci/long"))
+	}
+	list, err := os.ReadFile("../../../.ci/releases")
+	check(t, err)
+	commits := regexp.MustCompile(`(?m)^[0-9a-f]+`).FindAll(list, -1)
+	return filepath.Join(dir, string(commits[len(commits)-1]), "balancer")
+}
+
+func TestReplace_UpgradeFromTheLastRelease_RestartsNoJob(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := &site{TB: t, languages: onlyGo(), drainTimeout: time.Second, oldProgram: lastRelease(t)}
+	s.wantRestarts(0, lone())
+}
+
+// Up to 0.8.0, a balancer cancels the jobs that a worker claims before their adoption.
+func TestReplace_ReturnToTheLastRelease_JobsFinishInTheDrain(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	s := &site{TB: t, languages: onlyGo(), drainTimeout: endless, newProgram: lastRelease(t)}
+	old, startNext := s.startLone("--one-address")
+	s.beginLongJobs()
+	startNext()
+	old.Signal(syscall.SIGTERM)
+	old.WaitLine("no balancer replaces this one.*too old")
+	s.finishLongJobs()
+	s.awaitShortJobs()
+	if restarts, code := repeated(s.languages[0].events(longStarted)), old.Exit(); restarts != 0 || code != 0 {
+		t.Errorf("%d jobs have started again, and the balancer has ended with %d", restarts, code)
+	}
+}
+
+// BenchmarkDeploy deploys one balancer in each iteration, with the default timeouts. It reports the longest pauses, and
+// the sums of the jobs.
+func BenchmarkDeploy(b *testing.B) {
+	for _, c := range []struct {
+		name  string
+		begin setUp
+	}{
+		{"directory", inDirectory},
+		{"one-address", lone("--one-address")},
+		{"one-address-backlog", withBacklog(100_000, lone("--one-address"))},
+		{"lone", lone()},
+		{"several", several()},
+		{"linked", several("--link", "store")},
+		{"embedded", embedded},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			var enqueuePause, startPause time.Duration
+			var restarted, long int
+			for b.Loop() {
+				s := &site{TB: b, languages: allLanguages(b), drainTimeout: 30 * time.Second}
+				got := s.measure(c.begin(s))
+				s.stopApplication()
+				enqueuePause, startPause = max(enqueuePause, got.enqueuePause), max(startPause, got.startPause)
+				restarted += got.longRestarted + got.shortRestarted
+				long += len(s.long)
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(enqueuePause.Seconds(), "s-without-enqueue")
+			b.ReportMetric(startPause.Seconds(), "s-without-start")
+			b.ReportMetric(float64(restarted), "restarted-jobs")
+			b.ReportMetric(float64(long), "long-jobs")
+		})
+	}
+}

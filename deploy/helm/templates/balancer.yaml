@@ -27,7 +27,8 @@ metadata:
   name: {{ include "reparto.balancers" . }}
   labels: {{- $labels | nindent 4 }}
 spec:
-  # A pod keeps its name, so a balancer takes back its tasks after a restart.
+  # A pod keeps its name, so a lone balancer continues its tasks after a restart. With several, another one
+  # adopts them, and a job that outlasts the drain starts again.
   serviceName: {{ $name }}-balancers
   replicas: {{ default 1 $b.replicas | int }}
   podManagementPolicy: Parallel

@@ -5,8 +5,13 @@ import "context"
 // findReplacement reports whether the workers of this stopping balancer can take their tasks to another one, so that
 // the drain need not wait for them; see Cluster.OneAddress.
 func (s *Server) findReplacement(ctx context.Context) bool {
-	mayBeReplaced := s.o.Cluster.OneAddress && s.cluster != nil && s.link == nil
+	mayBeReplaced := s.cluster != nil && s.link == nil && !s.o.embedded()
 	if !mayBeReplaced || s.alone() {
+		return false
+	}
+	if !s.o.Cluster.OneAddress {
+		s.o.Log.Info("another balancer shares the store, so this one waits for its running tasks; " +
+			"if a lone balancer is being replaced, see --one-address")
 		return false
 	}
 	name, err := s.cluster.FindReplacement(ctx)
@@ -14,7 +19,7 @@ func (s *Server) findReplacement(ctx context.Context) bool {
 		s.o.Log.Info("no balancer replaces this one, so it waits for its running tasks", "reason", err)
 		return false
 	}
-	s.o.Log.Info("another balancer replaces this one, and its workers continue there", "balancer", name)
+	s.o.Log.Info("another balancer replaces this one, which waits only for submitted tasks", "balancer", name)
 	return true
 }
 

@@ -23,7 +23,7 @@ const (
 	claimPage = 1000
 )
 
-var errClaimsOnTheirWay = errors.New("the tasks that this worker runs are still being adopted; register again")
+var errClaimsOnTheirWay = errors.New("the tasks of this worker have yet to come from a stopping balancer; register again")
 
 // AwaitClaimed waits until this balancer has adopted the tasks that a worker claims, unless their balancer keeps
 // them. Call it before Attach. It returns within Options.AnswerLimit, and within a quarter of the claim window. If the
@@ -39,9 +39,11 @@ func (c *Cluster) AwaitClaimed(ctx context.Context, claims []dispatch.Claim) err
 	absent := c.absentByJournal(ctx, claims)
 	for _, journal := range slices.Sorted(maps.Keys(absent)) {
 		wait := claimWait{c: c, journal: journal, absent: absent[journal]}
-		onTheirWay := wait.run(ctx)
-		if onTheirWay && c.slowAdoptions.age(c, journal) < window {
+		if !wait.run(ctx) && wait.mayGoOn(window) {
 			return c.homes.HolderUnavailable(errClaimsOnTheirWay)
+		}
+		if !errors.Is(ctx.Err(), context.Canceled) { // else the worker has left
+			wait.warnOfRunning()
 		}
 	}
 	return nil
@@ -55,24 +57,23 @@ func (c *Cluster) hasLoadedAll() bool {
 	return c.own != 0 && !slices.ContainsFunc(c.journals, isMissing)
 }
 
-// absentByJournal returns the IDs of the claimed tasks that are unfinished, and that the dispatcher lacks.
-func (c *Cluster) absentByJournal(ctx context.Context, claims []dispatch.Claim) map[uint32][]string {
-	var ids []string
+// absentByJournal returns the claims of the tasks that are unfinished, and that the dispatcher lacks.
+func (c *Cluster) absentByJournal(ctx context.Context, claims []dispatch.Claim) map[uint32][]dispatch.Claim {
+	byID := map[string][]dispatch.Claim{}
 	for _, claim := range claims {
 		if task.CheckID(claim.TaskID) == nil && !c.local.Holds(claim.TaskID) {
-			ids = append(ids, claim.TaskID)
+			byID[claim.TaskID] = append(byID[claim.TaskID], claim)
 		}
 	}
-	slices.Sort(ids)
-	absent := map[uint32][]string{}
-	for page := range slices.Chunk(slices.Compact(ids), claimPage) {
+	absent := map[uint32][]dispatch.Claim{}
+	for page := range slices.Chunk(slices.Sorted(maps.Keys(byID)), claimPage) {
 		records, err := c.store.GetMany(ctx, page)
 		if err != nil { // nothing can be adopted either, and submitted tasks need the worker
 			break
 		}
 		for i := range records {
 			if r := &records[i]; !r.State.Terminal() {
-				absent[r.Journal.ID] = append(absent[r.Journal.ID], r.ID)
+				absent[r.Journal.ID] = append(absent[r.Journal.ID], byID[r.ID]...)
 			}
 		}
 	}
@@ -83,45 +84,77 @@ func (c *Cluster) absentByJournal(ctx context.Context, claims []dispatch.Claim) 
 type claimWait struct {
 	c       *Cluster
 	journal uint32
-	absent  []string // the tasks that were not seen in the dispatcher yet
+	absent  []dispatch.Claim // of the tasks that were not seen in the dispatcher yet
 
 	asked       string // the holder that was last asked for its phase
 	holderStops bool   // that holder has answered that it stops
 }
 
-// run returns when the tasks are here, when they will not come, or when ctx ends. In the last case, it reports
-// whether they are known to be on their way.
-func (w *claimWait) run(ctx context.Context) (onTheirWay bool) {
+// run returns true when the tasks are here or not worth the wait, and false when ctx ends.
+func (w *claimWait) run(ctx context.Context) (decided bool) {
 	question, answers := w.c.questions.Open(1)
 	defer w.c.questions.Close(question)
 	check := time.NewTicker(claimCheck)
 	defer check.Stop()
 	for !w.isOver() {
-		adopted, _ := w.c.journalState(w.journal)
-		journal := w.c.holder(w.journal)
-		if !adopted {
+		if adopted, _ := w.c.journalState(w.journal); !adopted {
 			w.c.hurryBeats(2 * hurriedInterval)
-			w.ask(ctx, journal.Holder, question)
+			w.ask(ctx, w.c.holder(w.journal).Holder, question)
 		}
 		select {
 		case m := <-answers:
-			// A holder that stays runs the tasks again soon, so their cancels and results must not wait.
-			if m.Load == nil || m.Load.keepsItsTasks() {
-				return false
+			if m.Load == nil || !w.isWorthIt(m.Load) {
+				return true
 			}
 			w.holderStops = m.Load.Phase == stopping
 		case <-check.C:
 		case <-ctx.Done():
-			givenBack := journal.ID != 0 && journal.Holder == ""
-			return adopted || givenBack || w.holderStops
+			return false
 		}
+	}
+	return true
+}
+
+func isRunning(c dispatch.Claim) bool { return !c.Finished }
+
+// isWorthIt reports whether to keep waiting after the holder has answered.
+func (w *claimWait) isWorthIt(holder *load) bool {
+	if holder.keepsItsTasks() { // it runs them again soon, so their cancels and results must not wait
+		return false
+	}
+	// A success is forwarded to the holder, and its worker may be about to exit.
+	drainLasts := holder.Totals.Running > 0
+	return !drainLasts || slices.ContainsFunc(w.absent, isRunning)
+}
+
+// mayGoOn reports whether the tasks are known to be on their way, so that the worker should wait once more.
+func (w *claimWait) mayGoOn(claimWindow time.Duration) bool {
+	adopted, _ := w.c.journalState(w.journal)
+	journal := w.c.holder(w.journal)
+	givenBack := journal.ID != 0 && journal.Holder == ""
+	switch {
+	case w.holderStops: // its drain timeout is the limit
+		return true
+	case adopted, givenBack, w.c.replacesAnother():
+		return w.c.slowAdoptions.age(w.c, w.journal) < claimWindow
 	}
 	return false
 }
 
+// warnOfRunning logs that the dispatcher is about to cancel handlers, if that is so.
+func (w *claimWait) warnOfRunning() {
+	if w.isOver() {
+		return
+	}
+	if i := slices.IndexFunc(w.absent, isRunning); i >= 0 {
+		w.c.log.Warn("a worker has come with running tasks of another balancer; they are cancelled, and start again",
+			"balancer", w.c.holderName(w.journal), "task_id", w.absent[i].TaskID)
+	}
+}
+
 // isOver reports whether the dispatcher has all of the tasks that it will get.
 func (w *claimWait) isOver() bool {
-	for len(w.absent) > 0 && w.c.local.Holds(w.absent[0]) {
+	for len(w.absent) > 0 && w.c.local.Holds(w.absent[0].TaskID) {
 		w.absent = w.absent[1:]
 	}
 	_, loaded := w.c.journalState(w.journal)

@@ -54,14 +54,51 @@ func TestAwaitClaimed_HolderHangs_AdmitsTheWorkerAtTheLimit(t *testing.T) {
 	})
 }
 
-func TestAwaitClaimed_HolderNeverEndsItsDrain_RefusesOnlyForAClaimWindow(t *testing.T) {
+// drainFor makes a balancer drain for so long, and then stop.
+func (b *balancer) drainFor(t *testing.T, length time.Duration) {
+	t.Helper()
+	var draining sync.WaitGroup
+	t.Cleanup(draining.Wait)
+	draining.Go(func() {
+		ctx, cancel := context.WithTimeout(t.Context(), length)
+		defer cancel()
+		_ = b.Drain(ctx)
+		b.end()
+		_ = b.c.Release(t.Context())
+	})
+	synctest.Wait()
+}
+
+func TestAwaitClaimed_LongDrainOfTheHolder_OnlyARunningTaskWaitsForItsEnd(t *testing.T) {
 	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
-		ctx, end := context.WithCancel(t.Context())
-		var draining sync.WaitGroup
-		defer draining.Wait()
-		defer end()
-		draining.Go(func() { _ = holder.Drain(ctx) })
-		synctest.Wait()
+		holder.drainFor(t, time.Minute)
+		finished := claims[0]
+		finished.Finished = true
+		if took, _ := other.awaitClaimed(t, []dispatch.Claim{finished}); took > claimCheck {
+			t.Errorf("a result has waited for %v", took)
+		}
+		if took, _ := other.awaitClaimed(t, claims); took < time.Minute || !other.Holds("t") {
+			t.Errorf("the worker is admitted after %v, and the task is adopted: %t", took, other.Holds("t"))
+		}
+	})
+}
+
+func TestAwaitClaimed_ReplacedBalancerLosesTheStore_WaitsForItsLease(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		if _, err := holder.c.FindReplacement(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		holder.hang()
+		if took, _ := other.awaitClaimed(t, claims); !other.Holds("t") {
+			t.Errorf("the worker is admitted after %v, before the adoption", took)
+		}
+	})
+}
+
+func TestAwaitClaimed_JournalNeverLoads_RefusesOnlyForAClaimWindow(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		other.store.unloadable.Store(true)
+		holder.drainFor(t, 0)
 		want := other.c.opt.AnswerLimit + other.Limits().ClaimWindow
 		if took, refusals := other.awaitClaimed(t, claims); took != want || refusals == 0 {
 			t.Errorf("it took %v, with %d refusals; want %v", took, refusals, want)

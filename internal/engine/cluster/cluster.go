@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
@@ -104,7 +105,8 @@ type Cluster struct {
 	room      adoptionRoom
 	beatNow   chan struct{} // wakes runBeats
 
-	slowAdoptions slowAdoptions // has its own lock
+	slowAdoptions slowAdoptions             // has its own lock
+	replacedAt    atomic.Pointer[time.Time] // when this balancer last agreed to replace another
 
 	mu       sync.Mutex // guards what follows
 	rule     adoptionRule

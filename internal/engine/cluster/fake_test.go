@@ -29,6 +29,7 @@ type sharedStore struct {
 	mute       atomic.Bool  // only Beat fails
 	unsure     atomic.Bool  // only Write fails, after it has taken effect
 	unsureMove atomic.Bool  // the same for MoveHomes
+	unloadable atomic.Bool  // only Load fails
 	queries    atomic.Int64 // calls of GetMany
 	others     atomic.Int64 // calls of Write and Get
 	sent       atomic.Int64 // messages
@@ -66,6 +67,13 @@ func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record,
 		return nil, err
 	}
 	return s.Store.GetMany(ctx, ids)
+}
+
+func (s *sharedStore) Load(ctx context.Context, p task.Page) ([]task.Record, string, error) {
+	if s.unloadable.Load() {
+		return nil, "", errCut
+	}
+	return s.Store.Load(ctx, p)
 }
 
 func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {

@@ -52,7 +52,15 @@ func (c *Cluster) decideReplacement(_ context.Context, m *linkpb.ProposeReplacem
 	case missing > 0:
 		obstacle = fmt.Sprintf("it lacks %s of memory for the tasks", mebibytes(missing))
 	default:
+		c.replacedAt.Store(new(time.Now()))
 		c.hurryBeats(c.opt.AnswerLimit) // queued tasks wait for the adoption, also if no worker claims one
 	}
 	return &linkpb.ReplacementDecided{Obstacle: obstacle}, nil
+}
+
+// replacesAnother reports whether this balancer has agreed to replace one whose lease may not have ended since. Its
+// tasks will come here, also if it has lost the store and can't give them back.
+func (c *Cluster) replacesAnother() bool {
+	agreed := c.replacedAt.Load()
+	return agreed != nil && time.Since(*agreed) < 2*c.opt.Lease
 }

@@ -152,7 +152,7 @@ func TestDrain_WorkerWouldNotClaimElsewhere_WaitsForItsTask(t *testing.T) {
 		connect            func(s *scene, a, b *member)
 		log                string
 	}{
-		"it knows only the old balancer": {connect: onlyAt},
+		"it knows only the old balancer": {connect: onlyAt, log: "see --one-address"},
 		"it has yet to find the new address": {connect: func(s *scene, a, _ *member) {
 			l := s.newLife()
 			options := append(worker.DialOptions(nil), grpc.WithContextDialer(l.host.Dial))
@@ -254,5 +254,17 @@ func TestDrain_WaitsForALongCall_ClientsAndIdleWorkersMoveOn(t *testing.T) {
 		time.Sleep(time.Second) // simulated: the drain has begun
 		s.within(2*time.Second, "the next calls", callBoth)
 		s.check(<-long)
+	})
+}
+
+func TestClaim_RunningTaskOfABalancerThatStays_IsLogged(t *testing.T) {
+	play(t, func(s *scene) {
+		a, b := s.balancer(0), s.balancer(1)
+		f := frontOf(a)
+		moving := s.workerBehind(f, "w", "f")
+		id := s.running(a, time.Hour)
+		f.Store(b)
+		moving.host.Break()
+		b.log.WaitFor(s, "WARN.*cancelled, and start again.*balancer=b0 task_id="+id)
 	})
 }

@@ -56,6 +56,7 @@ type findings struct {
 	history *history
 	length  time.Duration // simulated
 	settled bool          // all tasks have ended
+	trace   string        // see history.trace; empty unless the run is exact
 
 	mu     sync.Mutex // guards what follows
 	broken []finding

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"reparto/internal/core/task"
@@ -14,20 +15,21 @@ import (
 // and if it neither loses nor repeats a task.
 type knownFault struct {
 	what     string
-	seed     uint64 // that has shown it; 0 if none is known for the present load
+	seed     uint64 // that has shown it, at some commit; 0 if none is known
 	promises []promise
-	explains func(f *findings, o finding) bool // nil while the cause is unknown: then it excuses nothing
+	explains func(f *findings, o finding) bool // nil: the entry excuses nothing
 }
 
 var knownFaults = []knownFault{
-	{"a key whose queue runs empty forgets its turns", 7000185, []promise{turnsAreTaken}, besideForgottenKey},
+	{"a key whose queue runs empty forgets its turns", 131000375, []promise{turnsAreTaken}, besideForgottenKey},
 	{"a key or an owner gets a few turns too many with little memory or one slot", 551, []promise{turnsAreTaken}, nil},
 	{"a task in a full memory is overtaken by a lower priority", 131000149, []promise{priorityCounts}, waitsInOverflow},
 	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
-	{"a task in the overflow waits beside a free slot on a slow disk", 94000009, []promise{workStarts}, nil},
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
 	{"a task that expires unrecorded before an outage gets the grace", 131000009, []promise{inItsTime}, expiredBeforeOutage},
+	{"a home handles the message with a duplicate twice", 131000335, []promise{oneOriginal, firstIsKept}, handledTwice},
+	{"the trials of bystanders grow until these run one at a time", 0, []promise{workStarts}, nil},
 	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},
 }
 
@@ -85,7 +87,20 @@ func expiredBeforeOutage(f *findings, o finding) bool {
 	})
 }
 
-// waitsInOverflow: the overflow of each priority has a search of its own, which does not wait for the others.
+// handledTwice: a duplicate was first stored after its answer, and a fault came before its home had to delete the
+// message that brought it.
+func handledTwice(f *findings, o finding) bool {
+	const handleLimit = 10 * time.Second // of package mail
+	if f.plan.Balancers == 1 || !strings.HasSuffix(o.text, "was dropped, and has run") {
+		return false
+	}
+	s := o.stories[0]
+	versions := f.history.versionsOf(s.id)
+	storedLater := len(versions) > 0 && versions[0].from > s.sent.to
+	return storedLater && !f.history.calm(span{s.sent.to, min(s.sent.to+handleLimit, versions[0].from)}, ofBalancers)
+}
+
+// waitsInOverflow: while few keys are ready, the searches of all priorities read at once, and no key waits for a read.
 func waitsInOverflow(f *findings, o finding) bool {
 	return o.overlaps(f, func(t *storedTask, v *version) bool { return v.overflow && t.id == o.stories[0].id })
 }

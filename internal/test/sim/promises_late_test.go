@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"reparto/internal/core/task"
@@ -174,11 +175,36 @@ func (f *findings) mayBeOvertaken(queued *version, rival *storedTask, wait span)
 	if !queued.cold {
 		needsStore.from = wait.to
 	}
-	return queued.maybeSuspect() || f.history.crossesSetback(wait) || !f.undisturbed(needsStore, queued.by.losesStore)
+	return f.plan.maybeSuspect(queued) || f.history.crossesSetback(wait) ||
+		!f.undisturbed(needsStore, queued.by.losesStore)
 }
 
-// maybeSuspect reports whether the task was lost so often that it may be kept apart from others of its kind.
-func (v *version) maybeSuspect() bool {
-	first := slices.IndexFunc(v.attempts, isLost)
-	return first >= 0 && slices.ContainsFunc(v.attempts[first+1:], isLost)
+// maybeSuspect reports whether a task was lost so often that it may be kept apart from others of its kind. That takes
+// two workers, or three replicas. The owner of a task records the crash of another replica as a lost peer.
+func (p *plan) maybeSuspect(v *version) bool {
+	workers, peers := 0, 0
+	for _, a := range v.attempts {
+		switch {
+		case isLost(a):
+			workers++
+		case a.Failure != nil && a.Failure.Reason == task.ReasonPeerLost:
+			peers++
+		}
+	}
+	return workers >= 2 || p.Replicas && workers+peers >= 3
+}
+
+func TestMaybeSuspect_LostPeers_CountOnlyAsCrashedReplicas(t *testing.T) {
+	lostWorker := task.Attempt{Failure: &task.Failure{Reason: task.ReasonWorkerLost}}
+	lostPeer := task.Attempt{Failure: &task.Failure{Reason: task.ReasonPeerLost}}
+	three := []task.Attempt{lostWorker, lostPeer, lostPeer}
+	for _, c := range []struct {
+		attempts       []task.Attempt
+		replicas, want bool
+	}{{three, true, true}, {three[:2], true, false}, {three, false, false}} {
+		p := plan{Replicas: c.replicas}
+		if p.maybeSuspect(&version{attempts: c.attempts}) != c.want {
+			t.Errorf("%d losses, replicas %t: want %t", len(c.attempts), c.replicas, c.want)
+		}
+	}
 }

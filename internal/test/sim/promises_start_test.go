@@ -224,7 +224,7 @@ func (c *capacity) checkAssigned(t *storedTask, v *version, wait span) {
 		return
 	}
 	open = c.withoutShortages(open.without(c.faults), t.line.function)
-	unknown := v.maybeSuspect() || c.history.mayBeOutdated(t, v, wait)
+	unknown := c.plan.maybeSuspect(v) || c.history.mayBeOutdated(t, v, wait)
 	idle := open.longest()
 	if c.judges(readyStarts, len(open) == 0 || unknown) && c.isLate(t, idle, startsWithin) {
 		c.reportWait(workStarts, t, idle, "it may run, and a slot is free")

@@ -56,7 +56,7 @@ type verdict struct {
 }
 
 func (f *findings) verdict() verdict {
-	v := verdict{Counts: f.history.counts, Length: f.length, Trace: f.history.trace()}
+	v := verdict{Counts: f.history.counts, Length: f.length, Trace: f.trace}
 	v.Judged, v.Excused = map[string]int{}, map[string]int{}
 	for c, n := range f.tally {
 		v.Judged[c.String()], v.Excused[c.String()] = n.judged, n.excused

@@ -70,7 +70,8 @@ func (f *findings) verdict() verdict {
 		known := f.known(o)
 		if known != nil && !*failKnown {
 			v.Counts["KNOWN: "+known.what]++
-			v.Notes = append(v.Notes, fmt.Sprintf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text))
+			note := fmt.Sprintf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text)
+			v.Notes = append(v.Notes, note)
 			continue
 		}
 		v.Counts["BROKEN: "+string(o.promise)]++

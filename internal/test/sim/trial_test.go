@@ -56,7 +56,7 @@ type verdict struct {
 }
 
 func (f *findings) verdict() verdict {
-	v := verdict{Counts: f.history.counts, Length: f.length, Trace: f.history.trace()}
+	v := verdict{Counts: f.history.counts, Length: f.length, Trace: f.trace}
 	v.Judged, v.Excused = map[string]int{}, map[string]int{}
 	for c, n := range f.tally {
 		v.Judged[c.String()], v.Excused[c.String()] = n.judged, n.excused
@@ -70,7 +70,8 @@ func (f *findings) verdict() verdict {
 		known := f.known(o)
 		if known != nil && !*failKnown {
 			v.Counts["KNOWN: "+known.what]++
-			v.Notes = append(v.Notes, fmt.Sprintf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text))
+			note := fmt.Sprintf("known fault, as with seed %d: %s: %s", known.seed, known.what, o.text)
+			v.Notes = append(v.Notes, note)
 			continue
 		}
 		v.Counts["BROKEN: "+string(o.promise)]++

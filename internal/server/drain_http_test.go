@@ -100,6 +100,7 @@ func TestDrain_HTTPClientKeepsItsConnection_IsAskedToCloseIt(t *testing.T) {
 		b := s.balancer("a", Options{Store: "memory:", HTTP: HTTP{Address: siteAddress, Listener: host.Listen(siteAddress)}})
 		finish := make(chan struct{})
 		b.work(worker.Handlers{"hold": func(context.Context, worker.Task) ([]byte, error) { <-finish; return nil, nil }}, 1)
+		testkit.Eventually(t, "the worker is there", func() bool { return b.s.dispatch.Info().Sessions > 0 })
 		call := sendFrom(t, host, "POST", "/v1/functions/hold")
 		testkit.Eventually(t, "the task runs", func() bool { return b.s.dispatch.Info().Running == 1 })
 		dial := func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }

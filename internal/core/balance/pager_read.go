@@ -2,6 +2,7 @@ package balance
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -28,16 +29,17 @@ type coldRead struct {
 	pause   bool // see Loaded
 }
 
-// byPriority returns the indices of the shelves, the most urgent first. The searches of overflows need that order;
-// see yieldsTo.
-func (rd *coldRead) byPriority() []int {
-	order := make([]int, len(rd.shelves))
-	for i := range order {
-		order[i] = i
+// loadOrder returns the indices of the shelves. The overflows come last, by their ranks: the first search that finds
+// keys may leave no room for the others.
+func (rd *coldRead) loadOrder() []int {
+	order, ranks := make([]int, len(rd.shelves)), make([]int64, len(rd.shelves))
+	for i, sh := range rd.shelves {
+		order[i], ranks[i] = i, math.MinInt64
+		if sh.search != nil {
+			ranks[i] = sh.search.rank()
+		}
 	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Compare(rd.shelves[a].name.Priority, rd.shelves[b].name.Priority)
-	})
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(ranks[a], ranks[b]) })
 	return order
 }
 
@@ -179,7 +181,7 @@ func (pg *Pager) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 	}
 	pg.now = now
 	pg.core.deferAssigning()
-	for _, i := range rd.byPriority() {
+	for _, i := range rd.loadOrder() {
 		pg.loadShelf(now, rd.shelves[i], p.Shelves[i], rd.query.Shelves[i].Limit)
 	}
 	if rd.query.ByWake.Limit > 0 {

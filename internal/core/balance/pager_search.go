@@ -114,12 +114,13 @@ func (s *overflowSearch) needsKeys(keys int) bool {
 	return s.lacksKeys(keys) && !slices.ContainsFunc(s.shelf.placeholder.key.owner.searches, s.yieldsTo)
 }
 
-// lacksKeys reports whether fewer than the given number of keys are ready. If the memory is used up, one is enough.
+// lacksKeys reports whether fewer than the given number of keys are ready. If many overflows have used up the memory,
+// one ready key of the owner is enough, at any priority.
 func (s *overflowSearch) lacksKeys(keys int) bool {
 	pg := s.pager
 	inMemory := pg.core.counts.waitingDurables() - pg.tasks
 	if inMemory >= threeQuarters(pg.core.opt.MaxWarmTasks)+max(pg.window()/2, minSearchPage) {
-		keys = 1
+		return s.shelf.placeholder.key.owner.readyKeys == [priorities]int32{}
 	}
 	return s.ready() < keys
 }

@@ -26,7 +26,7 @@ var knownFaults = []knownFault{
 	{"a task in a full memory is overtaken by a lower priority", 131000149, []promise{priorityCounts}, waitsInOverflow},
 	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
-	{"an adopter frees the place of a stopped handler at a drain", 0, []promise{limitsHold}, besideDrainedOrphan},
+	{"an adopter frees a stopped handler's place at a drain", 131000546, []promise{limitsHold}, besideDrainedOrphan},
 	{"an unrecorded expiry before an outage gets the grace", 131000009, []promise{inItsTime}, expiredBeforeOutage},
 	{"a home handles the message with a duplicate twice", 131000335, []promise{oneOriginal, firstIsKept}, handledTwice},
 	{"the trials of bystanders grow until these run one at a time", 0, []promise{workStarts}, nil},

@@ -1,6 +1,11 @@
 package sim
 
-import "slices"
+import (
+	"slices"
+	"testing"
+
+	"reparto/internal/core/task"
+)
 
 var (
 	onlyOriginal        = newCheck(oneOriginal, "no two tasks hold it at a time")
@@ -36,10 +41,12 @@ func (h *history) surelyHeld(s *story) (all spans) {
 }
 
 // mayHaveHeld returns when a task may have held its value. One that starts at once holds it during its first write.
+// If its first assignment is taken back, it has not started, and may hold the value again.
 func (h *history) mayHaveHeld(s *story) (all spans) {
 	versions := h.versionsOf(s.id)
 	for i, v := range versions {
-		if !v.new {
+		takenBack := i > 0 && versions[i-1].state == task.Running && len(v.attempts) == 0 && v.unfinished()
+		if !v.new && !takenBack {
 			continue
 		}
 		held := span{v.from, never}
@@ -108,5 +115,21 @@ func (f *findings) checkDroppedForOriginal(s *story) {
 	mayStartAnew := h.predatesSetback(original) || !f.storedOnce(original)
 	if f.judges(originalStartsLater, mayStartAnew) && original.attempts[0].from < s.sent.from {
 		f.report(oneOriginal, about, "%s was dropped for %s, which had started before", s.id, original.id)
+	}
+}
+
+func TestMayHaveHeld_FirstAssignmentIsTakenBack_LastsUntilTheNext(t *testing.T) {
+	h, s := newHistory(), &story{id: "a"}
+	s.task.UniqueUntilStart = true
+	assigned := []task.Attempt{{Number: 1}}
+	h.stored[s.id] = &storedTask{versions: []*version{
+		{span: span{1, 2}, sure: true, state: task.Running, attempts: assigned, new: true},
+		{span: span{3, 4}, sure: true, state: task.Queued},
+		{span: span{5, 6}, sure: true, state: task.Running, attempts: assigned},
+		{span: span{7, 8}, sure: true, state: task.Queued, attempts: assigned},
+	}}
+	held := h.mayHaveHeld(s)
+	if !slices.Equal(held, spans{{1, 2}, {3, 6}}) {
+		t.Errorf("got %d", held)
 	}
 }

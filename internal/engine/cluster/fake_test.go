@@ -29,6 +29,7 @@ type sharedStore struct {
 	mute       atomic.Bool  // only Beat fails
 	unsure     atomic.Bool  // only Write fails, after it has taken effect
 	unsureMove atomic.Bool  // the same for MoveHomes
+	slowDone   atomic.Bool  // Done takes a second
 	unloadable atomic.Bool  // only Load fails
 	queries    atomic.Int64 // calls of GetMany
 	others     atomic.Int64 // calls of Write and Get
@@ -74,6 +75,13 @@ func (s *sharedStore) Load(ctx context.Context, p task.Page) ([]task.Record, str
 		return nil, "", errCut
 	}
 	return s.Store.Load(ctx, p)
+}
+
+func (s *sharedStore) Done(ctx context.Context, ids []uint64) error {
+	if s.slowDone.Load() {
+		time.Sleep(time.Second)
+	}
+	return s.Store.Done(ctx, ids)
 }
 
 func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"reparto/gen/reason"
@@ -75,6 +76,12 @@ func (r *Router) handle(ctx context.Context, q request) (verdicts []verdict, _ e
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	default:
 		verdicts = r.enqueueForPeer(ctx, q.Tasks)
+	}
+	// A second handling finds the tasks that are stored. But it may accept one that was refused or dropped, or retry a
+	// task that has failed again.
+	refuses := slices.ContainsFunc(verdicts, func(v verdict) bool { return v.Refusal != nil })
+	if refuses || q.Retry != "" || q.Repair != "" {
+		return verdicts, r.box.Consume(ctx)
 	}
 	return verdicts, nil
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"reparto/internal/core/task"
@@ -28,7 +27,6 @@ var knownFaults = []knownFault{
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees a stopped handler's place at a drain", 131000546, []promise{limitsHold}, besideDrainedOrphan},
 	{"an unrecorded expiry before an outage gets the grace", 131000009, []promise{inItsTime}, expiredBeforeOutage},
-	{"a home handles the message with a duplicate twice", 131000335, []promise{oneOriginal, firstIsKept}, handledTwice},
 	{"the trials of bystanders grow until these run one at a time", 0, []promise{workStarts}, nil},
 	{"a dependency that Enqueue has not read is deleted during the write", 0, []promise{deletableOnceDone}, nil},
 }
@@ -85,19 +83,6 @@ func expiredBeforeOutage(f *findings, o finding) bool {
 			return false
 		})
 	})
-}
-
-// handledTwice: a duplicate was first stored after its answer, and a fault came before its home had to delete the
-// message that brought it.
-func handledTwice(f *findings, o finding) bool {
-	const handleLimit = 10 * time.Second // of package mail
-	if f.plan.Balancers == 1 || !strings.HasSuffix(o.text, "was dropped, and has run") {
-		return false
-	}
-	s := o.stories[0]
-	versions := f.history.versionsOf(s.id)
-	storedLater := len(versions) > 0 && versions[0].from > s.sent.to
-	return storedLater && !f.history.calm(span{s.sent.to, min(s.sent.to+handleLimit, versions[0].from)}, ofBalancers)
 }
 
 // waitsInOverflow: while few keys are ready, the searches of all priorities read at once, and no key waits for a read.

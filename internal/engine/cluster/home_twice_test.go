@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
+)
+
+// withDyingHome has a home of f with the running task "first". After ask, that task is cancelled, the home dies
+// sooner than it can delete a message, and the other balancer adopts its mail.
+func withDyingHome(t *testing.T, ask func(home, other *balancer)) (adopter *balancer) {
+	t.Helper()
+	s := memory.New()
+	home, other := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{})
+	time.Sleep(3 * time.Second) // a beat, so that they know each other
+	home.attach(t, "w")
+	other.limit(t, task.FunctionLimits{OnLimit: task.KeepFirst})
+	if b := other.try(t, ofOneKey("first")); b.Err != nil || !home.Holds("first") {
+		t.Fatalf("the first task is not at its home: %v", b.Err)
+	}
+	synctest.Wait()
+	home.store.slowDone.Store(true)
+	ask(home, other)
+	home.cancelFirst(t)
+	home.kill()
+	time.Sleep(2 * DefaultLease)
+	return other
+}
+
+func ofOneKey(id string) task.Task {
+	t := durable(id)
+	t.Key = "k"
+	return t
+}
+
+func (b *balancer) cancelFirst(t *testing.T) {
+	t.Helper()
+	if _, err := b.CancelTask(t.Context(), "first"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestHome_DiesAfterItHasDroppedATask_TheAdopterDoesNotStoreIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		adopter := withDyingHome(t, func(_, other *balancer) {
+			err := other.try(t, ofOneKey("second")).Err
+			if _, dropped := errors.AsType[*dispatch.KeyInUseError](err); !dropped {
+				t.Fatalf("the second task got %v", err)
+			}
+		})
+		if _, err := adopter.Task(t.Context(), "second"); !errors.Is(err, dispatch.ErrTaskNotFound) {
+			t.Errorf("the dropped task exists: %v", err)
+		}
+	})
+}
+
+func TestHome_DiesAfterARetry_TheAdopterDoesNotRetryAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		adopter := withDyingHome(t, func(home, other *balancer) {
+			home.cancelFirst(t)
+			if _, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if r := adopter.record(t, "first"); r.State != task.Cancelled {
+			t.Errorf("the task is %v", r.State)
+		}
+	})
+}

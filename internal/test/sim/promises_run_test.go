@@ -162,7 +162,7 @@ func (f *findings) checkEndsWithParent(s *story) {
 		if reasonOf(v.Err) == string(reason.ParentFinished) && (spared || early) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}
-		end, seen := f.outcomeOfStretch(s.parent, span{alive - f.plan.Skew, alive + f.plan.Skew})
+		end, seen := f.outcomeOfStretch(s.parent, f.plan.around(alive))
 		if !known {
 			end, seen = s.parent.lastOutcome() // only to count the case
 		}

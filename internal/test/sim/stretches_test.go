@@ -2,6 +2,8 @@ package sim
 
 import (
 	"slices"
+	"testing"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -95,4 +97,24 @@ func (f *findings) outcomeOfStretch(s *story, around span) (_ sight, seen bool) 
 		}
 	}
 	return sight{}, false
+}
+
+// around returns the moments that a time of a balancer may stand for. The history moves the events of one instant
+// apart, so a retry may have a later moment than the outcome that it has caused.
+func (p *plan) around(at moment) span {
+	const instant = 100 * time.Microsecond
+	return span{at - p.Skew, at + p.Skew + instant}
+}
+
+func TestAround_EventsOfOneInstant_AreAllWithin(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHistory()
+		for range 1000 {
+			h.now()
+		}
+		around := (&plan{}).around(h.at(time.Now()))
+		if last := h.now(); !around.has(last) || around.has(time.Millisecond) {
+			t.Errorf("got %d, and the last event is at %d", around, last)
+		}
+	})
 }

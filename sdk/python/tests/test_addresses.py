@@ -9,6 +9,7 @@ import pytest
 from conftest import PATIENCE, Proxy, echo, output, refuse, until
 
 from reparto import TLS, Client, NoVerdict, Worker, WorkerError, testing
+from reparto._transport import channels as _channels
 from reparto._transport import lookup as _lookup
 from reparto._transport import store_refusals as _store_refusals
 from reparto._worker import runners as _runners
@@ -211,3 +212,14 @@ def test_client_reconnects_after_the_main_thread_has_returned(fake, python):
 
     program = python("-c", AFTER_THE_MAIN_THREAD, fake(Enqueue=stopping_once))
     assert output(program) == "QUEUE_FULL\n"
+
+
+async def test_first_call_after_a_restart_connects(balancer, proxy, monkeypatch):
+    monkeypatch.setattr(_channels, "_MOVE_PAUSE", 0)
+    health = "/grpc.health.v1.Health/Check"
+    async with Client(proxy.address) as client:
+        with contextlib.closing(_channels.Channels(client._endpoint)) as channels:
+            with pytest.raises(NoVerdict):
+                await channels.call(health, b"", PATIENCE)
+            proxy.target = balancer.address
+            assert await channels.call(health, b"", PATIENCE)

@@ -15,7 +15,7 @@ from .._threads import post, resolve
 from . import lookup as _lookup
 from . import status as _status
 from . import store_refusals as _store_refusals
-from .endpoint import Endpoint, is_connected
+from .endpoint import Endpoint, failed_to_connect, is_connected
 
 log = logging.getLogger("reparto")
 
@@ -49,6 +49,7 @@ class Channels:
         self.on_hang: Callable[[], None] = lambda: None
         self.worked: set[str] = set()
         self._current: grpc.Channel | None = None
+        self._opened_at = 0.0  # of the current channel
         self._calls: Counter[grpc.Channel] = Counter()
         self._settings = endpoint.settings()  # those of the current channel
         self._failed = False
@@ -66,8 +67,11 @@ class Channels:
         moved = self._settings.address != self.endpoint.address
         if moved or self._failed and self._settings != self.endpoint.settings():
             self._retire()
+        if self._lags():
+            self._retire()
         self._failed = False
         if not self._current:
+            self._opened_at = time.monotonic()
             self._settings = self.endpoint.settings()
             self._current = self.endpoint.open(self._addresses)
         self.notice_reconnect()
@@ -177,6 +181,17 @@ class Channels:
             self._retire()
             self.on_hang()
         return False
+
+    def _lags(self) -> bool:
+        """Report whether a new channel would connect sooner than the current one.
+
+        Calls fail at once on a channel that could not connect. Without a call that waits, gRPC
+        polls its next connection only every 5 s.
+        """
+        if not (self._failed and self._current):
+            return False
+        is_old = time.monotonic() >= self._opened_at + _MOVE_PAUSE
+        return is_old and failed_to_connect(self._current)
 
     def _retire(self) -> None:
         channel, self._current, self._connected = self._current, None, False

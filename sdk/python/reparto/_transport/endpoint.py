@@ -151,9 +151,18 @@ class Endpoint:
 
 def is_connected(channel: grpc.Channel) -> bool:
     """Report whether a channel has a connection without a GOAWAY. In doubt, return True."""
+    return _state_of(channel) in (None, grpc.ChannelConnectivity.READY.value[0])
+
+
+def failed_to_connect(channel: grpc.Channel) -> bool:
+    """Report whether a channel has tried all its addresses in vain. In doubt, return False."""
+    return bool(_state_of(channel) == grpc.ChannelConnectivity.TRANSIENT_FAILURE.value[0])
+
+
+def _state_of(channel: grpc.Channel) -> int | None:
     # The public Channel.subscribe polls in a thread, which crashes if the channel closes.
     try:
         state: int = channel._channel.check_connectivity_state(False)
     except (AttributeError, ValueError):  # another version of grpcio, or closed
-        return True
-    return bool(state == grpc.ChannelConnectivity.READY.value[0])
+        return None
+    return state

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"slices"
+	"testing"
 	"time"
 
 	"reparto/gen/reason"
@@ -127,16 +128,16 @@ func (s *story) sawSaved(name string, attempt int, by moment) bool {
 	})
 }
 
-// unnamedCleanUp reports whether a task is a clean-up whose parent may never have saved its name, or may have
-// forgotten it in a retry from an earlier name.
-func (f *findings) unnamedCleanUp(s *story) bool {
+// unnamedCleanUp reports whether a task is a clean-up whose parent may not have saved its name by a moment, or may
+// have forgotten it in a retry from an earlier name.
+func (f *findings) unnamedCleanUp(s *story, by moment) bool {
 	if !s.cleanUp {
 		return false
 	}
 	var earlier []string
 	for _, v := range f.history.versionsOf(s.parent.id) {
 		earlier = append(earlier, v.steps...)
-		if v.sure && slices.Contains(v.cleanUps, s.id) {
+		if v.sure && v.from <= by && slices.Contains(v.cleanUps, s.id) {
 			return slices.ContainsFunc(s.parent.rewinds, func(r rewind) bool {
 				return r.at > s.sent.from && slices.Contains(earlier, r.from)
 			})
@@ -176,4 +177,16 @@ func (f *findings) interrupted(a *attempt) bool {
 	limit := a.story.task.AttemptTimeout
 	overdue := limit > 0 && a.to >= f.assigned(a)+limit
 	return a.cancelled != never || overdue || !f.undisturbed(span{a.delivery.at, a.to}, a.meets)
+}
+
+func TestUnnamedCleanUp_OnlyARetryOfItsParentSavesIt_IsUnnamedUntilThen(t *testing.T) {
+	f := newFindings(&plan{}, newHistory())
+	cleanUp := &story{id: "undo", cleanUp: true, parent: &story{id: "run"}}
+	f.history.stored["run"] = &storedTask{versions: []*version{
+		{span: span{1, 2}, sure: true},
+		{span: span{5, 6}, sure: true, cleanUps: []string{"undo"}},
+	}}
+	if before, after := f.unnamedCleanUp(cleanUp, 3), f.unnamedCleanUp(cleanUp, 7); !before || after {
+		t.Errorf("it is unnamed before the save: %t, and after it: %t", before, after)
+	}
 }

@@ -158,7 +158,7 @@ func (f *findings) checkEndsWithParent(s *story) {
 		hasEnded := func(o *version) bool { return o.state.Terminal() && h.at(o.finished) <= alive+f.plan.tolerance() }
 		_, seen := s.parent.lastOutcome()
 		early := known && seen && !f.storedBy(s.parent, never, hasEnded)
-		spared := s.detached && !f.unnamedCleanUp(s)
+		spared := s.detached && !f.unnamedCleanUp(s, alive+f.plan.tolerance())
 		if reasonOf(v.Err) == string(reason.ParentFinished) && (spared || early) {
 			f.report(endsWithParent, about, "the child was cancelled, although it is detached or its parent had not ended")
 		}

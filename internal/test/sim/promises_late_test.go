@@ -48,7 +48,8 @@ func (c *capacity) checkWaitsEnd(s *story) {
 			if !w.unwound || !v.sure || v.state != task.Scheduled || last.Number != w.attempt || !last.Suspended() {
 				continue
 			}
-			waiting = append(waiting, spans{{v.to, t.lasts(i)}}.without(c.heldBack(t, v))...)
+			suspended := spans{{v.to, t.lasts(i)}}.without(c.heldBack(t, v))
+			waiting = append(waiting, suspended.without(c.history.withOpenDependency(s))...)
 			if w.move.Kind == receive && v.unreadSignals > 0 {
 				over = min(over, v.to)
 			}
@@ -206,5 +207,32 @@ func TestMaybeSuspect_LostPeers_CountOnlyAsCrashedReplicas(t *testing.T) {
 		if p.maybeSuspect(&version{attempts: c.attempts}) != c.want {
 			t.Errorf("%d losses, replicas %t: want %t", len(c.attempts), c.replicas, c.want)
 		}
+	}
+}
+
+// withOpenDependency returns when the store had a dependency of a task as unfinished. That may be after the task's
+// start, if the dependency is retried by hand. The task's next pass then waits for the new outcome.
+func (h *history) withOpenDependency(s *story) (open spans) {
+	for _, d := range s.after {
+		for i, v := range h.versionsOf(d.id) {
+			if v.unfinished() {
+				open = append(open, span{v.from, h.stored[d.id].lasts(i)})
+			}
+		}
+	}
+	return open
+}
+
+func TestWithOpenDependency_ItIsRetried_IsOpenOnlyUntilEachOutcome(t *testing.T) {
+	h := newHistory()
+	h.stored["a"] = &storedTask{versions: []*version{
+		{span: span{1, 1}, sure: true, state: task.Queued},
+		{span: span{2, 2}, sure: true, state: task.Failed},
+		{span: span{5, 5}, sure: true, state: task.Queued},
+		{span: span{9, 9}, sure: true, state: task.Succeeded},
+	}}
+	open := h.withOpenDependency(&story{after: []*story{{id: "a"}}})
+	if !slices.Equal(open, spans{{1, 2}, {5, 9}}) {
+		t.Errorf("got %d", open)
 	}
 }

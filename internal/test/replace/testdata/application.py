@@ -24,7 +24,7 @@ async def run_long(ctx: Context, quoted: bytes) -> None:
 
     async def hold() -> None:
         report("long", ctx.task_id)
-        while not await asyncio.to_thread(file.exists):
+        while not await asyncio.to_thread(file.exists):  # noqa: ASYNC110 (a file has no event)
             await asyncio.sleep(PACE)
 
     await ctx.step("before", lambda: None)

@@ -41,6 +41,7 @@ async def test_time_limits_reach_all_hooks_and_cancellations_on_request(client, 
         for limit in {"attempt_timeout": 0.2}, {"time_to_live": 2}:
             with pytest.raises(RepartoError):
                 await client.run(handler, **limit)
+        await until(lambda: len(every) == 3)  # a hook may come after the outcome
         id = await client.enqueue(handler)
         await anext(client.output(id, kinds="data"))
         await client.cancel(id)

@@ -187,7 +187,7 @@ export class Entry {
 }
 
 /** Returns the step whose next try follows a wait, if that is a backoff. */
-export function backoffStep({ sleepName }: Suspend): string | undefined {
+export function backoffStep({ sleepName }: Pick<Suspend, "sleepName">): string | undefined {
   return /^(.+)~retry\/\d+$/s.exec(sleepName)?.[1];
 }
 

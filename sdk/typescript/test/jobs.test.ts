@@ -9,9 +9,10 @@ import {
   type Client,
   type EnqueueOptions,
   type JobOptions,
+  type TaskContext,
 } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { all, balancer, client, logger } from "./setup.js";
 
@@ -50,6 +51,40 @@ test.each<[object, string]>([
   [{ retention: "soon" }, "invalid retention"],
 ])("defineJob refuses %j", (options, message) => {
   expect(() => defineJob("mail", options)).toThrow(message);
+});
+
+test("a job with a result keeps its defaults in the outbox", async () => {
+  const double = defineJob<number, number>("double", { output: true });
+  const row = outboxRow(double, 2, { id: "a" });
+  expect(JSON.parse(row.args[2])).toEqual(DEFAULTS);
+  const fake = new FakeClient().task(double, (task) => 2 * task.json());
+  await fake.relay([row]);
+  expect((await fake.wait("a", { function: double })).json()).toBe(4);
+});
+
+describe.each([false, true])("in the fake, with keepFailures %s", (keepFailures) => {
+  const tries = { attempts: 3, backoff: "2s" } as const;
+
+  test.each<[string, (context: TaskContext, pay: () => never) => Promise<unknown>]>([
+    ["a step", ({ step }, pay) => step("pay", pay, tries)],
+    ["a step with a long name", ({ step }, pay) => step("p".repeat(128), pay, tries)],
+    ["a nested step", ({ step }, pay) => step("outer", () => step("pay", pay, tries))],
+    ["a parallel step", ({ step }, pay) => Promise.all([step("pay", pay, tries), step("mail", () => 1)])],
+  ])("%s that keeps failing ends its job, whose clean-up runs", async (_, body) => {
+    const order = defineJob<null>("order", { maxAttempts: 2 });
+    const pay = vi.fn((): never => {
+      throw new Error("down");
+    });
+    const fake = new FakeClient({ logger, keepFailures }).task("release", () => "");
+    fake.task(order, async (_task, context) => {
+      await context.onAbort("undo", "release", "");
+      await body(context, pay);
+    });
+    await fake.enqueue(order, null);
+    await fake.advance("1m");
+    expect(pay).toHaveBeenCalledTimes(6);
+    expect(fake.recorded.map(({ state }) => state)).toEqual(["failed", "succeeded"]);
+  });
 });
 
 describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) => {
@@ -190,6 +225,43 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
       worker.task(quick, () => new Fail("NO_STOCK", "sold out"));
     });
     await expect(tasks.run(quick, "")).rejects.toThrow("throw it");
+  });
+
+  test("a job with a result is retried, and each reader gets the result with its type", async () => {
+    const double = defineJob<number, number>("double", { output: true, backoff: { initial: 1 } });
+    const dated = defineJob("dated", { input: z.number(), output: z.coerce.date() });
+    const sum = defineJob<null, number>("sum", { output: true });
+    const tasks = await serve((worker) => {
+      worker.task(double, (task) => (task.attempt > 3 ? 2 * task.json() : Promise.reject(new Error("down"))));
+      worker.task(
+        dated,
+        async (task, { call }) => new Date((await call("child", double, task.json())).json()),
+      );
+      worker.task(sum, (task) => task.results(double).reduce((a, b) => a + b));
+    });
+    const resultOf = async (id: string) => (await tasks.wait(id, { function: double })).json();
+    const step = { function: double, input: 1 };
+    const schedules = new Schedules(tasks);
+    await schedules.put({ id: "rare", cron: "0 0 29 2 *", task: step });
+
+    const date = (await tasks.run(dated, 4)).json();
+    expect(date).toEqual(new Date(8));
+    expect((await tasks.submit(double, 1)).json()).toBe(2);
+    expect(await resultOf((await tasks.enqueueAll([step]))[0]!)).toBe(2);
+    expect(await resultOf(await tasks.chain([step, double]))).toBe(4);
+    expect(await resultOf(await tasks.mapJoin(double, [1, 2], sum))).toBe(6);
+    expect(await resultOf((await schedules.trigger("rare")).taskId)).toBe(2);
+    expectTypeOf(date).toEqualTypeOf<Date>();
+    expectTypeOf(resultOf).returns.resolves.toEqualTypeOf<number>();
+    // @ts-expect-error -- the handler must return the declared type
+    new Worker().task(double, () => "two");
+  });
+
+  test("a result that can't be encoded ends its job without a retry", async () => {
+    const big = defineJob<null, bigint>("big", { output: true, backoff: { initial: 1 } });
+    const tasks = await serve((worker) => worker.task(big, () => 7n));
+    await expect(tasks.run(big, null, { id: "a" })).rejects.toThrow("can't encode the job's result");
+    expect((await tasks.get("a")).attempts).toHaveLength(1);
   });
 
   test("what a job returns is dropped, even if JSON has no form for it", async () => {

@@ -42,6 +42,8 @@ type Parser<T> = (value: unknown) => T;
 /** The key of a parser's schema. The program may use another copy of the SDK. */
 const SCHEMA = Symbol.for("reparto.schema");
 const MAX_ISSUES = 10;
+/** No field of the errors, since a journal or a tracker would store the values in it. */
+const issuesByError = new WeakMap<Error, readonly Issue[]>();
 
 /** Returns a function that throws for an invalid value. */
 export function parserFor<T>(given: Parser<T> | StandardSchema<T>): Parser<T> {
@@ -64,9 +66,19 @@ export function schemaOf<T>(parse: Parser<T> | undefined): StandardSchema<T> | u
 /** Returns the valid value, or throws an error that names the first issues. */
 export function valueOf<T>(verdict: Verdict<T>): T {
   if (!verdict.issues) return verdict.value;
-  const described = verdict.issues.slice(0, MAX_ISSUES).map(({ message, path = [] }) => {
-    const place = Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
-    return place ? `${place}: ${message}` : message;
-  });
-  throw new TypeError(described.join("; "));
+  const issues = verdict.issues.slice(0, MAX_ISSUES);
+  const described = issues.map((issue) => [placeOf(issue), issue.message].filter(Boolean).join(": "));
+  const error = new TypeError(described.join("; "));
+  issuesByError.set(error, issues);
+  throw error;
+}
+
+/** Returns the paths that an error of `valueOf` or of a library's `parse` names. That of the whole value is "". */
+export function rejectedPlaces(error: Error): string[] {
+  const issues = issuesByError.get(error) ?? (error as { issues?: unknown }).issues;
+  return Array.isArray(issues) ? Array.from(issues as Issue[], placeOf).slice(0, MAX_ISSUES) : [];
+}
+
+function placeOf({ path = [] }: Issue): string {
+  return Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
 }

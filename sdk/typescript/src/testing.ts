@@ -121,6 +121,8 @@ export async function call<In, Out>(
     const result = await handler(task, context);
     if (run.suspended) throw new Suspended("the handler has caught its suspension");
     return result;
+  } catch (error) {
+    throw run.unreadable ?? error;
   } finally {
     await run.end();
     leave?.();

@@ -250,7 +250,7 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
     expect(await resultOf((await tasks.enqueueAll([step]))[0]!)).toBe(2);
     expect(await resultOf(await tasks.chain([step, double]))).toBe(4);
     expect(await resultOf(await tasks.mapJoin(double, [1, 2], sum))).toBe(6);
-    expect(await resultOf((await schedules.trigger("rare")).taskId)).toBe(2);
+    expect(await resultOf((await schedules.trigger("rare")).taskId!)).toBe(2);
     expectTypeOf(date).toEqualTypeOf<Date>();
     expectTypeOf(resultOf).returns.resolves.toEqualTypeOf<number>();
     // @ts-expect-error -- the handler must return the declared type

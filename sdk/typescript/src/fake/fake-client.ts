@@ -151,7 +151,8 @@ export class FakeClient extends Client {
   }
 
   /**
-   * Adds the handlers of a worker, with its middleware, retry policies, `onError` and logger. Don't call its `run`.
+   * Adds the handlers of a worker, with its middleware, retry policies, `onError` and logger.
+   * Until the fake is closed, the worker's `run` reaches a balancer only if it has the option `balancer`.
    * Of several workers that offer a function, the one that was added last gets its tasks.
    */
   serve(worker: Worker): this {

@@ -55,6 +55,7 @@ export class Handlers implements Host {
   /** Also call it after the worker has got another function. */
   add(worker: Worker): void {
     this.#workers.add(worker);
+    worker.destination.addFake(this);
     this.#startSoon();
   }
 
@@ -73,6 +74,7 @@ export class Handlers implements Host {
 
   /** Cancels the running tasks, and starts no others. */
   close(): void {
+    for (const worker of this.#workers) worker.destination.removeFake(this);
     this.#workers.clear();
     for (const entry of this.#running.values()) this.ledger.cancel(entry);
   }
@@ -143,12 +145,12 @@ export class Handlers implements Host {
 
   #end(job: Job, entry: Entry, outcome: Outcome): void {
     const { failure, suspend } = outcome;
+    const isUnwound = job.run?.suspended && !job.run.unreadable;
     this.runs.report(entry, outcome);
     if (failure) this.runs.record(entry, outcome);
     if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
     else if (suspend) this.runs.suspend(entry, suspend);
-    else if (failure?.retry && (job.run?.suspended || mustRewind(job.assigned)))
-      this.ledger.giveBack(entry, failure);
+    else if (failure?.retry && (isUnwound || mustRewind(job.assigned))) this.ledger.giveBack(entry, failure);
     else this.ledger.endAttempt(entry, outcome);
   }
 

@@ -24,7 +24,7 @@ interface Access {
 export function withVariables<T extends Access>(options: T): T {
   if (options.balancer !== undefined) return options;
   const completed = { ...options };
-  completed.balancer = address();
+  completed.balancer = addressOfVariables();
   completed.tls ??= tlsOfVariables();
   completed.insecure ??= boolean("INSECURE");
   if (options.token === undefined && options.tokenFile === undefined) {
@@ -34,7 +34,7 @@ export function withVariables<T extends Access>(options: T): T {
   return completed;
 }
 
-function address(): string | undefined {
+export function addressOfVariables(): string | undefined {
   const value = variable("BALANCER");
   // As a URL, "unix:/run/reparto.sock" would name the host "unix".
   if (value && /^unix(-abstract)?:(?!\d+$)/.test(value))

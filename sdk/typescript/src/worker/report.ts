@@ -1,8 +1,9 @@
 // Who learns of a handler's error: the balancer, the worker's log and the option onError.
 
-import { isError } from "../causes.js";
-import { shorten } from "../check.js";
+import { isError, isInstance } from "../causes.js";
+import { quote, shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { describeMisfit } from "../misfit.js";
 import { countedAttempt, isLastAttempt } from "./attempts.js";
 import { cut } from "./cut.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
@@ -11,9 +12,17 @@ import type { Job } from "./job.js";
 import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
 import { stackOf } from "./stack.js";
+import { Unreadable } from "./steps/errors.js";
 import { track } from "./under-way.js";
 
 const FINAL_CANCELLATIONS = ["CANCELLED", "CLIENT_GONE", "DEADLINE", "SUPERSEDED"];
+/** The SDK's reasons for a value that does not fit its type. Their messages may quote the value. */
+const MISFITS = new Map([
+  ["INVALID_PAYLOAD", "its payload"],
+  ["STEP_VALUE_INVALID", "the value of a step, a child or a signal"],
+]);
+/** The SDK's other reasons for a fault in the handler's code, which a deploy may bring. */
+const FAULTS = ["PANIC", "STEP_NAME_REUSED", "STEP_OUTCOME_CHANGED", "CHILDREN_REORDERED"];
 
 /** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
@@ -26,7 +35,7 @@ export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
   return failure;
 }
 
-/** Logs the error unless it is a Fail, or a Retry with attempts left, and passes it to `onError`. */
+/** Logs the error unless it is the handler's own Fail, or a Retry with attempts left, and passes it to `onError`. */
 export function reportFailure(
   settings: Settings,
   error: unknown,
@@ -34,7 +43,10 @@ export function reportFailure(
   failure: Failure,
 ): void {
   if (isUnexpected(error)) logFailure(settings, error, job);
-  else logIfUsedUp(settings, error, job, failure);
+  else if (isInstance(error, Unreadable)) logUnreadable(settings, error, job, failure);
+  else if (failure.retry) logIfUsedUp(settings, error, job, failure);
+  else if (MISFITS.has(failure.reason)) logMisfit(settings, error, job, failure);
+  else if (FAULTS.includes(failure.reason)) logFailure(settings, error, job);
   if (settings.onError && !isSnooze(failureOf(error)))
     callOnError(settings, error, task, {
       willRetry: failure.retry && !isLastAttempt(job),
@@ -60,6 +72,22 @@ export function reportCancelled(settings: Settings, job: Job, task: Task): void 
 export function logIfUsedUp(settings: Settings, error: unknown, job: Job, failure: Failure): void {
   if (failure.retry && failure.reason !== "CANCELLED" && isLastAttempt(job))
     logFailure(settings, error, job, ", and has no attempts left");
+}
+
+function logUnreadable({ logger }: Settings, error: Unreadable, job: Job, failure: Failure): void {
+  const { function: name, taskId } = job.assigned;
+  const willRetry = failure.retry && !isLastAttempt(job);
+  logger.warn(
+    `${name} can't read what task ${taskId} has saved as ${quote(error.valueName)}: ${describeMisfit(error.cause)}: ` +
+      `roll back, or make the schema read the old value; ${willRetry ? "the task is retried" : "then retry the task"}`,
+  );
+}
+
+function logMisfit({ logger }: Settings, error: unknown, { assigned }: Job, { reason }: Failure): void {
+  logger.warn(
+    `${assigned.function} has failed for task ${assigned.taskId} with ${reason}, since ${MISFITS.get(reason)} ` +
+      `does not fit: ${describeMisfit(error)}: see "reparto get ${assigned.taskId}"`,
+  );
 }
 
 function logFailure({ logger }: Settings, error: unknown, { assigned }: Job, outlook = ""): void {

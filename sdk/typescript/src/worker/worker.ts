@@ -1,17 +1,16 @@
-import { createHash } from "node:crypto";
 import { onAbort } from "../abort.js";
-import { Blobs } from "../blobs.js";
 import { adviceForFunction, string } from "../check.js";
-import type { Client } from "../client/client.js";
-import { grpcClient } from "../client/grpc-client.js";
+import type { CommonClientOptions } from "../client/options.js";
 import type { Data, TypedFunction } from "../content.js";
+import { warnOnce } from "../doubts.js";
 import { flag } from "../flag.js";
-import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
+import { Connections } from "./connections.js";
 import { captureConsole } from "./console.js";
+import { Destination } from "./destination.js";
 import { Executor, type Equipment } from "./executor.js";
 import { Hooks, type StartHook } from "./hooks.js";
-import { lend } from "./lend.js";
+import { Lifetime } from "./lifetime.js";
 import { Offer, type Middleware } from "./offer.js";
 import type { HandlerOptions } from "./retries.js";
 import { settingsOf, WORKER_NAMES, type Settings, type WorkerOptions } from "./options.js";
@@ -69,47 +68,28 @@ export class Worker {
   readonly #settings: Settings;
   readonly #offers = new Map<string, Offer>();
   readonly #middleware: Middleware[] = [];
-  readonly #stop = new AbortController();
-  readonly #uploads: Channel;
-  readonly #blobs: Blobs;
-  readonly #lendClient: () => Client;
+  readonly #clientOptions: CommonClientOptions;
   readonly #workerHooks: Hooks;
   readonly #processHooks: Hooks;
-  #onRegistered = () => {};
-  #onEnded: (error: unknown) => void = () => {};
+  /** That of the latest run. */
+  #lifetime = new Lifetime();
+  /** @internal */
+  readonly destination: Destination;
   /**
    * Resolves when a balancer has first accepted the worker, after its hooks and processes have started. Rejects if
-   * `run` ends before that. In a child process it never settles.
+   * `run` ends before that. In a child process it never settles. Each later call of `run` replaces it.
    */
-  readonly ready = new Promise<void>((resolve, reject) => {
-    this.#onRegistered = resolve;
-    this.#onEnded = reject;
-  });
-  #client?: Client;
-  #closeClient?: () => void;
-  #running?: Promise<void>;
+  ready: Promise<void> = this.#lifetime.ready;
 
   /** Throws if an option is invalid. It does not connect before `run`. */
   constructor(options: WorkerOptions = {}) {
     this.#settings = settingsOf(options);
+    this.destination = new Destination(options, this.#settings);
     this.#workerHooks = new Hooks(this.#settings.logger);
     this.#processHooks = new Hooks(this.#settings.logger);
-    this.ready.catch(() => {}); // run reports the error
-    this.#uploads = new Channel(this.#settings.endpoint);
-    this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
     const { logger, maxInMemory, fetch, tracing } = options;
-    const { beforeSend } = this.#settings;
-    this.#lendClient = () => {
-      this.#client ??= grpcClient(this.#settings.endpoint, {
-        logger,
-        maxInMemory,
-        fetch,
-        tracing,
-        beforeSend,
-      });
-      this.#closeClient ??= lend(this.#client);
-      return this.#client;
-    };
+    this.#clientOptions = { logger, maxInMemory, fetch, tracing, beforeSend: this.#settings.beforeSend };
+    new Connections(this.#settings.endpoint, this.#clientOptions).close(); // checks the options
   }
 
   /** The ID under which the worker registers. */
@@ -133,7 +113,7 @@ export class Worker {
     }
     if (typeof handler !== "function") throw new TypeError(`invalid handler for "${name}": pass a function`);
     if (this.#offers.has(name)) throw new Error(`"${name}" has a handler already`);
-    if (this.#running) throw new Error(`can't add "${name}" now: call task() before run()`);
+    if (this.#hasRun) throw new Error(`can't add "${name}" now: call task() before run()`);
     const offer = new Offer(this.#offers.size, handler as Offer["handler"], typed, options);
     for (const each of offer.classes) this.#settings.errors.declare(each);
     this.#offers.set(name, offer);
@@ -149,7 +129,7 @@ export class Worker {
    */
   use(middleware: Middleware): this {
     if (typeof middleware !== "function") throw new TypeError("invalid middleware: pass a function");
-    if (this.#running) throw new Error("can't add middleware now: call use() before run()");
+    if (this.#hasRun) throw new Error("can't add middleware now: call use() before run()");
     this.#middleware.push(middleware);
     return this;
   }
@@ -163,18 +143,18 @@ export class Worker {
    * ```
    */
   onProcessStart(hook: StartHook): this {
-    if (this.#running) throw new Error("can't add a hook now: call onProcessStart() before run()");
+    if (this.#hasRun) throw new Error("can't add a hook now: call onProcessStart() before run()");
     this.#processHooks.add(hook);
     return this;
   }
 
   /**
-   * Adds a hook that runs once for the worker and never in a child process, as for a metrics port. It runs before
+   * Adds a hook that runs once in each `run` and never in a child process, as for a metrics port. It runs before
    * the processes and the hooks of `onProcessStart`, and the function that it returns after they have stopped. If a hook
    * throws, `run` rejects.
    */
   onStart(hook: StartHook): this {
-    if (this.#running) throw new Error("can't add a hook now: call onStart() before run()");
+    if (this.#hasRun) throw new Error("can't add a hook now: call onStart() before run()");
     this.#workerHooks.add(hook);
     return this;
   }
@@ -192,7 +172,10 @@ export class Worker {
 
   /**
    * Works until the worker is stopped, and resolves when all its results are delivered. While the
-   * balancer is away, handlers continue and the worker reconnects without limit. A worker runs once.
+   * balancer is away, handlers continue and the worker reconnects without limit. Afterwards it may run again.
+   *
+   * Without the option `balancer`, it reads `$REPARTO_BALANCER` now; only the first run keeps an address that the
+   * variable had at `new Worker`. If a `FakeClient` serves such a worker, it runs its hooks, but does not connect.
    *
    * Rejects with `NoVerdict` if reconnecting can't help, as with bad credentials. It first cancels
    * the handlers and waits for them, for `drainTimeout` or else a second. Rejects with an `Error` if
@@ -200,22 +183,19 @@ export class Worker {
    */
   async run(options: WorkerRunOptions = {}): Promise<void> {
     checkNames(options, this.#settings.logger);
-    if (this.#running) throw new Error("run() was called twice: make a new Worker");
+    if (this.#lifetime.phase === "running") throw new Error("run() was called twice: await stop() first");
     if (this.#offers.size === 0) throw new Error("the worker offers no function: call task() before run()");
     if (options.signal && !options.signal.addEventListener)
       throw new TypeError("invalid signal: pass an AbortSignal, or signals: true for Ctrl-C");
-    this.#running = this.#run(options);
-    this.#running.then(
-      () => this.#onEnded(new Error("the worker stopped before it was ready")),
-      this.#onEnded,
-    );
-    await this.#running;
+    if (this.#lifetime.phase === "ended") this.#lifetime = new Lifetime();
+    this.ready = this.#lifetime.ready;
+    await this.#lifetime.follow(this.#run(options));
   }
 
   /** Takes no more tasks, finishes those that are here, and resolves when `run` ends. Never rejects. */
   async stop(): Promise<void> {
-    this.#stop.abort();
-    await this.#running?.catch(() => {}); // run reports the error
+    this.#lifetime.stop.abort();
+    await this.#lifetime.ended;
   }
 
   /** Calls `stop`, for `await using`. */
@@ -223,49 +203,65 @@ export class Worker {
     return this.stop();
   }
 
+  get #hasRun(): boolean {
+    return this.#lifetime.phase !== "new";
+  }
+
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
-    const equipment = {
-      offers: this.offers(),
-      blobs: this.#blobs,
-      client: this.#lendClient,
-      beforeSend: this.#settings.beforeSend,
-    };
+    const { destination } = this;
+    const { stop, onReady } = this.#lifetime;
+    const settings = { ...this.#settings, endpoint: destination.next() };
+    const connections = new Connections(settings.endpoint, this.#clientOptions);
+    const { blobs, client } = connections;
+    const equipment = { offers: this.offers(), blobs, client, beforeSend: settings.beforeSend };
     const role = childRole();
-    if (role) return serveParent(role, this.#settings, equipment, this.#processHooks);
-    const processes = this.#settings.processes && new Processes(this.#settings, equipment.offers);
-    const runnerFor = (settings: Settings, proven = false) =>
-      Object.assign(new Runner(settings, assemble(settings, equipment, processes), proven), {
-        onRegistered: this.#onRegistered,
-      });
-    const runner = this.#settings.allAddresses
-      ? new Runners(this.#settings, runnerFor)
-      : runnerFor(this.#settings);
+    if (role) return serveParent(role, settings, equipment, this.#processHooks);
+    let isFaked = destination.isFaked; // it stays set if the test closes the fake before it stops the worker
+    const processes = settings.processes && !isFaked ? new Processes(settings, equipment.offers) : undefined;
+    const runnerFor = (own: Settings, proven = false) =>
+      Object.assign(new Runner(own, assemble(own, equipment, processes), proven), { onRegistered: onReady });
+    const runner = settings.allAddresses ? new Runners(settings, runnerFor) : runnerFor(settings);
     const draining = new AbortController();
     const drain = () => (draining.abort(), runner.drain());
     const drainAloud = () => {
       const { unfinished } = runner;
       if (unfinished > 0)
-        this.#settings.logger.warn(
-          `stopping; unfinished tasks: ${unfinished}. A second signal exits at once`,
-        );
+        settings.logger.warn(`stopping; unfinished tasks: ${unfinished}. A second signal exits at once`);
       drain();
     };
-    const cleanups = [onAbort(signal, drain), onAbort(this.#stop.signal, drain), () => this.#uploads.close()];
+    const cleanups = [onAbort(signal, drain), onAbort(stop.signal, drain), () => connections.close()];
     if (flag("signals", signals)) cleanups.push(onSignals(drainAloud));
-    if (this.#settings.captureConsole) cleanups.push(captureConsole());
+    if (settings.captureConsole) cleanups.push(captureConsole());
+    destination.onFake = () => {
+      isFaked = true;
+      runner.drain();
+    };
     try {
       if (!this.#workerHooks.empty) await this.#workerHooks.start();
       if (processes) await processes.start(draining.signal);
       else if (!this.#processHooks.empty) await this.#processHooks.start();
-      await runner.run();
+      if (!isFaked) await runner.run();
+      if (isFaked) await this.#standBy(draining.signal);
     } finally {
+      destination.onFake = undefined;
       if (processes) await processes.close();
       await awaitReports(STOP_WAIT_MS);
       await this.#processHooks.stop();
       await this.#workerHooks.stop();
       for (const cleanup of cleanups) cleanup();
-      this.#closeClient?.();
     }
+  }
+
+  /** Stands for the work at a balancer while a fake runs the handlers. */
+  async #standBy(stopping: AbortSignal): Promise<void> {
+    warnOnce(
+      "faked worker",
+      "a FakeClient serves this worker, so it takes no tasks from the default balancer: " +
+        "if it should, close the fake before run(), or pass the option balancer",
+      this.#settings.logger,
+    );
+    this.#lifetime.onReady();
+    await new Promise((resolve) => onAbort(stopping, resolve));
   }
 }
 

@@ -20,7 +20,11 @@ export type Stored<T> = T extends { toJSON(): infer Json }
           ? { [K in keyof T]: Stored<T[K]> }
           : T;
 
-/** Checks a saved value, which an earlier version of the handler may have written. It may be an async schema. */
+/**
+ * Checks a saved value, which an earlier version of the handler may have written. It may be an async schema. If it
+ * rejects what a step or a checkpoint has saved, the attempt fails with STEP_VALUE_INVALID, whatever the handler
+ * catches, and a job is retried.
+ */
 export type ValueSchema<T> = StandardSchema<T> | ((value: unknown) => T);
 
 /** The type of a value that has passed a schema, if there is one. */

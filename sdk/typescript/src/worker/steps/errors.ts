@@ -65,6 +65,16 @@ export class TryFailed extends Error {
   }
 }
 
+/** The code can't read what its run has saved. No handler gets it, and the function's policy decides on a retry. */
+export class Unreadable extends Fail {
+  constructor(
+    readonly valueName: string,
+    cause: unknown,
+  ) {
+    super("STEP_VALUE_INVALID", `invalid value of ${quote(valueName)}: ${messageOf(cause)}`, { cause });
+  }
+}
+
 export function refused(name: string, { reason, message, retryAfterMs }: Refusal): Fail {
   const text = `${quote(name)} was refused: ${message || reason}`;
   return retryAfterMs > 0n

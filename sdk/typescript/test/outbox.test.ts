@@ -1,8 +1,29 @@
 // cmd/outbox tests the rows with PostgreSQL and its drivers.
 
-import { expect, test } from "vitest";
-import { outboxChain, outboxMapJoin, outboxRow, outboxSignal } from "../src/index.js";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { defineJob, outboxChain, outboxMapJoin, outboxRow, outboxSignal } from "../src/index.js";
 import { FakeClient } from "../src/testing.js";
+
+test("a value that the job's schema rejects gets its row, and one warning", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const Mail = z.object({ to: z.email() });
+  const job = (name: string) => defineJob(name, { input: Mail });
+  const [good, bad] = [{ to: "ada@example.com" }, { to: "secret" }];
+
+  outboxRow(job("good"), good);
+  for (let i = 0; i < 2; i++) expect(outboxRow(job("row"), bad, { id: "a" }).args[0]).toBe("row");
+  outboxChain([{ function: job("head"), input: bad }, job("piped")]);
+  outboxMapJoin(job("each"), [good, bad], job("join"));
+  outboxRow(defineJob("parser", { input: (value) => Mail.parse(value) }), bad);
+  outboxRow(defineJob("date", { input: z.date() }), new Date()); // it arrives as a string
+  outboxRow(defineJob("async", { input: Mail.refine(() => Promise.resolve(false)) }), good);
+
+  const named = () => warn.mock.calls.map((words) => /of "(\w+)"/.exec(words.join())![1]);
+  await expect.poll(named).toEqual(["row", "head", "each", "parser", "date", "async"]);
+  expect(warn.mock.calls[0]!.join()).toMatch(/task a .*INVALID_PAYLOAD: the schema rejects the field "to"/);
+});
 
 test("waitForArrival ends with the task, its timeout, its signal or its client", async () => {
   const client = new FakeClient();

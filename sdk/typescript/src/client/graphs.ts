@@ -71,7 +71,7 @@ export function independent(steps: Iterable<Step<unknown>>): Graph {
   return Array.from(steps, (step) => node(optionsOf(step)));
 }
 
-function optionsOf(step: Step<unknown>): StepOptions<unknown> {
+export function optionsOf(step: Step<unknown>): StepOptions<unknown> {
   if (typeof step !== "object" || !step || !("function" in step)) return { function: step };
   checkNames.step(step);
   return step;

@@ -54,6 +54,16 @@ test.each([
     expect(longestWait({ deadline, cancelled: undefined }, kind, willRetry)).toBe(ms);
 });
 
+test("rejectionTimeout replaces the wait after a rejection", async () => {
+  const job = { deadline: Infinity, cancelled: undefined };
+  for (const willRetry of [true, false])
+    expect(longestWait(job, "unhandled rejection", willRetry, 600_000)).toBe(600_000);
+  const { tasks, worker } = await start({ rejectionTimeout: 1 });
+  await tasks.run("job", "rejection hangs", { id: "a", attemptTimeout: "25s" });
+  await worker.prints("end a");
+  expect((await tasks.get("a")).attempts[0]!.failure).toMatchObject({ reason: "PANIC" });
+});
+
 describe.each([false, true])("with processes: %s", (processes) => {
   test("the function's policy judges a stray error", async () => {
     const { tasks, reports } = await start({ processes });

@@ -41,6 +41,7 @@ export const WORKER_ONLY = {
   drainTimeout: true,
   stallTimeout: true,
   catchRejections: true,
+  rejectionTimeout: true,
   captureConsole: true,
   keepFailures: true,
   onError: true,

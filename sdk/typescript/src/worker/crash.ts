@@ -46,8 +46,9 @@ export function crash({ settings, host, offer, job, task }: Attempt, kind: Stray
   if (!isFirst) return;
 
   const giveUp = () => host.finish(job, { failure });
+  const wait = longestWait(job, kind, willRetry, settings.rejectionTimeout);
   if (host.endsProcess) giveUp();
-  else job.crash = { failure: failure!, cancelWait: after(longestWait(job, kind, willRetry), giveUp) };
+  else job.crash = { failure: failure!, cancelWait: after(wait, giveUp) };
   job.cancel(new Cancelled("PANIC"));
 }
 
@@ -76,8 +77,10 @@ export function longestWait(
   job: Pick<Job, "deadline" | "cancelled">,
   kind: StrayKind,
   willRetry: boolean,
+  rejectionTimeout = 0,
 ): number {
   const left = job.deadline - performance.now();
-  const wait = willRetry && kind === "unhandled rejection" ? LONG_WAIT_MS : SHORT_WAIT_MS;
+  const afterRejection = rejectionTimeout || (willRetry ? LONG_WAIT_MS : SHORT_WAIT_MS);
+  const wait = kind === "unhandled rejection" ? afterRejection : SHORT_WAIT_MS;
   return willRetry || job.cancelled ? wait : Math.min(wait, FINAL_SHARE * left);
 }

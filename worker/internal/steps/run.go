@@ -121,7 +121,7 @@ const (
 
 // Run is one pass: one call of a handler. Its methods may be called concurrently.
 type Run struct {
-	restored int // how many names earlier attempts have saved
+	restored int // how many names earlier attempts have saved, apart from pauses
 
 	host  Host
 	began time.Time
@@ -134,6 +134,8 @@ type Run struct {
 	mu    sync.Mutex
 	phase phase
 	saved map[string]entry
+	// pauses counts the sleeps in saved that lie between the tries of a step.
+	pauses int
 	// signals has those that each receive has taken, by its name.
 	signals map[string][]*pb.Signal
 	// receiving has the names of the receives that have not returned.
@@ -241,7 +243,7 @@ func NewRun(host Host, s State) *Run {
 		r.keepChild(c)
 	}
 	r.keepSignals(s.Signals)
-	r.restored = len(r.saved)
+	r.restored = len(r.saved) - r.pauses
 	if r.journal.Unreadable() {
 		host.Warn(Warning{Message: "the task's journal is from another SDK or a newer version, and is ignored: " +
 			"steps that have failed run again"})
@@ -254,6 +256,10 @@ func (r *Run) keepStep(s *pb.Step) {
 	switch {
 	case s.GetSlept():
 		e.kind = sleep
+		_, known := r.saved[s.GetName()]
+		if !known && pauseSuffix.MatchString(s.GetName()) {
+			r.pauses++
+		}
 	case s.GetReceived():
 		e.kind = receive
 	case s.GetReplace():
@@ -291,8 +297,15 @@ func (r *Run) Names() int {
 	return len(r.saved)
 }
 
-// Advanced reports whether this attempt has saved a new name, which renews the task's attempts. r may be nil.
-func (r *Run) Advanced() bool { return r != nil && r.Names() > r.restored }
+// Advanced reports whether this attempt has saved a name that renews the task's attempts. r may be nil.
+func (r *Run) Advanced() bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.saved)-r.pauses > r.restored
+}
 
 // Parallel reports whether calls have come from several goroutines, in this pass or an earlier one.
 func (r *Run) Parallel() bool {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -123,6 +124,8 @@ func (r *Run) chooseSleep(step string, t *try) {
 func (r *Run) isSpent(pause string) bool {
 	return r.used[pause] || r.saved[pause].kind == sleep && r.host.Journals && !r.journal.Full()
 }
+
+var pauseSuffix = regexp.MustCompile(`.~retry/\d+$`)
 
 func pauseName(step string, number int) string {
 	return derivedName(step, fmt.Sprint("~retry/", number))

@@ -39,6 +39,10 @@ func (f Function[In, Out]) StartAll(ctx context.Context, name string, in []In, t
 			return nil, err
 		}
 	}
+	return startAll[Out](ctx, name, tasks)
+}
+
+func startAll[Out any](ctx context.Context, name string, tasks []worker.ChildTask) (children []Child[Out], _ error) {
 	started, err := worker.StartAll(ctx, name, tasks)
 	for _, c := range started {
 		children = append(children, Child[Out]{c})

@@ -1,7 +1,7 @@
 // Package typed defines a function once, with the types of its payload and result, for its clients
 // and its workers. Both are encoded as JSON, so the other side may be in any language.
 //
-// A Job is background work without a result, which is retried for hours:
+// A Job is background work, which is retried for hours. DefineJobWithResult gives it a result:
 //
 //	var Welcome = typed.DefineJob[User]("mail.welcome")
 //

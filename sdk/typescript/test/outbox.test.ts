@@ -25,6 +25,17 @@ test("a value that the job's schema rejects gets its row, and one warning", asyn
   expect(warn.mock.calls[0]!.join()).toMatch(/task a .*INVALID_PAYLOAD: the schema rejects the field "to"/);
 });
 
+test("a fake waits 2 s for a row that the test does not relay", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const onError = vi.fn();
+  new FakeClient().waitForArrival("a").catch(onError);
+  await vi.advanceTimersByTimeAsync(1900);
+  expect(onError).not.toHaveBeenCalled();
+  await vi.advanceTimersByTimeAsync(200);
+  expect(onError).toHaveBeenCalledWith(expect.objectContaining({ reason: "TASK_NOT_FOUND" }));
+});
+
 test("waitForArrival ends with the task, its timeout, its signal or its client", async () => {
   const client = new FakeClient();
   const row = outboxRow("f", "");

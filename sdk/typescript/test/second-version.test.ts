@@ -137,6 +137,17 @@ describe("a saved value that the schema rejects", () => {
     ]);
   });
 
+  test("is retried although retryOn names only other errors", async () => {
+    const run = simulate(
+      async ({ step, sleep }, { attempt }) => {
+        await step("pay", pay, attempt === 2 ? strict : z.any());
+        await sleep("wait", "1h");
+      },
+      { retryOn: RangeError },
+    );
+    expect([await run.run(), run.passes]).toEqual(["", 3]);
+  });
+
   test("rejects a call without a balancer", async () => {
     const ended = call(async (_, { checkpoint, saved }) => {
       await checkpoint("cursor", 1);

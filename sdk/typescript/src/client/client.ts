@@ -75,6 +75,8 @@ type TypedWait<Out> = WaitOptions & { function?: Returning<Out> };
 export interface Backend {
   caller: Caller;
   blobs: Blobs;
+  /** The default timeout of `waitForArrival`. */
+  arrivalMs?: number;
   stream?: { submit<T>(task: StreamTask, options: SubmitOptions, parse?: Parser<T>): Promise<Result<T>> };
 }
 
@@ -101,8 +103,10 @@ export class Client {
   readonly #submitCall: SubmitCall;
   readonly #enqueuer: Enqueuer;
   readonly #waiter: Waiter;
+  readonly #arrivalMs: number;
 
-  constructor({ caller, blobs, stream }: Backend) {
+  constructor({ caller, blobs, stream, arrivalMs = 30_000 }: Backend) {
+    this.#arrivalMs = arrivalMs;
     this.#caller = caller;
     this.#contents = new Contents(caller, blobs);
     this.#stream = stream;
@@ -318,7 +322,7 @@ export class Client {
    */
   async waitForArrival(id: string, options: ArrivalOptions = {}): Promise<TaskDetails> {
     checkNames.arrival(options);
-    const { signal, timeout = "30s" } = options;
+    const { signal, timeout = this.#arrivalMs } = options;
     const limit = milliseconds("timeout", unlessPassed(timeout));
     for (const began = performance.now(); ;) {
       try {

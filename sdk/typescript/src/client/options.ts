@@ -253,6 +253,6 @@ export interface OutputOptions extends CallOptions {
 }
 
 export interface ArrivalOptions extends CallOptions {
-  /** How long the task may take to arrive. Default: 30 s. */
+  /** How long the task may take to arrive. Default: 30 s, and 2 s for a `FakeClient`, which needs a call of `relay`. */
   timeout?: Duration;
 }

@@ -38,6 +38,9 @@ const FEATURES =
   "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
   "failed-steps step-keys drop-signal repair cluster-views";
 
+/** Enough for a test that relays meanwhile, and below the time limits of test runners. */
+const ARRIVAL_MS = 2000;
+
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
   maxPayload?: number;
@@ -121,9 +124,9 @@ export class FakeClient extends Client {
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );
     const caller = new Caller({ ...settings, after }, transport);
-    const lent: Client = new Client({ caller, blobs });
+    const lent: Client = new Client({ caller, blobs, arrivalMs: ARRIVAL_MS });
     lend(lent);
-    super({ caller, blobs });
+    super({ caller, blobs, arrivalMs: ARRIVAL_MS });
     this.recorded = recorded;
     this.#ledger = ledger;
     this.#handlers = handlers;

@@ -84,6 +84,7 @@ function logUnreadable({ logger }: Settings, error: Unreadable, job: Job, failur
 }
 
 function logMisfit({ logger }: Settings, error: unknown, { assigned }: Job, { reason }: Failure): void {
+  if (!assigned.takesSaves) return; // the caller of a submitted task gets the error
   logger.warn(
     `${assigned.function} has failed for task ${assigned.taskId} with ${reason}, since ${MISFITS.get(reason)} ` +
       `does not fit: ${describeMisfit(error)}: see "reparto get ${assigned.taskId}"`,

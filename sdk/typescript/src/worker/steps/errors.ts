@@ -65,7 +65,7 @@ export class TryFailed extends Error {
   }
 }
 
-/** The code can't read what its run has saved. No handler gets it, and the function's policy decides on a retry. */
+/** The code can't read what its run has saved. No handler gets it, and a function that retries any errors is retried. */
 export class Unreadable extends Fail {
   constructor(
     readonly valueName: string,

@@ -327,7 +327,7 @@ async def test_misuse_names_its_cause(app: App) -> None:
         child = await ctx.start("child", "pay", 1, returns=int)
         for call, reason, name in [
             (child.result, "STEP_VALUE_INVALID", "child"),
-            (lambda: ctx.step("order", dict, returns=Order), "STEP_VALUE_INVALID", "order"),
+            (lambda: ctx.step("empty", dict, returns=Order), "STEP_VALUE_INVALID", "empty"),
             (lambda: ctx.start("odd", "pay", object()), "STEP_VALUE_INVALID", "odd"),
             (lambda: ctx.start("child", "pay"), "STEP_NAME_REUSED", "child"),
             (lambda: ctx.sleep_durably("order", 1), "STEP_NAME_REUSED", "order"),

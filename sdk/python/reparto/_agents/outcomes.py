@@ -38,7 +38,7 @@ class Outcomes:
             self._restore(name)
             if note["usage"]:
                 tool_context.usage.add(deserialize_usage(note["usage"]))
-        return values.decode(name, data, Any)
+        return self._turns.saved.reader.decode(name, data, Any)
 
     async def _run(self, name: str, function: Callable[[], Any], tool_context: Any) -> Any:
         if not self._running and self._context is not None:
@@ -71,8 +71,9 @@ class Outcomes:
         try:
             for change in note["changes"]:
                 self._replay.make(change)
-        except (AttributeError, LookupError, TypeError, ValueError) as error:
-            raise values.invalid(f"can't restore the context after {quote(name)}", error) from None
+        except (AttributeError, LookupError, TypeError, ValueError, Fail) as error:
+            unfit = values.unfit(f"can't restore the context after {quote(name)}", error)
+            self._turns.saved.reader.end_attempt(name, unfit)
 
 
 async def _metered(function: Callable[[], Any], tool_context: Any) -> tuple[Any, Any]:

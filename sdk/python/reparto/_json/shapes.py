@@ -23,17 +23,22 @@ IGNORED = 1 << 64
 
 
 class Mismatch(ValueError):
-    """The JSON at `path` is not of the expected type."""
+    """The JSON at `path` is not of the expected type.
 
-    def __init__(self, problem: str, path: str = "") -> None:
+    `redacted` has the path and the problem without any of the JSON's data, for logs.
+    """
+
+    def __init__(self, problem: str, path: str = "", *, redacted: str = "") -> None:
         self.problem, self.path = shorten(problem), shorten(path, 200)
+        self.redacted = shorten(redacted or f"{self.path}: {self.problem}")
         super().__init__(self.problem, self.path)
 
     def __str__(self) -> str:
         return f"${self.path}: {self.problem}"
 
-    def within(self, step: str) -> Mismatch:
-        return type(self)(self.problem, step + self.path)
+    def within(self, step: str, *, is_data: bool = False) -> Mismatch:
+        redacted = (".*" if is_data else step) + self.redacted
+        return type(self)(self.problem, step + self.path, redacted=redacted)
 
 
 class OtherChoice(Mismatch):
@@ -199,7 +204,8 @@ class Key(Shape):
             except Mismatch as error:
                 problem = error.problem
         if len(found) != 1:
-            raise Mismatch(f"invalid key: {'it may be text or not' if found else problem}")
+            why = "it may be text or not" if found else problem
+            raise Mismatch(f"invalid key: {why}", redacted=": invalid key")
         return found[0]
 
 
@@ -216,7 +222,7 @@ class Pairs(Shape):
             try:
                 result[read_key(key, fit)] = read(item, fit)
             except Mismatch as error:
-                raise error.within(f".{key}") from None
+                raise error.within(f".{key}", is_data=True) from None
         if len(result) != len(value):
             raise Mismatch("two keys have the same value")
         return result
@@ -311,7 +317,7 @@ class Model(Extensible):
         try:
             result = models.load(self.kind, value)
         except (ValueError, TypeError) as error:
-            raise Mismatch(str(error)) from None
+            raise Mismatch(str(error), redacted=self._redact(error)) from None
         if isinstance(value, dict) and not value.keys() <= self.fields.keys():
             known = any(_subclasses(self.kind, set(value)))
             if known and not value.keys() <= models.dump(result).keys():
@@ -320,6 +326,17 @@ class Model(Extensible):
         if fit:
             fit.loss += _loss(value, models.dump(result))
         return result
+
+    def _redact(self, error: Exception) -> str:
+        """Describe Pydantic's first finding. Its location may have the keys of a mapping."""
+        is_pydantic = type(error).__module__.startswith("pydantic")
+        if not is_pydantic or not hasattr(error, "errors"):
+            return f": {type(error).__name__} in {self.kind.__name__}"
+        first = error.errors()[0]
+        missing = first["loc"][-1:] if first["type"].endswith("missing") else ()
+        known = {*self.fields, *missing}
+        path = "".join(f".{part}" if part in known else ".*" for part in first["loc"])
+        return f"{path}: {first['type']}"
 
 
 def _loss(sent: Any, kept: Any) -> int:
@@ -348,7 +365,8 @@ def _build(kind: Any, /, *args: object, **named: object) -> Any:
     try:
         return kind(*args, **named)
     except (ValueError, TypeError) as error:
-        raise Mismatch(str(error) or quote(error)) from error
+        redacted = f": its type rejects it with a {type(error).__name__}"
+        raise Mismatch(str(error) or quote(error), redacted=redacted) from error
 
 
 def _expect(kind: type, value: Any) -> Any:

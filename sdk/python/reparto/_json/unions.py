@@ -80,7 +80,8 @@ class Union(Shape):
                 problems[member] = error
         if not found:
             texts = (f"{e.path}: {e.problem}".removeprefix(": ") for e in problems.values())
-            return Mismatch("; or ".join(dict.fromkeys(texts)))
+            parts = dict.fromkeys(e.redacted.removeprefix(": ") for e in problems.values())
+            return Mismatch("; or ".join(dict.fromkeys(texts)), redacted=": " + "; or ".join(parts))
         closest = min(found, key=lambda member: found[member][1])
         best, least = found[closest]
         if least >= IGNORED and isinstance(value, dict):

@@ -154,7 +154,8 @@ class Course:
         scope.renew(call)
         if scope.order.past and not only_waits:
             await scope.catch_up(call)
-        await self.checkpoints.end_replay()
+        if not self.activity.verdict:  # otherwise what is held may be older than what is stored
+            await self.checkpoints.end_replay()
         if self.activity.verdict:
             raise Suspended from None
         if not only_waits:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias, TypeVar, get_args
 
-from .. import _codecs
+from .. import _codecs, _unfit
 from .._codecs import Codec
 from .._errors import Fail, InvalidSignal, WaitTimeout
 from .._text import quote, shorten
@@ -53,7 +53,9 @@ class Signal:
             value: T = decode(self.data)
         except Exception as error:
             what = f"the signal {quote(self.name)} with the ID {quote(self.id)}"
-            raise InvalidSignal(f"{what} is no {_type_name(kind)}: {shorten(str(error))}") from None
+            problem = f"{what} is no {_type_name(kind)}"
+            invalid = InvalidSignal(f"{problem}: {shorten(str(error))}")
+            raise _unfit.logged(invalid, f"{problem}: {_unfit.reason_of(error)}") from None
         return value
 
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, TypeVar, overload
 
-from .. import _codecs
+from .. import _codecs, _unfit
 from .._client.info import State
 from .._codecs import Codec
 from .._errors import Fail
 from .._function import Function, result_type
-from .._text import shorten
 from ..v1 import task_pb2 as pb
 
 T = TypeVar("T")
@@ -73,8 +72,8 @@ class Input:
         try:
             return self._decode(returns)
         except Exception as error:
-            message = f"invalid result in the input {self.id}: {shorten(str(error))}"
-            raise Fail(message, reason="INVALID_PAYLOAD") from None
+            what = f"invalid result in the input {self.id}"
+            raise _unfit.fail("INVALID_PAYLOAD", what, error) from None
 
     def _decode(self, returns: Any) -> Any:
         if self._file and _codecs.is_file(returns):

@@ -26,6 +26,7 @@ class RetryPolicy:
     keeps_failures = False
 
     def __init__(self, retry_on: RetryOn | None = None, backoff: Backoff | None = None) -> None:
+        self.has_retry_on = retry_on is not None
         self._matches = _matcher(retry_on)
         self._backoff = None if backoff is None else _checked(backoff)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import dataclasses
 import email.utils
 import functools
 import json
@@ -28,6 +29,11 @@ from .test_openai_agents import recorded
 __all__ = ["provider_fixture"]
 
 NOT_APPROVED = "Tool execution was not approved."
+
+
+@dataclasses.dataclass
+class Paid:
+    cents: int
 
 
 class Chat:
@@ -87,6 +93,33 @@ async def test_rejection_outlasts_a_deploy(chat, provider, asking, is_open):
     chat.agent.tools = [] if asking is None else mail_and_refund(ran, asking)
     await chat.answer(*["no"] * is_open)
     assert (await chat.finish(), ran) == (["mail 0", NOT_APPROVED], ["mail"])
+
+
+@pytest.mark.parametrize("place", ["result", "context"])
+async def test_missing_class_ends_the_attempt_until_a_rollback(chat, provider, monkeypatch, place):
+    ran, handle = [], chat.handle
+
+    @function_tool
+    def pay(run: RunContextWrapper[Cart]) -> object:
+        ran.append("pay")
+        if place == "result":
+            return Paid(7)
+        run.context.paid = Paid(7)
+        return "paid"
+
+    async def with_fallback(ctx):
+        try:
+            return await handle(ctx)
+        except Exception:
+            return await ctx.step("fallback", lambda: ran.append("fallback"))
+
+    chat.handle = with_fallback
+    await chat.start(provider.model([call("pay")], "Paid."), tools=[pay])
+    with monkeypatch.context() as deploy:
+        deploy.delitem(globals(), "Paid")
+        assert (await error_of(chat.finish())).reason == "STEP_VALUE_INVALID"
+    await chat.client.retry("main")
+    assert (len(await chat.finish()), ran) == (1, ["pay"])
 
 
 async def test_new_rule_asks_nothing_about_an_old_call(chat, provider):

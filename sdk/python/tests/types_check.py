@@ -152,5 +152,15 @@ def greet(name: str) -> None:
 async def jobs(client: Client) -> None:
     count = reparto.Job[int]("count")
     assert_type(await client.enqueue(greet, "Ada"), TaskId[None])
-    assert_type(await client.enqueue(count, 1), TaskId[None])
+    await client.enqueue(count, "one")  # type: ignore[arg-type]
     worker.task(count)(greet)  # type: ignore[arg-type]
+
+
+def outbox() -> None:
+    reparto.outbox_row(greet, "Ada", key="acme")
+    reparto.outbox_row(good, Job(1))
+    reparto.outbox_row(tidy)
+    reparto.outbox_row(total)
+    reparto.outbox_row("other", 1)
+    reparto.outbox_row(greet, 1)  # type: ignore[arg-type]
+    reparto.outbox_row(resize, "job")  # type: ignore[arg-type]

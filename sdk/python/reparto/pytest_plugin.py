@@ -3,14 +3,24 @@
 Otherwise write `pytest_plugins = ["reparto.pytest_plugin"]` into conftest.py.
 """
 
+import contextlib
 from collections.abc import Iterator
 
 import pytest
 
+from . import _interception
 from ._worker.worker import Worker
 from .testing import FakeClient, FakeSyncClient
 
 __all__ = ["reparto_client", "reparto_sync_client", "reparto_worker"]
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]
+def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
+    """Also cover a worker that another fixture of the test starts before the fake exists."""
+    has_fake = "reparto_client" in getattr(item, "fixturenames", ())
+    with _interception.active() if has_fake else contextlib.nullcontext():
+        yield
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from concurrent.futures import Future
 from typing import Any, NamedTuple, TypeVar
 
+from .. import _interception
 from .._threads import post
 from .._transport import forks as _forks
 from .._transport import green as _green
@@ -44,7 +45,13 @@ class Background:
         self._background: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
         self._closed = False
 
+    def reopen(self) -> None:
+        self._client._reopen()
+        self._closed = False
+
     def close(self) -> None:
+        if not self._closed:
+            _interception.undo_afterwards(self.reopen)
         here = _here()
         with self._lock(here):
             background, self._background, self._closed = self._background, None, True

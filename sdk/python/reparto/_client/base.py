@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING
 
-from .. import _keywords
+from .. import _interception, _keywords
 from .._time import ConnectTimeout, seconds
 from .._tracing import Tracing
 from .._transport import forks as _forks
@@ -30,7 +30,8 @@ class _Base:
 
     def __init__(self, address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> None:
         _keywords.check(options, ClientOptions.__annotations__, ("address",))
-        self._endpoint = _environment.endpoint(*_environment.complete(address, options))
+        self._destination = _environment.Destination(address, options)
+        self._endpoint = self._destination.current().endpoint
         self._connect_timeout = seconds("connect_timeout", options.get("connect_timeout") or 0)
         provider = options.get("tracer_provider")
         self._tracing = Tracing(provider, "reparto/client") if provider else None
@@ -43,12 +44,19 @@ class _Base:
         """Disconnect, which cancels submitted tasks but not enqueued ones.
 
         Pending and later calls raise `NoVerdict` (CLIENT_CLOSED). Closing again does nothing.
+        Another `async with` opens the client again. So does the end of a fake's interception, if
+        the client was closed during that.
         """
+        if not self._closed:
+            _interception.undo_afterwards(self._reopen)
         self._leave_closed_loop()
         connection = self._connection and self._connect()
         self._connection, self._closed = None, True
         if connection:
             await connection.close()
+
+    def _reopen(self) -> None:
+        self._closed = False
 
     def _transport(self) -> Transport:
         return self._stand_in if self._stand_in and not self._closed else self._connect()
@@ -68,6 +76,8 @@ class _Base:
                 "this client belongs to another event loop, which is still open: "
                 "make one for each loop, or share a Client.sync() between threads"
             )
+        if self._destination.is_open:
+            self._endpoint = self._destination.current().endpoint
         connection = Connection(self._endpoint, ConnectTimeout(self._connect_timeout))
         finalizer = weakref.finalize(self, connection.abandon)
         finalizer.atexit = False

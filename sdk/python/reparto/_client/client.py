@@ -23,7 +23,8 @@ class Client(_Calls):
     Args:
         address: Host and port of the balancer, as "host:9090", ":9090" or "http://host:9090".
             "https://" selects TLS. Without an address, REPARTO_BALANCER and the command line's
-            variables for the token and for TLS apply.
+            variables for the token and for TLS apply. If REPARTO_BALANCER is not set yet, they are
+            read again at the first call, or when a worker starts.
         **options: tls, token, token_file, insecure, connect_timeout, tracer_provider,
             middleware; see `ClientOptions`.
 
@@ -38,6 +39,7 @@ class Client(_Calls):
         return SyncClient(address, **options)
 
     async def __aenter__(self) -> Client:
+        self._reopen()
         return self
 
     async def __aexit__(self, *exception: object) -> None:

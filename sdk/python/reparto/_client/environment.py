@@ -1,6 +1,7 @@
 """The variables by which the command line finds a balancer, for programs that name none."""
 
 import os
+from typing import NamedTuple
 
 from .._switches import is_on
 from .._transport.endpoint import TLS, Endpoint
@@ -12,6 +13,36 @@ class _Default(str):
 
 
 DEFAULT_ADDRESS: str = _Default("localhost:9090")
+
+
+class Access(NamedTuple):
+    """A balancer's address with its credentials."""
+
+    address: str
+    options: ClientOptions
+    endpoint: Endpoint
+
+
+class Destination:
+    """Where a client or a worker connects. It raises as `complete` and `Endpoint` do.
+
+    An object of a module is made at the import, often before the program loads its variables. So
+    they are read again, unless they have named a balancer already: a program may set them for each
+    of its objects in turn.
+    """
+
+    def __init__(self, address: str, given: ClientOptions) -> None:
+        self._address, self._given = address, given
+        #: Neither the program nor the variables had named a balancer.
+        self.is_open = address is DEFAULT_ADDRESS and not _text("BALANCER")
+        self._first = self._read()
+
+    def current(self) -> Access:
+        return self._read() if self.is_open and _text("BALANCER") else self._first
+
+    def _read(self) -> Access:
+        address, options = complete(self._address, self._given)
+        return Access(address, options, endpoint(address, options))
 
 
 def complete(address: str, given: ClientOptions) -> tuple[str, ClientOptions]:

@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 
 _PAGE = 1000
 
+_FAKE_ARRIVAL = 0.25  # seconds, for a test that relays in another task or thread
+
 
 class _Queries(_Base):
     @_keywords.checked
@@ -56,12 +58,15 @@ class _Queries(_Base):
     async def wait_for_arrival(self, id: str, *, timeout: Duration = 30) -> TaskInfo:
         """Like `get`, for a task that may still be on its way, as from the outbox.
 
-        After it, all calls find the task.
+        After it, all calls find the task. A fake waits only for a moment, since it gets the rows of
+        an outbox only from the test's call of `relay`.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FOUND after `timeout`. The task may still arrive later.
         """
         now, limit = asyncio.get_running_loop().time, seconds_left("timeout", timeout)
+        if self._stand_in:
+            limit = min(limit, _FAKE_ARRIVAL)
         began = now()
         while True:
             try:

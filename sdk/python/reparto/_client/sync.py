@@ -332,6 +332,7 @@ class SyncClient(_SyncQueries):
         self._background.close()
 
     def __enter__(self) -> SyncClient:
+        self._background.reopen()
         return self
 
     def __exit__(self, *exception: object) -> None:

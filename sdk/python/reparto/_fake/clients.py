@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypeVar, overload
 
-from .. import _codecs
+from .. import _codecs, _interception
 from .._client.base import _Base
 from .._client.client import Client
 from .._client.info import State, time_of
@@ -135,10 +135,15 @@ class _Recorder:
 
     @contextlib.contextmanager
     def intercept(self) -> Iterator[None]:
-        """Send the calls of all real clients in this process to the fake, during the block."""
+        """Send the calls of all real clients in this process to the fake, during the block.
+
+        A worker without an address of its own takes no task of a real balancer meanwhile. If it
+        starts during the block, it runs its hooks and never connects.
+        """
         before, _Base._stand_in = _Base._stand_in, self._fake
         try:
-            yield
+            with _interception.active():
+                yield
         finally:
             _Base._stand_in = before
 
@@ -164,7 +169,7 @@ class FakeClient(Client, _Recorder):
     may use a fake.
 
     Args:
-        workers: Their handlers run the tasks; don't start them. Waiting for a task without a
+        workers: Their handlers run the tasks, without a start. Waiting for a task without a
             handler raises `NoVerdict` (NO_WORKER).
         blobs: Allow payloads, results and inputs above 3 MiB, for a balancer that does.
         check_replay: After each attempt, run its handler again from each of its saves, as after a
@@ -197,6 +202,9 @@ class FakeClient(Client, _Recorder):
 
     async def __aenter__(self) -> FakeClient:
         return self
+
+    def _reopen(self) -> None:
+        """Do nothing: a closed fake has cancelled its handlers."""
 
 
 class FakeSyncClient(SyncClient, _Recorder):

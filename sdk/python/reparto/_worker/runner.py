@@ -9,8 +9,9 @@ import secrets
 import time
 from typing import Awaitable, Callable, Mapping
 
+from .. import _interception
 from .._errors import Code, NoVerdict, WorkerError
-from .._threads import resolve
+from .._threads import post, resolve
 from .._time import backoff
 from .handler import Handler
 from .pool import Pool
@@ -145,7 +146,7 @@ class Runner:
         self._watchdog = Watchdog(self._settings.stall_timeout, self._pool.describe_current)
         self._timer = self.loop.call_later(_TICK, self._tick)
         try:
-            with self._pool.installed():
+            with self._pool.installed(), _interception.watching(self._leave_to_fake):
                 await (self._serve_with_processes() if self._pool.processes else self._serve())
         except WorkerError as error:
             log.error("%s", error)  # within `async with`, it may be raised only much later
@@ -165,6 +166,10 @@ class Runner:
         if processes.broken.done():
             raise WorkerError(processes.broken.result())
 
+    def _leave_to_fake(self) -> None:
+        if self._settings.is_intercepted:
+            post(self.loop, self.register_again, "a fake intercepts")
+
     def _abandon(self) -> None:
         self.stop()
         self._cancel_at = 0
@@ -172,6 +177,11 @@ class Runner:
     async def _serve(self) -> None:
         redial, refusals, name = Redial(), Refusals(self._proven), f"worker {self._settings.id}"
         while not self._finished():
+            # A stopping worker takes no tasks, and may still have results to deliver.
+            if self._settings.is_intercepted and not self._stopping.done():
+                resolve(self.registered, None)
+                await asyncio.wait([self._stopping], timeout=_TICK)
+                continue
             session, error = await self._work()
             if self._finished():
                 break

@@ -5,6 +5,7 @@ import secrets
 import socket
 from dataclasses import dataclass
 
+from .. import _interception
 from .._client.options import ClientOptions
 from .._processes.limits import Limits
 from .._text import quote
@@ -37,6 +38,7 @@ class Settings:
     source: Source | None = None  # for the processes
     cleanup_timeout: float = 0.5
     start_timeout: float = 0  # 0: none
+    has_default_address: bool = False
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._:@-]{0,128}", self.id):
@@ -48,6 +50,11 @@ class Settings:
         check_range("max_payload", self.max_payload, 0, 2**63 - 1)
         if not all(isinstance(text, str) for pair in self.labels.items() for text in pair):
             raise TypeError(f"invalid labels {quote(self.labels)}: keys and values must be strings")
+
+    @property
+    def is_intercepted(self) -> bool:
+        """Whether the balancer's tasks would run with the mocks and the database of a unit test."""
+        return self.has_default_address and _interception.is_active()
 
     @property
     def grace(self) -> float:

@@ -162,3 +162,31 @@ def test_check_reports_wrong_settings(shop):
     report = shop.run("manage.py", "check", status=1)
     for n, (_, expected) in enumerate(MISTAKES):
         assert re.search(rf"TASKS\['{n}'\]: \(reparto.{expected}", report), report
+
+
+def test_command_under_a_fake_takes_no_real_task(shop, sync):
+    shop.append(
+        "shop/hooks.py",
+        """
+        import asyncio
+        def configure(worker):
+            async def visit():
+                await worker.ready()
+                worker.stop()
+            worker.job("mail")(lambda: None)
+            worker.on_start(lambda: visits.append(asyncio.create_task(visit())))
+        visits = []
+        """,
+    )
+    shop.append("settings.py", "OPTIONS['configure_worker'] = 'shop.hooks.configure'")
+    real = sync.enqueue("mail")
+    log = shop.shell(
+        """
+        from django.core.management import call_command
+        from reparto.testing import FakeSyncClient
+        with FakeSyncClient().intercept():
+            call_command("reparto_worker")
+        """
+    )
+    assert "does not connect, since a fake intercepts" in log
+    assert not sync.get(real).attempts

@@ -93,3 +93,30 @@ def test_flask_and_sqlalchemy(project, database, sync):
         db.execute("INSERT INTO orders VALUES (2)")
         sync.run("bill", 2)
         assert db.execute("SELECT count(*) FROM orders WHERE billed").fetchone() == (2,)
+
+
+def test_fastapi(project, database, sync):
+    project.add_guide("recipes.md")
+    project.env["DATABASE_URL"] = database.replace("postgresql:", "postgresql+asyncpg:", 1)
+    project.append(
+        "visit.py",
+        """
+        from api import app
+        from fastapi.testclient import TestClient
+        for id in 3, 4:
+            with TestClient(app) as http:
+                http.post(f"/orders/{id}")
+                assert http.get(f"/orders/{id}/invoice").json() == f"INV-{id}"
+        """,
+    )
+    with psycopg.connect(database, autocommit=True) as db:
+        db.execute(outbox_schema())
+        db.execute("CREATE TABLE orders (id int PRIMARY KEY, billed bool)")
+        real = sync.enqueue("bill", 9)
+        tested = project.run("-m", "pytest", "-p", "reparto.pytest_plugin", "test_api.py")
+        assert "2 passed" in tested
+        assert [(task.id, task.state.name) for task in sync.list()] == [(real, "QUEUED")]
+        project.relay(database)
+        project.run("visit.py")
+        billed = db.execute("SELECT id FROM orders WHERE billed ORDER BY id").fetchall()
+        assert billed == [(2,), (3,), (4,)]

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/redact"
 	"reparto/internal/store/memory"
+	"reparto/internal/store/postgres/pgdial"
 )
 
 // ErrStore means that the store cannot be opened, although its name is valid.
@@ -33,10 +34,10 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 	if err := CheckStore(o.StoreName); err != nil {
 		return nil, err
 	}
-	switch technology, where, _ := strings.Cut(o.StoreName, ":"); technology {
-	case "file":
+	switch technology, where, _ := strings.Cut(o.StoreName, ":"); {
+	case technology == "file":
 		return s.openFile(ctx, where, o)
-	case "postgres", "postgresql":
+	case InPostgres(o.StoreName):
 		p, err := s.openPostgres(ctx, o)
 		if err != nil {
 			return nil, err
@@ -62,8 +63,7 @@ func (o *Options) StoreName() string {
 
 // InPostgres reports whether the name of a store is the URL of a PostgreSQL database.
 func InPostgres(name string) bool {
-	technology, _, _ := strings.Cut(name, ":")
-	return technology == "postgres" || technology == "postgresql"
+	return pgdial.IsURL(name + ":") // the scheme alone leaves all to the variables of psql
 }
 
 // CheckStore returns an error unless openStore accepts the name.

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
 	"reparto/internal/store/postgres"
+	"reparto/internal/store/postgres/pgdial"
 )
 
 const copyLong = `copy copies a store to another one of any kind: all tasks, and which functions
@@ -54,10 +55,7 @@ func ClusterFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("cluster", "reparto", "the NAME that the balancers have in their --cluster")
 }
 
-func IsPostgres(store string) bool {
-	scheme, _, named := strings.Cut(strings.ToLower(store), ":")
-	return named && (scheme == "postgres" || scheme == "postgresql")
-}
+func IsPostgres(store string) bool { return pgdial.IsURL(store) }
 
 // emptyStore is a store that balancers refuse until Complete.
 type emptyStore interface {

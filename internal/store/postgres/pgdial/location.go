@@ -40,8 +40,12 @@ func parse(location string) (*pgxpool.Config, error) {
 func parseURL(location string) (*pgxpool.Config, error) {
 	invalid := errors.New("want postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE; " + escapeAdvice)
 	scheme, rest, _ := strings.Cut(location, "://")
-	if !strings.EqualFold(scheme, "postgres") && !strings.EqualFold(scheme, "postgresql") {
+	if urlScheme.FindString(scheme+":") != scheme+":" {
 		return nil, invalid
+	}
+	rest, err := forLibpq(rest)
+	if err != nil {
+		return nil, err
 	}
 	config, err := pgxpool.ParseConfig("postgres://" + rest)
 	bad, ok := errors.AsType[*pgconn.ParseConfigError](err)

@@ -66,7 +66,8 @@ func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...
 	if i := slices.IndexFunc(children, func(c C) bool { return c.child().Name == winner }); i >= 0 {
 		return children[i], nil
 	}
-	return none, steps.Misuse(name, reason.StepValueInvalid, fmt.Sprintf("the saved winner %.128q is not among the children: a wait for other children needs a new name", winner))
+	return none, run.Unreadable(ctx, name, fmt.Sprintf(
+		"the saved winner %.128q is not among the children, and a wait for other children needs a new name", winner))
 }
 
 // await waits for all of one or more children.

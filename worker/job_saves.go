@@ -8,6 +8,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/steps"
 )
 
@@ -142,8 +143,12 @@ func (j *job) endSteps(t *Task, exit steps.Exit) (suspended bool, step string, _
 }
 
 // endStepsAfterPanic is endSteps for a panic. If a method of its value panics too, the journal stays as it is.
-func (j *job) endStepsAfterPanic(t *Task, value any) (suspended bool, step string) {
+// The error is nil unless the panic has followed an unreadable value, and so does not count.
+func (j *job) endStepsAfterPanic(t *Task, value any) (suspended bool, step string, unreadable error) {
 	defer func() { _ = recover() }()
-	suspended, step, _ = j.endSteps(t, steps.Exit{Err: steps.PanicError(value), Panicked: true})
-	return suspended, step
+	suspended, step, err := j.endSteps(t, steps.Exit{Err: steps.PanicError(value), Panicked: true})
+	if failure.Combine(err).Unreadable {
+		unreadable = err
+	}
+	return suspended, step, unreadable
 }

@@ -6,6 +6,8 @@ import (
 	"reflect"
 
 	"reparto/gen/reason"
+	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
 )
 
 // JSON returns a Handler that decodes each payload as JSON into an In, calls f, and
@@ -20,7 +22,8 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		var in In
 		if err := json.Unmarshal(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
-			return nil, Fail(string(reason.InvalidPayload), err)
+			misfit := steps.Misfit(err) + ": the payload does not fit the handler's type"
+			return nil, failure.Wrap(err, failure.Error{Reason: string(reason.InvalidPayload), Misfit: misfit})
 		}
 		out, err := f(ctx, t, in)
 		if err != nil {

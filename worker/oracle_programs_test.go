@@ -247,6 +247,8 @@ func (p *pass) leaf(ctx context.Context, n *node, seen choices) (string, error) 
 		return p.children(ctx, n)
 	case "tries", "patient", "hurried", "receive":
 		return p.timed(ctx, n, seen, child)
+	case "doomed":
+		return "", p.doomedStep(ctx, n)
 	case "close":
 		return p.closeInbox(ctx, n)
 	case "abort":

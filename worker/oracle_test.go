@@ -46,8 +46,10 @@ type trial struct {
 	finished map[string]*pass
 	stored   map[string]bool
 	taken    map[string]string // by the ID of each signal, the name under which the handler has got it
-	faults   []string
-	history  []string
+	// doomedCalls counts the calls of a step that never succeeds, by how many names the run had saved.
+	doomedCalls map[int]int
+	faults      []string
+	history     []string
 	// judged counts the comparisons of an act with an earlier one; excused, the steps that were cut off.
 	judged, excused int
 }
@@ -230,15 +232,31 @@ func (s mortalStream) RecvMsg(m any) error {
 	return nil
 }
 
-func (t *trial) run(s *site) {
+const trialAttempts = 30
+
+func newTrial(seed uint64, program *node) *trial {
+	return &trial{
+		program: program, dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
+		decided: choices{}, tries: map[string]int{}, finished: map[string]*pass{}, stored: map[string]bool{},
+		taken: map[string]string{}, doomedCalls: map[int]int{},
+	}
+}
+
+// start enqueues the run, and returns the worker of its handler.
+func (t *trial) start(s *site) siteWorker {
 	mortal := intercept(func(inner grpc.ClientStream) grpc.ClientStream { return mortalStream{inner, t} })
 	handler := worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)
 	parent := s.work(worker.Handlers{"run": handler, deployedFunction: handler}, worker.Options{}, mortal)
 	s.work(worker.Handlers{"child": t.child, "echo": t.child, "clean-up": t.cleanUp}, worker.Options{Slots: 4})
 	s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{
-		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: 30,
+		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: trialAttempts,
 		Backoff: client.Backoff{Initial: 100 * time.Millisecond, Multiplier: 1},
 	})))
+	return parent
+}
+
+func (t *trial) run(s *site) {
+	parent := t.start(s)
 	sent := make(chan []string, 1)
 	go func() { sent <- t.send(s.Context(), s) }()
 	var seen choices
@@ -261,11 +279,8 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 	}
 	var wrong, judged, excused int
 	for seed := *oracleFirst; seed < *oracleFirst+count; seed++ {
-		trial := &trial{
-			program: generate(seed), dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
-			decided: choices{}, tries: map[string]int{}, finished: map[string]*pass{}, stored: map[string]bool{},
-			taken: map[string]string{}, earlier: generateEarlierLife(seed),
-		}
+		trial := newTrial(seed, generate(seed))
+		trial.earlier = generateEarlierLife(seed)
 		// In a goroutine of a new process, a panic comes back as an error.
 		if !trial.program.has("panic") && (trial.earlier == nil || !trial.earlier.has("panic")) {
 			trial.deployAt = int(seed % 5)

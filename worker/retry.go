@@ -36,6 +36,7 @@ type RetryPolicy struct {
 // Wrap returns h with the policy.
 func (p RetryPolicy) Wrap(h Handler) Handler {
 	return inheritRetries(h, func(ctx context.Context, t Task) ([]byte, error) {
+		defer func() { p.addTo(steps.RunIn(ctx), t) }() // also after a panic
 		result, err := h(ctx, t)
 		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load() != nil {
 			t.Attempt -= j.steps.Load().Names() // for an older balancer: each wait has taken an attempt
@@ -45,6 +46,14 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 		}
 		return result, p.Apply(t, err)
 	})
+}
+
+// addTo lets the policy decide about a value that a run can't read.
+func (p RetryPolicy) addTo(run *steps.Run, t Task) {
+	if run != nil {
+		task := t // a copy, so that t stays on the stack of a task without steps
+		run.AddRetryRule(func(err error) error { return p.Apply(task, err) })
+	}
 }
 
 // Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.
@@ -58,7 +67,8 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 		err = &failure.Error{Err: err, RetryByDefault: failure.No}
 		e = failure.Combine(err)
 	}
-	matches := len(p.On) == 0 && p.If == nil && e.Unexpected() ||
+	retriesAll := len(p.On) == 0 && p.If == nil
+	matches := retriesAll && (e.Unexpected() || e.Unreadable) ||
 		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
 	if !matches || e.Retry != failure.Unset {
 		return err

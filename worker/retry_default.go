@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"reparto/worker/internal/failure"
+	"reparto/worker/internal/steps"
 )
 
 // RetryByDefault returns h with the rule of a typed.Job: an error asks for another attempt, unless it comes from Fatal
@@ -14,15 +15,20 @@ func RetryByDefault(h Handler) Handler { return retrying{h}.handle }
 type retrying struct{ next Handler }
 
 func (r retrying) handle(ctx context.Context, t Task) ([]byte, error) {
+	defer func() { steps.RunIn(ctx).AddRetryRule(retriedByDefault) }() // also after a panic
 	result, err := r.next(ctx, t)
+	return result, retriedByDefault(err)
+}
+
+func retriedByDefault(err error) error {
 	if err == nil || VerdictOf(err).Suspended {
-		return result, err
+		return err
 	}
 	err = failure.Finite(err)
 	if failure.Combine(err).RetryByDefault == failure.Unset { // otherwise a wrapper further in has decided
 		err = &failure.Error{Err: err, RetryByDefault: failure.Yes}
 	}
-	return result, err
+	return err
 }
 
 // inheritRetries applies RetryByDefault to a wrapper if the handler inside it came from RetryByDefault. A middleware

@@ -68,6 +68,5 @@ func step[T any](ctx context.Context, name string, o StepOptions, f func(context
 	if decoded != nil {
 		return *decoded, nil
 	}
-	value, err := steps.Decode[T](name, saved)
-	return value, run.Failed(ctx, name, err)
+	return steps.Read[T](ctx, run, name, saved)
 }

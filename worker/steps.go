@@ -29,6 +29,9 @@ type StepError = steps.Error
 // The value is saved as JSON, and Step returns what that decodes to, also the first time. The worker
 // warns once if that differs, as with an unexported field. f runs again if the worker dies before saving.
 //
+// If the saved value is no T, as after a deploy, the attempt fails with STEP_VALUE_INVALID whatever the handler
+// returns, and its later calls return ErrSuspended. A job is retried, so a rollback lets it finish.
+//
 // An error of f is returned, and the name stays free. If the handler goes on to begin something, later
 // runs get that error again. In another process it is a copy, which satisfies errors.Is and errors.As, but
 // not == or a type switch; see Options.Errors. If the handler returns the error, a retry calls f again. A
@@ -60,14 +63,14 @@ func Checkpoint[T any](ctx context.Context, name string, value T) error {
 }
 
 // Saved returns the last value of a checkpoint, or the zero value if there is none. To tell these
-// apart, make T a pointer. It does not block.
+// apart, make T a pointer. It does not block. A value that is no T ends the attempt, as in Step.
 func Saved[T any](ctx context.Context, name string) (zero T, _ error) {
 	run, err := runOf(ctx, name)
 	if err != nil {
 		return zero, err
 	}
 	if saved, ok := run.Saved(name); ok {
-		return steps.Decode[T](name, saved)
+		return steps.Read[T](ctx, run, name, saved)
 	}
 	return zero, nil
 }

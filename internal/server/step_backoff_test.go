@@ -1,13 +1,18 @@
 package server
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/worker"
 )
 
 func TestStepBackoff_BesideOtherWaits_IsShownMovedAndCounted(t *testing.T) {
@@ -53,4 +58,68 @@ func TestGetTask_ValueOf_HasAValueBeyondTheLimitOfAll(t *testing.T) {
 		steps := resp.GetTask().GetSteps()
 		h.want([]int{len(steps[0].GetValue()), len(steps[1].GetValue())}, "[0 2097152]")
 	})
+}
+
+// failingOrder counts the calls of a step that never succeeds, and those of its clean-up.
+type failingOrder struct{ charges, cleanUps atomic.Int32 }
+
+func (o *failingOrder) handlers() worker.Handlers {
+	charge := func(context.Context) error {
+		o.charges.Add(1)
+		return errors.New("the bank is down")
+	}
+	return worker.Handlers{
+		"order": worker.RetryByDefault(func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			if err := worker.OnAbort(ctx, "undo", worker.ChildTask{Function: "undo"}); err != nil {
+				return nil, err
+			}
+			return nil, worker.DoWith(ctx, "charge", worker.StepOptions{Attempts: 3, Backoff: 10 * time.Second}, charge)
+		}),
+		"undo": func(context.Context, worker.Task) ([]byte, error) {
+			o.cleanUps.Add(1)
+			return nil, nil
+		},
+	}
+}
+
+// begin returns during the first pause of the second attempt.
+func (o *failingOrder) begin(holder, ofWorker *linked) (leave func()) {
+	leave = ofWorker.work(o.handlers(), 1)
+	_, err := holder.Enqueue(holder.t.Context(), client.DurableTask{ID: "order", Function: "order", MaxAttempts: 2})
+	time.Sleep(37 * time.Second)
+	if err != nil || o.charges.Load() != 4 {
+		holder.t.Fatalf("%d calls, %v; want 4", o.charges.Load(), err)
+	}
+	return leave
+}
+
+func TestStepBackoff_StepKeepsFailing_EndsTheRun(t *testing.T) {
+	for name, scene := range map[string]func(*site, *failingOrder) *linked{
+		"link": func(s *site, o *failingOrder) *linked {
+			a := s.linked("a", Options{})
+			o.begin(a, s.linked("b", Options{}))
+			return a
+		},
+		"adoption": func(s *site, o *failingOrder) *linked {
+			a, b := s.pair(Options{})
+			o.begin(a, a)()
+			if err := a.stop(); err != nil {
+				s.t.Fatal(err)
+			}
+			b.work(o.handlers(), 1)
+			return b
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *site) {
+				o := &failingOrder{}
+				holder := scene(s, o)
+				time.Sleep(2 * time.Minute)
+				info, err := holder.Get(t.Context(), "order")
+				if info.State != client.Failed || o.charges.Load() != 6 || o.cleanUps.Load() != 1 {
+					t.Errorf("%s after %d calls and %d clean-ups, %v", info.State, o.charges.Load(), o.cleanUps.Load(), err)
+				}
+			})
+		})
+	}
 }

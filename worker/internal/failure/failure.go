@@ -40,6 +40,11 @@ type Error struct {
 	PolicyNames func() bool
 	// RetryByDefault applies if no wrapper, inside or outside of this one, has chosen a consequence.
 	RetryByDefault Choice
+	// Unreadable means that the handler can't read what its run has saved. A rollback helps, so a rule that retries
+	// every error retries this one despite its Reason.
+	Unreadable bool
+	// Misfit, if not empty, says why the payload can't be decoded, without quoting it.
+	Misfit string
 }
 
 // Choice is whether a handler asks for another attempt.
@@ -74,6 +79,8 @@ func Combine(err error) Error {
 			return sum
 		}
 		sum.RetryByDefault = cmp.Or(sum.RetryByDefault, e.RetryByDefault)
+		sum.Unreadable = sum.Unreadable || e.Unreadable
+		sum.Misfit = cmp.Or(sum.Misfit, e.Misfit)
 		if sum.Retry == Unset {
 			sum.Retry, sum.After, sum.Snooze = e.Retry, e.After, e.Snooze
 		}
@@ -86,8 +93,8 @@ func Combine(err error) Error {
 }
 
 func (e *Error) applyDefault() {
-	stepTimedOut := e.Retry == Unset && e.Reason == string(reason.StepTimeout)
-	if e.RetryByDefault == Yes && (e.Unexpected() || stepTimedOut) {
+	mayPass := e.Retry == Unset && (e.Reason == string(reason.StepTimeout) || e.Unreadable)
+	if e.RetryByDefault == Yes && (e.Unexpected() || mayPass) {
 		e.Retry = Yes
 	}
 }

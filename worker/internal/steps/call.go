@@ -62,6 +62,8 @@ type call struct {
 	open  bool
 	// saving means that it counts in Run.saving.
 	saving bool
+	// spoiled means that an unreadable value has made a call inside it fail, so that its own value must not be saved.
+	spoiled bool
 	// waits counts its own open wait and those inside it. With one, it does not run.
 	waits int
 	// rival is nil unless it takes turns with other waits.
@@ -279,6 +281,9 @@ func (r *Run) observe(c *call, begins bool) {
 // closed returns why no call may begin any more, or nil.
 func (r *Run) closed(c *call) error {
 	switch {
+	case r.unreadable != nil: // not that error, which a loop over signals would skip for ever
+		r.spoilSteps(c.outer)
+		return ErrSuspended
 	case r.waits.over.Load():
 		r.turnAway(c)
 		return ErrSuspended
@@ -351,7 +356,7 @@ func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 			r.cutOff = cmp.Or(r.cutOff, c.name)
 		}
 	}
-	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil }
+	counts := func() bool { return r.phase == live && r.host.Attempt.Err() == nil && r.unreadable == nil }
 	if c.continues(o.err != nil) {
 		r.order.PassInside(c.id)
 	} else if c.id != 0 && counts() {

@@ -83,7 +83,10 @@ func (r *Run) end(exit Exit) (end Ending) {
 	err, wasUnwound := exit.Err, r.phase == unwound
 	r.enterPhase(returned)
 	escaped := namedBy(err, r.failures.all)
-	r.awaitCalls(err, wasUnwound, len(escaped.possible()) > 0)
+	r.awaitCalls(cmp.Or(r.unreadable, err), wasUnwound, len(escaped.possible()) > 0 || r.unreadable != nil)
+	if r.unreadable != nil {
+		return r.endUnreadable(exit)
+	}
 	suspends := wasUnwound && !r.beatsSuspension(escaped.possible())
 	if r.nextLife != nil { // it ends this life as a success would, whatever the handler has returned
 		err, suspends = nil, false

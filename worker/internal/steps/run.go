@@ -178,6 +178,9 @@ type Run struct {
 	cutOff string
 	// verdict, if not nil, fails the attempt whatever the handler returns.
 	verdict error
+	// unreadable is the first error of Unreadable, and retryRules decide whether it is retried.
+	unreadable error
+	retryRules []func(error) error
 	// advanced means that this pass has saved a step or a child, or has got a child's outcome.
 	advanced bool
 	// stopped means that no further call begins. Without a verdict, the handler then runs again at once.

@@ -59,5 +59,5 @@ func (r *Run) cancelledBySibling(ctx context.Context) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.failures.isCause(cause)
+	return r.unreadable != nil || r.failures.isCause(cause)
 }

@@ -123,6 +123,9 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.cancelled = ctx.Err() != nil
+	if c.spoiled {
+		return ErrSuspended
+	}
 	if r.waits.over.Load() { // a value would come from a wait that is not over
 		if len(namedBy(err, c.failures).possible()) > 0 {
 			return err // it may beat the suspension

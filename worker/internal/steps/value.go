@@ -2,9 +2,12 @@ package steps
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"unicode/utf8"
 
 	"reparto/gen/reason"
@@ -63,6 +66,33 @@ func unmarshal(saved []byte, to any) error {
 // Decode returns a saved value. T may have gained or lost fields since. If it has done both, a field
 // was probably renamed, and Decode fails where encoding/json would leave that field zero.
 func Decode[T any](name string, saved []byte) (T, error) {
+	value, err := decode[T](saved)
+	if err != nil {
+		return value, Misuse(name, reason.StepValueInvalid, fmt.Sprintf(
+			"the saved value does not fit the type %T: %v: a call whose type has changed needs a new name", value, err))
+	}
+	return value, nil
+}
+
+// Misfit describes the error of a decoder for the log. Unlike the text of err, it does not quote the value.
+func Misfit(err error) string {
+	if shape, ok := errors.AsType[shapeError](err); ok {
+		return string(shape)
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		bare := *wrong
+		bare.Value, _, _ = strings.Cut(wrong.Value, " ") // as in "number 1.5"
+		return bare.Error()
+	}
+	return fmt.Sprintf("the decoder has returned a %T", err)
+}
+
+// shapeError is the error for a value that encoding/json accepts, but changes.
+type shapeError string
+
+func (e shapeError) Error() string { return string(e) }
+
+func decode[T any](saved []byte) (T, error) {
 	var value, zero T
 	strict := json.NewDecoder(bytes.NewReader(saved))
 	strict.DisallowUnknownFields()
@@ -75,7 +105,7 @@ func Decode[T any](name string, saved []byte) (T, error) {
 		err = compare(saved, &value)
 	}
 	if err != nil {
-		return zero, Misuse(name, reason.StepValueInvalid, fmt.Sprintf("the saved value does not fit the type %T: %v: a call whose type has changed needs a new name", zero, err))
+		return zero, err
 	}
 	return value, nil
 }
@@ -87,7 +117,7 @@ func compare(saved []byte, decoded any) error {
 		return err
 	}
 	if was == nil && is != nil && string(encoded) != "{}" {
-		return fmt.Errorf("it is %s", saved)
+		return shapeError("it is null")
 	}
 	return renamed(was, is)
 }
@@ -105,7 +135,7 @@ func renamed(was, is any) error {
 	case map[string]any:
 		is, _ := is.(map[string]any)
 		if lost, gained := onlyIn(was, is), onlyIn(is, was); lost != "" && gained != "" {
-			return fmt.Errorf("it has the field %q, and lacks %q", lost, gained)
+			return shapeError(fmt.Sprintf("it has the field %q, and lacks %q", lost, gained))
 		}
 		for key := range was {
 			if err := renamed(was[key], is[key]); err != nil {

@@ -1,0 +1,102 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"reparto/client"
+	"reparto/internal/test/testkit"
+	"reparto/worker"
+)
+
+const doomedTries = 2
+
+// generateDoomed returns a handler with a step that never succeeds: after other calls, beside them, or inside a step.
+func generateDoomed(seed uint64) *node {
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 4))}
+	n := &node{kind: "doomed", name: "doomed"}
+	for level := range 2 {
+		kind := g.pick("sequence group waitgroup nested")
+		n = &node{kind: kind, name: fmt.Sprint("around", level), parts: []*node{g.node(1, false), n}}
+	}
+	return n
+}
+
+// doomedStep counts its calls by the progress that the balancer has at that time.
+func (p *pass) doomedStep(ctx context.Context, n *node) error {
+	options := worker.StepOptions{Attempts: doomedTries, Backoff: 2 * time.Second}
+	return worker.DoWith(ctx, n.name, options, func(ctx context.Context) error {
+		info, err := client.FromContext(ctx).Get(ctx, "run", client.WithSteps())
+		if err != nil {
+			return err
+		}
+		progress := 0
+		for _, step := range info.Steps {
+			if !strings.Contains(step.Name, "~retry/") {
+				progress++
+			}
+		}
+		p.trial.locked(func() { p.trial.doomedCalls[progress]++ })
+		return errDown
+	})
+}
+
+func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T) {
+	for seed := range uint64(testkit.Scale(20, 100)) {
+		trial := newTrial(seed, generateDoomed(seed))
+		const due = doomedTries * trialAttempts
+		allowed := due + trial.kills // a try that is cut off does not count
+		atSite(t, func(s *site) {
+			parent := trial.start(s)
+			trial.send(s.Context(), s)
+			_, err := s.Wait(s.Context(), "run")
+			if _, failed := errors.AsType[*client.TaskError](err); !failed {
+				t.Errorf("seed %d: got %v, want a failure", seed, err)
+			}
+			parent.stop()
+			trial.goroutines.Wait()
+		})
+		var most, total int
+		for _, calls := range trial.doomedCalls {
+			most, total = max(most, calls), total+calls
+		}
+		if most > allowed || total < due {
+			t.Errorf("seed %d: %d calls, and %d without progress; want %d to %d\n%v",
+				seed, total, most, due, allowed, trial.program)
+		}
+	}
+}
+
+// The slow step keeps the handler in its slot, so the last attempt also has the end of a pause.
+func TestStep_KeepsFailingAcrossARestart_EndsTheRunWithALogLine(t *testing.T) {
+	atSite(t, func(at *site) {
+		s := &shop{}
+		s.serve(at, runs(func(ctx context.Context) error {
+			slow := make(chan error)
+			go func() {
+				slow <- errorOf(worker.Step(ctx, "slow", func(context.Context) (int, error) {
+					time.Sleep(5 * time.Second)
+					return 0, errDeclined
+				}))
+			}()
+			options := worker.StepOptions{Attempts: 2, Backoff: 2 * time.Second}
+			err := worker.DoWith(ctx, "charge", options, func(context.Context) error {
+				s.effect("charge")
+				return errDown
+			})
+			return errors.Join(err, <-slow)
+		}).With(worker.RetryPolicy{Backoff: time.Minute}.Wrap))
+		at.begin("")
+		time.Sleep(100 * time.Second)
+		at.balancer.Stop()
+		at.startBalancer()
+		at.wantFailure("HANDLER_ERROR", errDown.Error())
+		s.want(at, "charge charge charge charge charge charge")
+		s.wantWarnings(at, "no attempts left", 1)
+	})
+}

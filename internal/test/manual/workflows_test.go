@@ -50,6 +50,7 @@ func checkWorkflows(e *example) {
 	}
 	e.equal(e.calls("createAccount", 1), "[7]")
 	e.equal(e.calls("sendTips", 1), "[70]")
+	checkOutage(e)
 
 	e.returnsInTurn("charge", errDown, true)
 	e.outcome(e.enqueue("bill", "1"))
@@ -60,6 +61,14 @@ func checkWorkflows(e *example) {
 	e.returnsInTurn("importPage", 10, errDown, 5, 0)
 	e.finish(e.enqueue("import", ""), client.Succeeded)
 	e.equal(e.calls("importPage", 4), "[0 10 10 15]")
+}
+
+// checkOutage lets the last step fail ten times. It skips the backoffs, which add up to a quarter of an hour.
+func checkOutage(e *example) {
+	e.returnsInTurn("sendTips", append(slices.Repeat([]any{errDown}, 10), true)...)
+	e.equal(string(e.finish(e.call("startOnboarding", 8), client.Succeeded).Result), 70)
+	e.equal(e.calls("createAccount", 2), "[7 8]")
+	e.equal(len(e.calls("sendTips", 0)), 12)
 }
 
 func checkChildren(e *example) {
@@ -176,14 +185,15 @@ func checkCompensation(e *example) {
 	e.equal(e.calls("sendInvoice", 1), "[1]")
 	checkSagaPattern(e)
 
-	e.returnsInTurn("charge", errDown, true)
+	e.returns("charge", errDown)
 	id := e.finish(e.enqueue("buy", "9"), client.Failed).ID
+	e.returns("charge", true)
 	e.outcome(e.tasks(client.Filter{ParentID: id})[0].ID)
 	_, _, err := e.client.RetryTaskWith(e.ctx, id, client.RetryOptions{From: "reserve"})
 	noError(e.T, err)
 	e.equal(e.outcome(id), "sold")
 	keys := e.calls("charge", 2)
-	e.equal(keys[1], keys[0])
+	e.equal(keys[len(keys)-1], keys[0])
 }
 
 // serveOrders runs the workflow that the page on repairs describes. It can't ship to "nowhere".

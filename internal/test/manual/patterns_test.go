@@ -48,18 +48,6 @@ func checkEscalationPattern(e *example) {
 	e.equal(e.outcome(id), "yes")
 }
 
-func checkVersionsPattern(e *example) {
-	before := len(e.calls("notify", 0))
-	e.returns("deployed", 1)
-	old := e.suspended(e.enqueue("signup", "1")).ID
-	e.returns("deployed", 2)
-	for _, id := range []string{e.enqueue("signup", "2"), old} {
-		e.signal(id, "confirm", "")
-		e.outcome(id)
-	}
-	e.equal(e.calls("notify", 0)[before:], "[verify 2 welcome 2 welcome 1]")
-}
-
 func checkSagaPattern(e *example) {
 	e.serve("unbook", 1)
 	e.on("book", func(_ context.Context, booking string) (any, error) {

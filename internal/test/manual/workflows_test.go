@@ -24,7 +24,8 @@ var workflowGuides = []guide{
 	{"docs/guides/human-approval.md", []string{"mailApprover", "pay", "notify"}, checkHumanApproval},
 	{"docs/guides/compensation.md", []string{"askBank", "sendInvoice", "book", "charge"}, checkCompensation},
 	{"docs/guides/repairing-workflows.md", nil, checkRepairs},
-	{"docs/guides/determinism.md", []string{"notify", "deployed int"}, checkDeterminism},
+	{"docs/guides/determinism.md", []string{"notify"}, checkDeterminism},
+	{"docs/guides/changing-code.md", []string{"notify", "cutoff int", "deployed int"}, checkChangingCode},
 	{"docs/guides/long-running-workflows.md", []string{"checkFeed int"}, checkEndlessPattern},
 	{"docs/guides/testing-workflows.md", nil, checkWorkflowTests},
 	{"docs/guides/job-dependencies.md", nil, checkDependencies},
@@ -266,7 +267,6 @@ func checkDeterminism(e *example) {
 	began, err := strconv.ParseInt(strings.TrimPrefix(e.calls("notify", 1)[0], "billing "), 10, 64)
 	noError(e.T, err)
 	e.equal(began <= firstPassEnded, true)
-	checkVersionsPattern(e)
 }
 
 func checkWorkflowTests(e *example) {

@@ -17,6 +17,7 @@ const sdk = dirname(here);
 // Below this directory, so that it finds the packages. It gets a copy of the SDK, as from a tarball.
 const project = join(here, "project");
 const PATIENCE = 300_000;
+const NOBODY = 65_534;
 
 fs.rmSync(project, { recursive: true, force: true });
 after(() => fs.rmSync(project, { recursive: true }));
@@ -78,8 +79,57 @@ async function setUp(t, variables = {}) {
       );
     return { succeeds, prints, stop: (signal) => (child.kill(signal), succeeds()) };
   };
-  return { client, start };
+  return { client, start, address: new URL(balancer.grpc).host };
 }
+
+/** Starts PostgreSQL on a socket of its own, and returns its URL. */
+async function startPostgres(t) {
+  const cwd = fs.mkdtempSync(join(tmpdir(), "postgres-"));
+  fs.chmodSync(cwd, 0o777);
+  // Debian does not put these programs on the PATH, and they refuse to run as root.
+  const script =
+    'for bin in /usr/lib/postgresql/*/bin; do PATH="$PATH:$bin"; done; ' +
+    'initdb -D data -A trust -U test -E UTF8 --no-sync --locale=C >&2 && exec postgres -D data -F -h "" -p 5432 -k "$PWD"';
+  const server = spawn("sh", ["-c", script], { cwd, uid: process.getuid() || NOBODY });
+  const ended = once(server, "close");
+  t.after(async () => {
+    server.kill("SIGQUIT");
+    await ended;
+    fs.rmSync(cwd, { recursive: true });
+  });
+  let log = "";
+  server.stderr.on("data", (text) => (log += text));
+  await eventually(() => log.includes("ready to accept") || assert.equal(server.exitCode, null, log));
+  return `postgres:///postgres?user=test&host=${cwd}`;
+}
+
+test("Drizzle, Zod and Kysely", async (t) => {
+  const url = await startPostgres(t);
+  const { client, start, address } = await setUp(t, { DATABASE_URL: url });
+  await start(process.env.REPARTO_OUTBOX_BINARY, "install", url).succeeds();
+  await start("psql", url, "-c", "CREATE TABLE orders (id integer PRIMARY KEY, billed boolean)").succeeds();
+  assert.match(await start("node", "--test-reporter=tap", "shop.test.mjs").succeeds(), /^# pass 2$/m);
+
+  const recipes = fs.readFileSync(join(sdk, "../../docs/guides/recipes.md"), "utf8");
+  const [, statement] = recipes.match(/^\| Kysely \| `(.*)` \|$/m);
+  write(
+    "serving.mjs",
+    `import { outboxRow, outboxSql } from "@reparto/sdk/node";
+    import { CompiledQuery, Kysely, PostgresDialect } from "kysely";
+    import { bill, createOrder, db, worker } from "./shop.mjs";
+    const row = outboxRow(bill, { id: 1 });
+    const kysely = new Kysely({ dialect: new PostgresDialect({ pool: db.$client }) });
+    await kysely.transaction().execute(async (tx) => ${statement});
+    console.log("enqueued", row.id, await createOrder(2));
+    await worker.run({ signals: true });`,
+  );
+  start(process.env.REPARTO_OUTBOX_BINARY, "--from", url, "--balancer", address);
+  const [, ...ids] = await start("node", "serving.mjs").prints(/enqueued (\S+) (\S+)\n/);
+  for (const [i, id] of ids.entries()) {
+    await client.waitForArrival(id);
+    assert.equal((await client.wait(id)).json(), `INV-${i + 1}`);
+  }
+});
 
 test("NestJS and Jest", async (t) => {
   const { client, start } = await setUp(t);
@@ -99,7 +149,12 @@ test("NestJS and Jest", async (t) => {
     ...{ strict: true, skipLibCheck: true, experimentalDecorators: true, emitDecoratorMetadata: true },
   };
   write("tsconfig.json", JSON.stringify({ compilerOptions }));
-  const jest = start(join(here, "node_modules/.bin/jest"), "--preset=ts-jest", "--cacheDirectory=.cache");
+  const jest = start(
+    join(here, "node_modules/.bin/jest"),
+    "--preset=ts-jest",
+    "--cacheDirectory=.cache",
+    "users.spec",
+  );
   assert.match(await jest.succeeds(), /Tests: +1 passed/);
 
   await start(join(here, "node_modules/.bin/tsc"), "--module", "nodenext").succeeds();

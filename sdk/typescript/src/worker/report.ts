@@ -22,7 +22,7 @@ const MISFITS = new Map([
   ["STEP_VALUE_INVALID", "the value of a step, a child or a signal"],
 ]);
 /** The SDK's other reasons for a fault in the handler's code, which a deploy may bring. */
-const FAULTS = ["PANIC", "STEP_NAME_REUSED", "STEP_OUTCOME_CHANGED", "CHILDREN_REORDERED"];
+const FAULTS = ["PANIC", "STEP_NAME_REUSED", "STEP_OUTCOME_CHANGED"];
 
 /** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {

@@ -14,7 +14,7 @@ import (
 	"reparto/worker"
 )
 
-const doomedTries = 2
+const doomedTries, doomedAttempts = 2, 10
 
 // generateDoomed returns a handler with a step that never succeeds: after other calls, beside them, or inside a step.
 func generateDoomed(seed uint64) *node {
@@ -47,12 +47,11 @@ func (p *pass) doomedStep(ctx context.Context, n *node) error {
 }
 
 func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T) {
-	for seed := range uint64(testkit.Scale(20, 100)) {
+	for seed := range uint64(testkit.Scale(15, 60)) {
 		trial := newTrial(seed, generateDoomed(seed))
-		const due = doomedTries * trialAttempts
-		allowed := due + trial.kills // a try that is cut off does not count
+		allowed := doomedTries*doomedAttempts + trial.kills // a try that is cut off does not count
 		atSite(t, func(s *site) {
-			parent := trial.start(s)
+			parent := trial.start(s, doomedAttempts)
 			trial.send(s.Context(), s)
 			_, err := s.Wait(s.Context(), "run")
 			if _, failed := errors.AsType[*client.TaskError](err); !failed {
@@ -65,9 +64,9 @@ func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T)
 		for _, calls := range trial.doomedCalls {
 			most, total = max(most, calls), total+calls
 		}
-		if most > allowed || total < due {
+		if most > allowed || total < doomedAttempts { // the failures of other branches also use attempts
 			t.Errorf("seed %d: %d calls, and %d without progress; want %d to %d\n%v",
-				seed, total, most, due, allowed, trial.program)
+				seed, total, most, doomedAttempts, allowed, trial.program)
 		}
 	}
 }

@@ -232,8 +232,6 @@ func (s mortalStream) RecvMsg(m any) error {
 	return nil
 }
 
-const trialAttempts = 30
-
 func newTrial(seed uint64, program *node) *trial {
 	return &trial{
 		program: program, dice: rand.New(rand.NewPCG(seed, 2)), kills: []int{0, 3, 12}[seed%3],
@@ -243,20 +241,20 @@ func newTrial(seed uint64, program *node) *trial {
 }
 
 // start enqueues the run, and returns the worker of its handler.
-func (t *trial) start(s *site) siteWorker {
+func (t *trial) start(s *site, attempts int) siteWorker {
 	mortal := intercept(func(inner grpc.ClientStream) grpc.ClientStream { return mortalStream{inner, t} })
 	handler := worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)
 	parent := s.work(worker.Handlers{"run": handler, deployedFunction: handler}, worker.Options{}, mortal)
 	s.work(worker.Handlers{"child": t.child, "echo": t.child, "clean-up": t.cleanUp}, worker.Options{Slots: 4})
 	s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{
-		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: trialAttempts,
+		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: attempts,
 		Backoff: client.Backoff{Initial: 100 * time.Millisecond, Multiplier: 1},
 	})))
 	return parent
 }
 
 func (t *trial) run(s *site) {
-	parent := t.start(s)
+	parent := t.start(s, 30)
 	sent := make(chan []string, 1)
 	go func() { sent <- t.send(s.Context(), s) }()
 	var seen choices

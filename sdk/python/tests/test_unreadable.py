@@ -70,7 +70,7 @@ class Payment:
         ]
 
 
-@pytest.mark.parametrize("ending", ["return", "fail"])
+@pytest.mark.parametrize("ending", ["ignore", "fall back", "fail"])
 @pytest.mark.parametrize("form", ["direct", "gather", "nested", "checkpoint"])
 async def test_an_async_handler_cannot_go_on(deploys, caplog, form, ending):
     payment = Payment()
@@ -85,6 +85,8 @@ async def test_an_async_handler_cannot_go_on(deploys, caplog, form, ending):
                 await ctx.checkpoint("paid", Receipt("secret"))
                 payment.effects.append("paid")
         except BaseException:
+            if ending == "ignore":
+                return 0
             for fallback in payment.fallbacks(ctx):
                 with contextlib.suppress(BaseException):
                     await fallback()
@@ -126,7 +128,18 @@ async def in_group(*branches):
             group.create_task(branch)
 
 
-JOINS = [asyncio.gather, in_group] if sys.version_info >= (3, 11) else [asyncio.gather]
+async def cancelling_the_rest(*branches):
+    tasks = [asyncio.create_task(branch) for branch in branches]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+JOINS = [asyncio.gather, cancelling_the_rest]
+if sys.version_info >= (3, 11):
+    JOINS.append(in_group)
 
 
 @pytest.mark.parametrize("join", JOINS)

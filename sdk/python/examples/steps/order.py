@@ -26,19 +26,19 @@ def mail(question: str, id: str) -> None:
     print(f"{question} To approve: reparto answer {id} yes", flush=True)
 
 
-@worker.task("order")
+@worker.job("order")
 async def place(ctx: Context, order: Order) -> str:
-    amount = await ctx.step("price", lambda: price(order), attempts=3)
+    amount = await ctx.step("price", lambda: price(order))
     ask = await ctx.start("ask", "approve", amount, manual=True, time_to_live="72h")
-    await ctx.step("mail", lambda: mail(f"Pay {amount} EUR?", ask.id), attempts=3)
+    await ctx.step("mail", lambda: mail(f"Pay {amount} EUR?", ask.id))
     try:
         await ask.result()  # occupies no slot
     except ChildFailed as error:  # rejected or expired
         return f"not ordered: {error.reason}"
-    return await ctx.call("pay", "pay", amount, returns=str)
+    return await ctx.call("pay", pay, amount)
 
 
-@worker.task("pay")
+@worker.job("pay")
 async def pay(amount: int) -> str:
     return f"paid {amount} EUR"
 

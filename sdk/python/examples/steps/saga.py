@@ -32,18 +32,18 @@ def ship() -> None:
     print("shipped")
 
 
-@worker.task("checkout")
+@worker.job("checkout")
 async def checkout(ctx: Context, order: str) -> str:
     try:
         await ctx.step("charge", lambda: charge(ctx.step_key()), attempts=5, retry_on=OSError)
     except CardDeclined:
-        await ctx.step("release", release, attempts=5)
-        return await ctx.call("sorry", "apologize", order, returns=str)
-    await ctx.step("ship", ship, attempts=5)
+        await ctx.step("release", release)
+        return await ctx.call("sorry", apologize, order)
+    await ctx.step("ship", ship)
     return "on its way"
 
 
-@worker.task("apologize")
+@worker.job("apologize")
 async def apologize(order: str) -> str:
     return f"sorry, no {order}"
 

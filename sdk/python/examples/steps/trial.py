@@ -19,13 +19,13 @@ async def charge(user: str, plan: str, key: str) -> str:
     return f"{user} has paid for {plan}"
 
 
-@worker.task("trial")
+@worker.job("trial")
 async def trial(ctx: Context, user: str) -> str:
-    await ctx.step("welcome", lambda: mail(user, "your trial has begun"), attempts=3)
+    await ctx.step("welcome", lambda: mail(user, "your trial has begun"))
     try:
         plan = await ctx.receive("early", "subscribed", timeout="27d", returns=str)
     except WaitTimeout:
-        await ctx.step("remind", lambda: mail(user, "three days are left"), attempts=3)
+        await ctx.step("remind", lambda: mail(user, "three days are left"))
         try:
             plan = await ctx.receive("late", "subscribed", timeout="3d", returns=str)
         except WaitTimeout:

@@ -13,7 +13,8 @@ type RetryOptions struct {
 	Dependents bool
 	// From is the name of a step, sleep, receive or child of the task. The task forgets it and all that it has
 	// saved after it, so its handler repeats these. An unknown name gets STEP_NOT_FOUND. A task with clean-ups
-	// can only be retried in this way, once they have ended; otherwise it gets CLEAN_UP_BEGUN.
+	// can only be retried in this way, once they have ended; otherwise it gets CLEAN_UP_BEGUN. The name ":end"
+	// forgets nothing.
 	From string
 	// DropSignal deletes the signal that the receive From has taken, such as a malformed one. That takes the next.
 	DropSignal bool

@@ -251,6 +251,7 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.attempt": "it only protects a session",
 	"reparto.v1.Heartbeat.probe":  "without an answer, the worker waits for a later frame",
 
+	"reparto.v1.TaskResult.steps_overlapped": "it only adds a warning to a plan",
 	"reparto.v1.Register.no_prefetch":        "it only serves a diagnosis",
 	"reparto.v1.Register.stops_elsewhere":    "it only announces what the worker knows",
 	"reparto.v1.EnqueueRequest.shared":       "the tasks are then stored as before",

@@ -85,12 +85,16 @@ type BulkResult struct {
 	Dependencies int64 `json:"dependencies,omitzero"`
 	// Refused is how many other tasks RetryTasks has left out: those with a dependency that it can't
 	// retry, children that are not detached, and those that the caller may not submit. RetryTask
-	// retries such a task, or says why it can't. For RescheduleTasks, see there.
+	// retries such a task, or says why it can't. For RescheduleTasks, see there. CancelTasks and DeleteTasks
+	// count the tasks that an end user may not change.
 	Refused int64 `json:"refused,omitzero"`
 	// WithCleanUps is how many of Refused have clean-ups, and so need RetryOptions.From.
 	WithCleanUps int64 `json:"with_clean_ups,omitzero"`
 	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
 	Needed int64 `json:"needed,omitzero"`
+	// CleanUps is how many clean-ups, with their children, CancelTasks or DeleteTasks has left out. These calls remove
+	// a clean-up that has yet to do its work only if Filter.Function names its function.
+	CleanUps int64 `json:"clean_ups,omitzero"`
 }
 
 // CancelTasks cancels all tasks without an outcome that the filter selects. The filter must
@@ -119,6 +123,7 @@ func (c *Client) DeleteTasks(ctx context.Context, f Filter, o BulkOptions) (Bulk
 type bulkResponse interface {
 	GetMatched() int64
 	GetChanged() int64
+	GetRefused() int64
 	GetNextPageToken() string
 }
 
@@ -134,17 +139,18 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 			return all, err
 		}
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
+		all.Refused += resp.GetRefused()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()
-			all.Refused += retried.GetRefused()
 			all.WithCleanUps += retried.GetWithCleanUps()
 			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
 		}
-		if moved, ok := resp.(*pb.RescheduleTasksResponse); ok {
-			all.Refused += moved.GetRefused()
+		if cancelled, ok := resp.(*pb.CancelTasksResponse); ok {
+			all.CleanUps += cancelled.GetCleanUps()
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
 			all.Needed += deleted.GetNeeded()
+			all.CleanUps += deleted.GetCleanUps()
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			return all, nil

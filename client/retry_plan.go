@@ -20,12 +20,14 @@ type RetryPlan struct {
 	BlockedChildren []string `json:"blocked_children,omitempty"`
 	// DeletedChildren were deleted without success. They start anew, and repeat all their steps.
 	DeletedChildren []string `json:"deleted_children,omitempty"`
-	// Interrupted says that a cancellation or an expiry may have interrupted a step, which gets a new key too.
+	// Interrupted says that a cancellation, a time limit or a crash may have cut off a step, which gets a new key too.
 	Interrupted bool `json:"interrupted,omitempty"`
-	// Incomplete says that the lists may lack names, as for a very large run.
+	// Incomplete says that the retry may do more than the lists say, as after parallel or nested steps.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Advice is for people. It has the commands that get past the failures which a plain retry keeps.
 	Advice []string `json:"advice,omitempty"`
+	// CleanUps names those that have run. Each may have undone any step of its task, also one that came before it.
+	CleanUps []string `json:"clean_ups,omitempty"`
 }
 
 func planOf(p *pb.RetryPlan) *RetryPlan {
@@ -38,5 +40,6 @@ func planOf(p *pb.RetryPlan) *RetryPlan {
 		KeptFailures: p.GetKeptFailures(), KeptChildren: p.GetKeptChildren(),
 		BlockedChildren: p.GetBlockedChildren(), DeletedChildren: p.GetDeletedChildren(),
 		Interrupted: p.GetInterrupted(), Incomplete: p.GetIncomplete(), Advice: p.GetAdvice(),
+		CleanUps: p.GetCleanUps(),
 	}
 }

@@ -124,6 +124,9 @@ func answerBytes(a *pb.TaskResult) int {
 	if len(a.Journal) > 0 || a.ReplacesJournal {
 		n += 8
 	}
+	if a.StepsOverlapped {
+		n += 2
+	}
 	for _, failed := range a.FailedSteps {
 		n += proto.Size(failed) + steps.ReportOverhead
 	}

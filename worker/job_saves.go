@@ -125,6 +125,7 @@ func (j *job) endSteps(t *Task, exit steps.Exit) (suspended bool, step string, _
 	}
 	end := run.End(exit)
 	j.answer.FailedSteps, j.answer.RepeatedSteps = end.Failed, end.Repeated
+	j.answer.StepsOverlapped = end.Overlapped
 	j.answer.Journal, j.answer.ReplacesJournal = end.Journal, end.Replaces
 	if !end.GivesBack() && end.Err == nil {
 		return false, end.Step, err

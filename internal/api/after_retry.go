@@ -20,6 +20,7 @@ import (
 // that fails again meanwhile. Its methods may be called concurrently.
 type retrier struct {
 	backend TaskBackend
+	rights  *changeRights
 	// bulk leaves out tasks whose dependencies stand in lines, since it takes them in any order.
 	bulk bool
 	// include also retries the dependents; dry changes nothing.
@@ -43,7 +44,7 @@ type retrier struct {
 }
 
 func newRetrier(backend TaskBackend, include bool) *retrier {
-	return &retrier{backend: backend, include: include, graph: make(chan struct{}, 1)}
+	return &retrier{backend: backend, rights: newChangeRights(backend), include: include, graph: make(chan struct{}, 1)}
 }
 
 // dependencies retries the dependencies of a task that did not succeed, each before its dependents.
@@ -85,10 +86,8 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 // mayRetry returns an error unless a task may be retried as a dependency of another. inLine reports
 // whether it takes its turn in a line.
 func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ error) {
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		if err := mayCause(who, &t.Task); err != nil {
-			return false, err
-		}
+	if err := r.rights.check(ctx, t, restart); err != nil {
+		return false, err
 	}
 	if err := r.mayRetryChild(ctx, t); err != nil {
 		return false, err

@@ -70,12 +70,12 @@ func (s *Tasks) answer(ctx context.Context, a *task.Answer) (*task.Record, error
 	who := admission.From(ctx)
 	r, err := s.backend.Task(ctx, a.TaskID)
 	if err == nil {
-		err = answerable(who, r)
+		err = s.answerable(ctx, r)
 	}
 	if err == nil && !r.State.Terminal() {
 		a.Function, a.Attempt, a.Principal = r.Function, stageOf(r).attempt+1, who.Sender()
 		if r, err = s.backend.AnswerTask(ctx, a); err == nil {
-			err = answerable(who, r) // another task may have the ID by now
+			err = s.answerable(ctx, r) // another task may have the ID by now
 		}
 	}
 	switch {
@@ -95,14 +95,14 @@ func (s *Tasks) answer(ctx context.Context, a *task.Answer) (*task.Record, error
 var errAnswerMissed = errors.New("the task has moved or was retried while the answer was on its way; repeat the answer")
 
 // answerable returns an error unless the task is manual and the caller may answer it.
-func answerable(who *admission.Caller, r *task.Record) error {
+func (s *Tasks) answerable(ctx context.Context, r *task.Record) error {
 	switch {
-	case !seesTask(who, r):
+	case !seesTask(admission.From(ctx), r):
 		return dispatch.ErrTaskNotFound
 	case !r.Manual():
 		return NewRefusal(codes.FailedPrecondition, reason.TaskNotManual, "the task is not manual, so only a worker can give it its result")
 	}
-	return who.MayAnswer(r.Function, r.Owner)
+	return newChangeRights(s.backend).check(ctx, r, reply)
 }
 
 // answers reports whether the right answer lets a caller see a task and its content.

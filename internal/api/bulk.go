@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 )
@@ -60,8 +59,6 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 }
 
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
-	who := admission.From(ctx)
-	all := who.MayChange("") == nil
 	var ordered, denied, withCleanUps int64
 	var unread error
 	graph := newRetrier(s.backend, req.GetIncludeDependents())
@@ -79,7 +76,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	trial := newDryRetry(graph)
 	retryable := func(r *task.Record) bool {
 		graph.selection.noteListed(r.ID)
-		if !all && mayCause(who, &r.Task) != nil {
+		if graph.rights.check(ctx, r, restart) != nil {
 			denied++
 			return false
 		}

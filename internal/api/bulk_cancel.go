@@ -24,7 +24,7 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 		return s.cancelPage(ctx, q, token)
 	}
 	var found []task.Record // all are listed before any is cancelled, since that changes the states of others
-	next, err := s.scan(ctx, q, token, everyTask, func(some []task.Record) error {
+	next, leftOut, err := s.scanRemovable(ctx, q, token, func(some []task.Record) error {
 		found = append(found, some...)
 		return nil
 	})
@@ -32,7 +32,7 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 	case err != nil:
 		return nil, err
 	case dry:
-		return &pb.CancelTasksResponse{Matched: int64(len(found)), NextPageToken: next}, nil
+		return cancelResponse(&bulk{matched: int64(len(found)), next: next}, leftOut), nil
 	}
 	if err := s.hold(ctx, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)
@@ -47,7 +47,14 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 	if err := s.cancelFound(ctx, b, q, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return cancelResponse(b, leftOut), nil
+}
+
+func cancelResponse(b *bulk, leftOut *removable) *pb.CancelTasksResponse {
+	return &pb.CancelTasksResponse{
+		Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next,
+		CleanUps: leftOut.cleanUps, Refused: leftOut.refused,
+	}
 }
 
 // maxCancelTime is how long the first call cancels the tasks that it has found. Clients give a call 30 s.
@@ -85,7 +92,7 @@ func (s *Tasks) cancelFound(ctx context.Context, b *bulk, q task.Query, found []
 func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb.CancelTasksResponse, error) {
 	b, began := &bulk{}, time.Now()
 	secondPass := q.State == task.None
-	next, err := s.scan(ctx, q, token, everyTask, func(some []task.Record) error {
+	next, leftOut, err := s.scanRemovable(ctx, q, token, func(some []task.Record) error {
 		isLeft := func(r task.Record) bool { return secondPass && r.State == task.Running }
 		return s.cancelListed(ctx, b, slices.DeleteFunc(some, isLeft))
 	})
@@ -106,7 +113,8 @@ func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: next}, nil
+	b.next = next
+	return cancelResponse(b, leftOut), nil
 }
 
 // holdRenewal is how often a long bulk cancel holds its remaining tasks again. Its calls share no state, so a
@@ -119,10 +127,10 @@ func (s *Tasks) holdRest(ctx context.Context, q task.Query, token string) error 
 	return s.scanAll(ctx, q, token, func(some []task.Record) error { return s.hold(ctx, some) })
 }
 
-// scanAll is like scan, but continues to the last task.
+// scanAll is like scanRemovable, but continues to the last task.
 func (s *Tasks) scanAll(ctx context.Context, q task.Query, token string, use func([]task.Record) error) (err error) {
 	for {
-		if token, err = s.scan(ctx, q, token, everyTask, use); token == "" || err != nil {
+		if token, _, err = s.scanRemovable(ctx, q, token, use); token == "" || err != nil {
 			return err
 		}
 	}

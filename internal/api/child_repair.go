@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,10 +110,8 @@ func (c *childRepair) add(ctx context.Context, a *task.Record, childID string) e
 	case a.Reason() == task.ReasonTaskCancelled:
 		return c.refuseUntilRetried(ctx, a, "was cancelled by hand:")
 	}
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		if err := cmp.Or(who.MayChange(a.Owner), mayCause(who, &a.Task)); err != nil {
-			return err
-		}
+	if err := c.graph.rights.check(ctx, a, restart); err != nil {
+		return err
 	}
 	_, err = backend.RetryTask(ctx, a.ID, dispatch.RetryOptions{DryRun: true, UnlessOutdated: true})
 	c.ancestors = append(c.ancestors, a)

@@ -35,7 +35,7 @@ func (b *branches) handle(ctx context.Context, t worker.Task) ([]byte, error) {
 	level := strings.Count(payload, ">")
 	if level == branchLevels {
 		time.Sleep(time.Second) // so that each side has started
-		return nil, worker.Do(ctx, "reserve", func(context.Context) error { return errors.New("down") })
+		return nil, errors.New("down")
 	}
 	_, err := worker.Start(ctx, "side", worker.ChildTask{Function: "ask", Payload: fmt.Append(nil, "side", level)})
 	if err != nil {
@@ -56,7 +56,7 @@ func TestRepair_ChildOfAnyAncestorIsDeleted_WarnsAndRefusesAnEndUser(t *testing.
 				b := &branches{}
 				r := startRun(t, "alice", b.handle)
 				time.Sleep(time.Minute)
-				repair := b.id(strings.Repeat(">", branchLevels)) + " --from reserve"
+				repair := b.id(strings.Repeat(">", branchLevels)) + " --from :end"
 				r.text(r.repair("alice", repair+" --dry-run"))
 				side := &pb.DeleteTaskRequest{TaskId: b.id(fmt.Sprint("side", level))}
 				r.text(r.tasks.DeleteTask(r.as("staff"), side))

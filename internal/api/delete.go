@@ -33,11 +33,22 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := admission.From(ctx).MayChange(r.Owner); err != nil {
+	rights := newChangeRights(s.backend)
+	if err := rights.check(ctx, r, removal); err != nil {
 		return err
 	}
 	if !r.State.Terminal() {
 		return dispatch.ErrNotFinished
+	}
+	if !admission.From(ctx).ChangesChildren() {
+		cleanUp, err := rights.cleanUps.unfinishedOf(ctx, r)
+		if err != nil {
+			return err
+		}
+		if cleanUp != nil {
+			return NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
+				"its clean-up "+cleanUp.ID+" still needs this task; delete it when that has ended")
+		}
 	}
 	needs, err := s.needs(ctx, []task.Record{*r}, nil)
 	if err != nil {
@@ -59,8 +70,8 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	}
 	q.Among = task.FinishedStates
 	b, needed := &bulk{}, 0
-	b.next, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
-		needs, err := s.needs(ctx, found, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
+	next, leftOut, err := s.scanRemovable(ctx, q, req.GetPageToken(), func(found []task.Record) error {
+		needs, err := s.needsInBulk(ctx, q, found)
 		needed += len(needs)
 		found = slices.DeleteFunc(found, func(r task.Record) bool { return needs[r.ID] != nil })
 		if b.matched += int64(len(found)); err != nil || req.GetDryRun() {
@@ -80,7 +91,38 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	return &pb.DeleteTasksResponse{Needed: int64(needed), Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return &pb.DeleteTasksResponse{
+		Matched: b.matched, Changed: b.changed.Load(), NextPageToken: next,
+		Needed: int64(needed), CleanUps: leftOut.cleanUps, Refused: leftOut.refused,
+	}, nil
+}
+
+// needsInBulk is needs for some tasks that a bulk delete has found. A run also stays for its unfinished clean-ups.
+func (s *Tasks) needsInBulk(ctx context.Context, q task.Query, found []task.Record) (map[string]*task.Record, error) {
+	others := newRemovable(s.backend, q)
+	cleanUps := &others.rights.cleanUps
+	isDeletedToo := func(r *task.Record) bool { // false if a read fails, so that less is deleted
+		if !s.selects(ctx, &q, r) {
+			return false
+		}
+		accepted, _ := others.accepts(ctx, r)
+		cleanUp, err := cleanUps.unfinishedOf(ctx, r)
+		return accepted && cleanUp == nil && err == nil
+	}
+	needs, err := s.needs(ctx, found, isDeletedToo)
+	if err != nil {
+		return nil, err
+	}
+	for i := range found {
+		cleanUp, err := cleanUps.unfinishedOf(ctx, &found[i])
+		if err != nil {
+			return nil, err
+		}
+		if cleanUp != nil {
+			needs[found[i].ID] = cleanUp
+		}
+	}
+	return needs, nil
 }
 
 // selects reports whether a query is known to select a dependent or a parent.

@@ -94,14 +94,8 @@ func (s *Tasks) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (*pb.
 }
 
 func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		r, err := seen(ctx, s.backend, id)
-		if err == nil {
-			err = who.MayChange(r.Owner)
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := newChangeRights(s.backend).checkID(ctx, id, removal); err != nil {
+		return nil, err
 	}
 	return s.backend.CancelTask(ctx, id)
 }
@@ -162,11 +156,11 @@ func (s *Tasks) retry(
 	ctx context.Context, graph *retrier, id string, opt dispatch.RetryOptions, resp *pb.RetryTaskResponse,
 ) (*task.Record, error) {
 	r, err := seen(ctx, s.backend, id)
-	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
-		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
-		if err == nil {
-			err = s.checkOwnersRetry(ctx, r, opt)
-		}
+	if err == nil {
+		err = graph.rights.check(ctx, r, restart)
+	}
+	if err == nil && !isAdministrator(admission.From(ctx)) {
+		err = s.checkOwnersRetry(ctx, r, opt)
 	}
 	if err == nil {
 		err = graph.mayInclude(ctx, id)

@@ -48,6 +48,7 @@ principals:
     submit: [f, ask]
     answer: [ask]
     repeat_successes: true
+    change_children: true
   - {name: approver, subjects: [{issuer: https://id.example.com, subject: approver}], answer: [f]}
   - {name: shop, subjects: [{issuer: https://id.example.com, subject: shop}], submit: ["*"], answer: [ask]}
   - {name: staff, subjects: [{issuer: https://id.example.com, subject: staff}],

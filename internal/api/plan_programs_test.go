@@ -1,63 +1,33 @@
 package api_test
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"strings"
-	"sync"
-	"testing"
-	"time"
+	"slices"
 
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
-	"reparto/worker"
 )
 
-// A shop is a generated workflow, with a bank that honours keys. It knows what each call has done, without the
-// balancer, and fails the test if a call does anything else than the plans have said.
-type shop struct {
-	t         *testing.T
-	dice      *rand.Rand
-	retention time.Duration // of children
-	programs  map[string][]statement
-
-	mu    sync.Mutex
-	calls map[string]*shopCall // by their paths, as in a plan
-	paths map[string]string    // of the tasks, by ID
-	paid  map[string]bool      // by key
-	// judged counts the cases of each kind.
-	judged map[string]int
-}
-
-type statement func(context.Context) error
-
-// shopCall is a payment or a child.
-type shopCall struct {
-	name, path, scope string
-	// outages is how often the bank fails yet. With losesReply, it pays all the same.
-	outages    int
-	losesReply bool
-	// afterCleanUp says that its task has registered one before.
-	afterCleanUp bool
-
-	key                        string
-	succeeded, handled, undone bool
-	// cutOff says that the end of its task has interrupted it.
-	cutOff bool
-	// These are announced by a plan, and have not happened yet.
-	repeats, newKey, forgotten, trusted bool
-}
-
-func newShop(t *testing.T, seed uint64, retention time.Duration, judged map[string]int) *shop {
-	s := &shop{
-		t: t, dice: rand.New(rand.NewPCG(seed, 0)), retention: retention, programs: map[string][]statement{},
-		calls: map[string]*shopCall{}, paths: map[string]string{}, paid: map[string]bool{}, judged: judged,
-	}
-	s.generate("", 0)
-	return s
+// statement is a part of a generated workflow. Each SDK has an interpreter: plan_interpreter_test.go for Go, and the
+// files in testdata for the others.
+type statement struct {
+	// Kind says what the handler does:
+	//   pay        calls the bank in a step, after it has run First inside that step
+	//   child      calls a child, whose program the shop has
+	//   fallback   runs First, which is one call, and Then if that fails
+	//   batch      starts the children in First, runs Then, and fails if a child has failed
+	//   parallel   runs First beside Then, waits for both, and fails if one has failed
+	//   undo       registers a clean-up
+	//   status     saves a checkpoint
+	//   wait       receives a signal, or goes on after a second
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// Path is the name as a plan of the first task has it.
+	Path     string      `json:"path"`
+	Function string      `json:"function"`
+	Attempts int         `json:"attempts"`
+	Millis   int         `json:"millis"`
+	First    []statement `json:"first,omitempty"`
+	Then     []statement `json:"then,omitempty"`
 }
 
 // author writes the program of one task. scope is what the paths of its calls begin with.
@@ -70,234 +40,123 @@ type author struct {
 
 func (s *shop) generate(scope string, depth int) {
 	a := &author{shop: s, scope: scope, depth: depth}
-	kinds := []func() statement{a.single, a.single, a.fallback, a.fallback, a.cleanUp, a.batch}
-	if depth > 0 {
-		kinds = kinds[:5]
+	kinds := []func() statement{a.work, a.work, a.fallback, a.fallback, a.cleanUp}
+	if depth == 0 {
+		kinds = append(kinds, a.batch)
+	}
+	if s.overlaps {
+		kinds = append(kinds, a.parallel, a.parallel, a.nested)
+	}
+	if s.forEndUser {
+		kinds = append(kinds, a.wait, a.wait, a.cleanUp)
 	}
 	for range 1 + s.dice.IntN(3) + 2*max(1-depth, 0) {
 		s.programs[scope] = append(s.programs[scope], kinds[s.dice.IntN(len(kinds))]())
 	}
 }
 
-func (a *author) name(kind string) string {
+func (a *author) named(kind string) statement {
 	a.names++
-	return fmt.Sprint(kind, a.names)
+	name := fmt.Sprint(kind, a.names)
+	return statement{Kind: kind, Name: name, Path: a.scope + name}
 }
 
-func (a *author) newCall(name string) *shopCall {
-	c := &shopCall{name: name, path: a.scope + name, scope: a.scope, afterCleanUp: a.hasCleanUp}
-	a.calls[c.path] = c
-	return c
+func (a *author) addCall(path string) *shopCall {
+	a.calls[path] = &shopCall{path: path, scope: a.scope, afterCleanUp: a.hasCleanUp}
+	return a.calls[path]
 }
 
-func (a *author) single() statement {
-	_, run := a.work()
-	return run
-}
-
-func (a *author) work() (*shopCall, statement) {
+func (a *author) work() statement {
 	if a.depth == 2 || a.dice.IntN(4) > 0 {
 		return a.payment()
 	}
-	c, child := a.child(a.name("child"))
-	return c, func(ctx context.Context) error {
-		_, err := worker.Call(ctx, c.name, child)
-		return a.returned(c, err)
-	}
+	return a.child(a.named("child").Name, a.function())
 }
 
-func (a *author) child(name string) (*shopCall, worker.ChildTask) {
-	c := a.newCall(name)
-	a.generate(c.path+task.Inside, a.depth+1)
-	return c, worker.ChildTask{
-		Function: "ask", Payload: []byte("run " + c.path + task.Inside), MaxAttempts: 1,
-		Retention: a.retention, FailedRetention: a.retention,
-	}
+// function returns one that the end user may submit, or one that only the handlers may.
+func (a *author) function() string { return []string{"ask", "internal"}[a.dice.IntN(2)] }
+
+func (a *author) child(name, function string) statement {
+	s := statement{Kind: "child", Name: name, Path: a.scope + name, Function: function}
+	a.addCall(s.Path).userMaySubmit = function == "ask"
+	a.generate(s.Path+task.Inside, a.depth+1)
+	return s
 }
 
-var errBank = errors.New("the bank does not answer")
-
-func (a *author) payment() (*shopCall, statement) {
-	c := a.newCall(a.name("pay"))
-	o := worker.StepOptions{Decision: true, Attempts: 1 + a.dice.IntN(2), Backoff: 2 * time.Second}
+func (a *author) payment() statement {
+	s := a.named("pay")
+	s.Attempts, s.Millis = 1+a.dice.IntN(2), []int{0, 3, 10, 60}[a.dice.IntN(4)]
+	if a.forEndUser { // the user should often meet a step that runs
+		s.Millis *= 20
+	}
+	c := a.addCall(s.Path)
 	c.outages, c.losesReply = []int{0, 0, 2, 3}[a.dice.IntN(4)], a.dice.IntN(2) == 0
-	pay := func(ctx context.Context) error {
-		time.Sleep(10 * time.Millisecond)
-		key, err := worker.StepKey(ctx)
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		repeats := c.repeats
-		a.begins(c, key)
-		c.outages--
-		c.cutOff = ctx.Err() != nil
-		c.succeeded = c.outages < 0 && !c.cutOff
-		if a.paid[key] && repeats {
-			a.t.Errorf("%s should pay again, but the bank knows its key", c.path)
-		}
-		a.paid[key] = a.paid[key] || c.outages < 0 || c.losesReply
-		if !c.succeeded {
-			return fmt.Errorf("%s: %w", c.name, errBank)
-		}
-		return err
-	}
-	return c, func(ctx context.Context) error { return a.returned(c, worker.DoWith(ctx, c.name, o, pay)) }
+	return s
 }
+
+func (a *author) wait() statement { return a.named("wait") }
 
 func (a *author) cleanUp() statement {
 	a.hasCleanUp = true
-	name, undo := a.name("undo"), worker.ChildTask{Function: "ask", Payload: []byte("undo " + a.scope)}
-	undo.Retention = a.retention
-	return func(ctx context.Context) error { return worker.OnAbort(ctx, name, undo) }
+	s := a.named("undo")
+	s.Function = a.function()
+	a.cleanUps[s.Path] = &shopCleanUp{scope: a.scope}
+	return s
 }
 
 func (a *author) fallback() statement {
-	c, first := a.work()
-	var then []statement
+	s := statement{Kind: "fallback", First: []statement{a.work()}}
 	hadCleanUp := a.hasCleanUp
-	switch name := a.name("status"); a.dice.IntN(5) {
+	switch a.dice.IntN(5) {
 	case 0:
-		then = append(then, a.cleanUp())
+		s.Then = append(s.Then, a.cleanUp())
 	case 1:
-		then = append(then, func(ctx context.Context) error { return worker.Checkpoint(ctx, name, 1) })
+		s.Then = append(s.Then, a.named("status"))
 	}
-	then = append(then, a.single())
+	s.Then = append(s.Then, a.handling(s.First, a.work()))
 	a.hasCleanUp = hadCleanUp // the handler may not take this branch
-	return func(ctx context.Context) error {
-		if err := first(ctx); !hasFailed(err) {
-			return err
-		}
-		a.goesOnAfter(c)
-		return runAll(ctx, then)
-	}
+	return s
 }
 
-// batch reports the failures of some children in a step, and then fails.
+// handling notes that a call follows the failures of others, and returns it.
+func (a *author) handling(failed []statement, call statement) statement {
+	for _, each := range failed {
+		a.calls[call.Path].handles = append(a.calls[call.Path].handles, a.calls[each.Path])
+	}
+	return call
+}
+
 func (a *author) batch() statement {
-	name := a.name("batch")
-	calls, children := make([]*shopCall, 3), make([]worker.ChildTask, 3)
-	for i := range calls {
-		calls[i], children[i] = a.child(fmt.Sprint(name, "/", i))
+	s := a.named("batch")
+	s.Function = a.function()
+	for i := range 3 {
+		s.First = append(s.First, a.child(fmt.Sprint(s.Name, "/", i), s.Function))
 	}
-	_, report := a.payment()
-	return func(ctx context.Context) (failure error) {
-		started, err := worker.StartAll(ctx, name, children)
-		if err != nil {
-			return err
-		}
-		var failed []*shopCall
-		for i, child := range started {
-			_, err := child.Result(ctx)
-			if hasFailed(a.returned(calls[i], err)) {
-				failure, failed = cmp.Or(failure, err), append(failed, calls[i])
-			} else if err != nil {
-				return err
-			}
-		}
-		a.goesOnAfter(failed...)
-		return cmp.Or(report(ctx), failure)
+	if a.dice.IntN(2) == 0 {
+		s.Then = []statement{a.handling(s.First, a.payment())}
 	}
+	return s
 }
 
-func hasFailed(err error) bool {
-	_, ofChild := errors.AsType[*worker.ChildError](err)
-	return ofChild || errors.Is(err, errBank)
+// branch returns payments that overlap others.
+func (a *author) branch() []statement {
+	a.overlapping[a.scope] = true
+	first := []statement{a.payment()}
+	switch a.dice.IntN(3) {
+	case 0:
+		return []statement{{Kind: "fallback", First: first, Then: []statement{a.handling(first, a.payment())}}}
+	case 1:
+		return slices.Concat(first, []statement{a.payment()})
+	}
+	return first
 }
 
-func runAll(ctx context.Context, program []statement) error {
-	for _, run := range program {
-		if err := run(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+func (a *author) parallel() statement {
+	return statement{Kind: "parallel", First: a.branch(), Then: a.branch()}
 }
 
-func (s *shop) handle(ctx context.Context, t worker.Task) ([]byte, error) {
-	kind, scope, _ := strings.Cut(string(t.Payload), " ")
-	s.mu.Lock()
-	switch kind {
-	case "undo":
-		defer s.mu.Unlock()
-		for _, c := range s.calls {
-			c.undone = c.undone || c.scope == scope && c.afterCleanUp && c.succeeded
-		}
-		return nil, nil
-	case "run":
-		s.begins(s.calls[strings.TrimSuffix(scope, task.Inside)], t.ID)
-	default:
-		scope = ""
-	}
-	s.paths[t.ID] = scope
-	s.mu.Unlock()
-	return nil, runAll(ctx, s.programs[scope])
-}
-
-func (s *shop) goesOnAfter(failed ...*shopCall) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range failed {
-		c.handled = true
-	}
-}
-
-// begins judges a call whose function or handler runs. The caller holds s.mu.
-func (s *shop) begins(c *shopCall, key string) {
-	s.judge(c, "repeats a success", c.succeeded, c.repeats)
-	s.judge(c, "forgets a failure", c.handled, c.forgotten)
-	s.judge(c, "has a new key", c.key != "" && c.key != key, c.newKey)
-	c.key = key
-	c.succeeded, c.handled, c.undone = false, false, false
-	c.repeats, c.newKey, c.forgotten, c.trusted = false, false, false, false
-}
-
-// returned judges the outcome that a handler gets, and returns it.
-func (s *shop) returned(c *shopCall, err error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil || hasFailed(err) {
-		s.judge(c, "runs again", false, c.repeats || c.forgotten)
-	}
-	if err == nil && c.undone {
-		s.judge(c, "counts as done after a clean-up", true, c.trusted)
-	}
-	c.succeeded = c.succeeded || err == nil
-	return err
-}
-
-func (s *shop) judge(c *shopCall, what string, happens, announced bool) {
-	if happens {
-		s.judged[what]++
-	}
-	if happens != announced {
-		s.t.Errorf("%s %s: %t, but the plan has said %t", c.path, what, happens, announced)
-	}
-}
-
-// announce notes the plan for the task with an ID.
-func (s *shop) announce(id string, plan *pb.RetryPlan) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	each := func(names []string, named, inside func(*shopCall)) {
-		for _, name := range names {
-			path := s.paths[id] + name
-			for _, c := range s.calls {
-				if c.path == path {
-					named(c)
-				} else if inside != nil && strings.HasPrefix(c.path, path+task.Inside) {
-					inside(c)
-				}
-			}
-		}
-	}
-	allAgain := func(c *shopCall) { c.repeats, c.forgotten = c.succeeded, c.handled }
-	newKey := func(c *shopCall) { c.newKey = c.key != "" }
-	each(plan.GetRepeated(), func(c *shopCall) { c.repeats = true }, allAgain)
-	each(plan.GetNewKeys(), newKey, newKey)
-	for _, c := range s.calls {
-		if plan.GetInterrupted() && c.cutOff && c.scope == s.paths[id] {
-			newKey(c)
-		}
-	}
-	each(plan.GetForgottenFailures(), func(c *shopCall) { c.forgotten = true }, nil)
-	each(plan.GetMaybeUndone(), func(c *shopCall) { c.trusted = true }, nil)
+func (a *author) nested() statement {
+	s := a.payment()
+	s.First, s.Attempts = a.branch(), 1
+	return s
 }

@@ -145,3 +145,69 @@ func TestDryRun_TaskInAGraph_ChangesNoTask(t *testing.T) {
 		}
 	})
 }
+
+// The plan can't name a step whose error the handler has replaced.
+func TestRetry_EndUserDropsSignal_UnknownStepKeepsItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keys := make(chan string, 2)
+		r := startRun(t, "alice", func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			if _, err := worker.Receive(ctx, "account", "account"); err != nil {
+				return nil, err
+			}
+			_ = worker.Do(ctx, "payout", func(ctx context.Context) error {
+				key, _ := worker.StepKey(ctx)
+				keys <- key
+				return errBank
+			})
+			return nil, errors.New("please try later")
+		})
+		for range 2 {
+			r.text(r.tasks.SendSignal(r.as("alice"), &pb.SendSignalRequest{TaskId: "run", Name: "account"}))
+		}
+		r.settled()
+		r.text(r.tasks.RetryTask(r.as("alice"), &pb.RetryTaskRequest{TaskId: "run", FromName: "account", DropSignal: true}))
+		if first, second := <-keys, <-keys; first != second {
+			t.Errorf("the payout has had the keys %s and %s", first, second)
+		}
+	})
+}
+
+func TestAdvice_BatchWithCleanUp_PaysNobodyTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls [3]atomic.Int32
+		r := startRun(t, "shop", func(ctx context.Context, t worker.Task) ([]byte, error) {
+			if t.Function == "internal" {
+				person := t.Payload[0]
+				if calls[person].Add(1) == 1 && person == 1 {
+					time.Sleep(time.Second)
+					return nil, errBank
+				}
+				return nil, nil
+			}
+			if err := worker.OnAbort(ctx, "alert", worker.ChildTask{Function: "f"}); err != nil {
+				return nil, err
+			}
+			var people []worker.ChildTask
+			for i := range calls {
+				people = append(people, worker.ChildTask{Function: "internal", Payload: []byte{byte(i)}})
+			}
+			started, err := worker.StartAll(ctx, "pay", people)
+			if err == nil {
+				_, err = worker.WaitAll(ctx, started...)
+			}
+			return nil, err
+		})
+		r.settled()
+		_, refusal := r.repair("shop", "run")
+		advice := advisedRetry.FindStringSubmatch(fmt.Sprint(refusal))
+		if advice == nil || !strings.Contains(advice[2], "clean-ups that have run: alert") {
+			t.Fatalf("got %v", refusal)
+		}
+		r.text(r.repair("shop", advice[1]))
+		state := r.settled().GetState()
+		got := []int32{calls[0].Load(), calls[1].Load(), calls[2].Load()}
+		if state != pb.TaskState_TASK_STATE_SUCCEEDED || !slices.Equal(got, []int32{1, 2, 1}) {
+			t.Errorf("after %q the run is %v, with the calls %v", advice[1], state, got)
+		}
+	})
+}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/wire/feature"
 )
@@ -25,7 +23,7 @@ func (s *Tasks) RescheduleTask(ctx context.Context, req *pb.RescheduleTaskReques
 		return nil, err
 	}
 	reschedule := func(ctx context.Context, id string) (*task.Record, error) {
-		if err := s.mayReschedule(ctx, id); err != nil {
+		if err := newChangeRights(s.backend).checkID(ctx, id, restart); err != nil {
 			return nil, err
 		}
 		r, err := s.backend.RescheduleTask(ctx, id, to)
@@ -36,18 +34,6 @@ func (s *Tasks) RescheduleTask(ctx context.Context, req *pb.RescheduleTaskReques
 		return nil, err
 	}
 	return &pb.RescheduleTaskResponse{Task: t}, nil
-}
-
-func (s *Tasks) mayReschedule(ctx context.Context, id string) error {
-	who := admission.From(ctx)
-	if who.MayChange("") == nil {
-		return nil
-	}
-	r, err := seen(ctx, s.backend, id)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
 }
 
 // explainNotRescheduled converts the refusals of a new time, and returns other errors as they are.
@@ -83,14 +69,21 @@ func (s *Tasks) RescheduleTasks(
 		return nil, invalid("filter", "selects by reason or error type, which only tasks that have ended have: "+
 			"select by function, and take only retries")
 	}
-	who := admission.From(ctx)
+	rights := newChangeRights(s.backend)
+	mayExpireCleanUp := func(r *task.Record) bool { // see removable
+		if to.TTL == 0 || req.GetFilter().GetFunction() != "" {
+			return false
+		}
+		owed, err := rights.cleanUps.isOwed(ctx, r)
+		return owed || err != nil
+	}
 	var leftOut int64
 	movable := func(r *task.Record) bool {
 		isRetry := r.FailedAttempts+r.LostAttempts > 0 || r.InStepBackoff()
 		if req.GetRetriesOnly() && !isRetry {
 			return false
 		}
-		allowed := who.MayChange("") == nil || mayCause(who, &r.Task) == nil
+		allowed := rights.check(ctx, r, restart) == nil && !mayExpireCleanUp(r)
 		if !allowed || !s.seemsMovable(ctx, r, to) {
 			leftOut++
 			return false

@@ -38,7 +38,7 @@ func (w *wideRun) handle(ctx context.Context, t worker.Task) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, worker.Do(ctx, "notify", func(context.Context) error { return errors.New("down") })
+		return nil, errors.New("down")
 	case strings.HasPrefix(payload, "child"):
 		return worker.Call(ctx, "payout", worker.ChildTask{Function: "ask", Payload: []byte("grand" + payload)})
 	}
@@ -59,7 +59,7 @@ func TestRetry_TaskIsDeletedBeyondThePlan_RefusesAnEndUser(t *testing.T) {
 		w := &wideRun{}
 		r := startRun(t, "alice", w.handle)
 		time.Sleep(10 * time.Minute)
-		retries := []string{"run", w.id("grandchild0") + " --from notify"}
+		retries := []string{"run", w.id("grandchild0") + " --from :end"}
 		for _, retry := range retries {
 			r.text(r.repair("alice", retry+" --dry-run"))
 		}

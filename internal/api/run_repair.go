@@ -88,5 +88,6 @@ func planToWire(p *task.RetryPlan) *pb.RetryPlan {
 	to.ForgottenFailures, to.MaybeUndone = bounded(p.ForgottenFailures), bounded(p.MaybeUndone)
 	to.KeptFailures, to.KeptChildren = bounded(p.KeptFailures), bounded(p.KeptChildren)
 	to.BlockedChildren, to.DeletedChildren = bounded(p.BlockedChildren), bounded(p.DeletedChildren)
+	to.CleanUps = bounded(p.CleanUps)
 	return to
 }

@@ -29,15 +29,23 @@ type ownedRun struct {
 
 func startRun(t *testing.T, owner string, handler worker.Handler) *ownedRun {
 	t.Helper()
+	r := enqueueRun(t, owner)
+	nothing := func(context.Context, worker.Task) ([]byte, error) { return nil, nil }
+	handlers := worker.Handlers{"ask": handler, "internal": handler, "f": nothing}
+	var working sync.WaitGroup
+	working.Go(func() {
+		_ = worker.Run(r.as("staff"), r.conn, handlers, worker.Options{Slots: 2, Log: slog.New(slog.DiscardHandler)})
+	})
+	t.Cleanup(working.Wait)
+	return r
+}
+
+// enqueueRun is startRun without a worker.
+func enqueueRun(t *testing.T, owner string) *ownedRun {
+	t.Helper()
 	d, as := endUsers(t)
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	r := &ownedRun{house: h, as: func(name string) context.Context { return as(t.Context(), name) }}
-	handlers := worker.Handlers{"ask": handler, "f": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }}
-	var working sync.WaitGroup
-	working.Go(func() {
-		_ = worker.Run(r.as("staff"), h.conn, handlers, worker.Options{Slots: 2, Log: slog.New(slog.DiscardHandler)})
-	})
-	t.Cleanup(working.Wait)
 	run := &pb.EnqueueTask{TaskId: "run", Function: "ask", Payload: []byte("own question"), MaxAttempts: 1}
 	r.text(h.tasks.Enqueue(r.as(owner), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{run}}))
 	return r

@@ -42,7 +42,7 @@ func (s *Tasks) sendSignal(ctx context.Context, id string, signal task.Signal) (
 	if err != nil {
 		return false, err
 	}
-	if err := who.MayAnswer(r.Function, r.Owner); err != nil {
+	if err := newChangeRights(s.backend).check(ctx, r, reply); err != nil {
 		if !seesTask(who, r) {
 			return false, dispatch.ErrTaskNotFound
 		}

@@ -79,8 +79,8 @@ func (l *ledger) reopen() error {
 
 // RetryFrom makes the task forget a name and all that it has saved after it, as client.RetryOptions.From does. The
 // next Call repeats these steps, starts new children, takes these signals again and registers its clean-ups anew.
-// The name may also be that of the call whose error has ended the last Call. Otherwise the error is a
-// *worker.StepError with the reason STEP_NOT_FOUND.
+// The name may also be that of the call whose error has ended the last Call, or ":end", which forgets nothing.
+// Otherwise the error is a *worker.StepError with the reason STEP_NOT_FOUND.
 func (r *Run) RetryFrom(name string) error { return r.rewind(name, false) }
 
 // RetryFromKeepingFailures is RetryFrom, and keeps the failures of the steps before the name, as
@@ -92,7 +92,9 @@ func (r *Run) rewind(name string, keepFailures bool) error {
 	defer r.mu.Unlock()
 	l := &r.ledger
 	from := slices.Index(l.names, name)
-	if from < 0 && (name == "" || name != l.failedStep) {
+	isEnd := from < 0 && name == ":end"
+	hasFailed := name != "" && name == l.failedStep
+	if from < 0 && !isEnd && !hasFailed {
 		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "the task has no such name"}
 	}
 	removed := map[string]bool{name: true}
@@ -113,7 +115,10 @@ func (r *Run) rewind(name string, keepFailures bool) error {
 			}
 		}
 	}
-	l.remove(removed, anchors...)
+	l.remove(removed)
+	if !isEnd {
+		l.cutJournal(anchors...)
+	}
 	l.finished, l.cleanedUp, l.keySeed = false, false, nil
 	return nil
 }
@@ -144,8 +149,8 @@ func (r *Run) RepeatFailed(names ...string) {
 	r.ledger.finishAttempt(steps.Revise(r.ledger.State, revision).End(steps.Exit{}))
 }
 
-// remove takes names out of the ledger, and cuts its journal. The failures before the anchors stay.
-func (l *ledger) remove(removed map[string]bool, anchors ...*pb.Step) {
+// remove takes names out of the ledger.
+func (l *ledger) remove(removed map[string]bool) {
 	for name := range removed {
 		if removed[name] {
 			l.bytes -= l.sizes[name]
@@ -166,6 +171,10 @@ func (l *ledger) remove(removed map[string]bool, anchors ...*pb.Step) {
 	if removed[l.inbox.closedBy] {
 		l.inbox.closedBy = ""
 	}
+}
+
+// cutJournal drops what the journal has of removed names. The failures before the anchors stay.
+func (l *ledger) cutJournal(anchors ...*pb.Step) {
 	state := l.State
 	state.Steps = slices.Concat(state.Steps, anchors)
 	l.finishAttempt(steps.Revise(state, steps.Revision{Outdated: true}).End(steps.Exit{}))

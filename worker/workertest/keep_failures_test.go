@@ -70,3 +70,26 @@ func TestRetryFrom_AFallback_RepeatsTheFirstStepUnlessFailuresAreKept(t *testing
 		}
 	}
 }
+
+func TestRetryFrom_TheEnd_ForgetsNoStepAndNoFailure(t *testing.T) {
+	var calls []string
+	handler := func(ctx context.Context, _ worker.Task) ([]byte, error) {
+		step := func(name string, err error) error {
+			return worker.Do(ctx, name, func(context.Context) error {
+				calls = append(calls, name)
+				return err
+			})
+		}
+		_ = worker.OnAbort(ctx, "undo", worker.ChildTask{Function: "release"})
+		_ = step("reserve", nil)
+		_ = step("first", errors.New("down"))
+		return nil, step("second", errors.New("no reply"))
+	}
+	run := &workertest.Run{KeepFailures: true}
+	_, _ = run.Call(t.Context(), handler, worker.Task{})
+	err := run.RetryFrom(":end")
+	_, _ = run.Call(t.Context(), handler, worker.Task{})
+	if got := strings.Join(calls, " "); err != nil || got != "reserve first second second" {
+		t.Errorf("got the calls %q and %v", got, err)
+	}
+}

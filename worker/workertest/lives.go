@@ -31,6 +31,7 @@ func (l *ledger) beginAgain(next *pb.BeginAgain) *pb.Error {
 		all[name] = true
 	}
 	l.remove(all)
+	l.cutJournal()
 	l.Records, l.recordBytes = nil, 0
 	l.payload, l.keySeed = next.GetPayload(), nil
 	l.begunAgain++

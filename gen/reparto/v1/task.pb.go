@@ -4478,7 +4478,7 @@ type RetryTaskRequest struct {
 	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
 	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
 	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
-	// feature `retry-from`.
+	// feature `retry-from`. ":end" forgets no name and no failure, and so continues a task with clean-ups.
 	FromName string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
 	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay. Needs the
 	// feature `failed-steps`.
@@ -4793,12 +4793,16 @@ type RetryPlan struct {
 	BlockedChildren []string `protobuf:"bytes,7,rep,name=blocked_children,json=blockedChildren,proto3" json:"blocked_children,omitempty"`
 	// The children that were deleted without success. They start anew, and repeat all their steps.
 	DeletedChildren []string `protobuf:"bytes,8,rep,name=deleted_children,json=deletedChildren,proto3" json:"deleted_children,omitempty"`
-	// A cancellation or an expiry may have interrupted a step. It gets a new key, but is not known by name.
+	// A cancellation, a time limit or a crash may have interrupted a step. It gets a new key, but is not known by name.
 	Interrupted bool `protobuf:"varint,9,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
-	// The lists may lack names: the run is too large, a child has not ended, or a worker has not reported its failures.
+	// The retry may do more than the lists say: steps have run side by side or inside each other, the run is too large,
+	// a child has not ended, or a worker has not reported its failures.
 	Incomplete bool `protobuf:"varint,10,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// For people, and only for a plain retry: the commands that get past the kept failures and blocked children.
-	Advice        []string `protobuf:"bytes,11,rep,name=advice,proto3" json:"advice,omitempty"`
+	Advice []string `protobuf:"bytes,11,rep,name=advice,proto3" json:"advice,omitempty"`
+	// The clean-ups that were started, of the task and of its children that have not succeeded. Each may have undone any
+	// step of its task, also one that came before the clean-up was registered.
+	CleanUps      []string `protobuf:"bytes,12,rep,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4906,6 +4910,13 @@ func (x *RetryPlan) GetIncomplete() bool {
 func (x *RetryPlan) GetAdvice() []string {
 	if x != nil {
 		return x.Advice
+	}
+	return nil
+}
+
+func (x *RetryPlan) GetCleanUps() []string {
+	if x != nil {
+		return x.CleanUps
 	}
 	return nil
 }
@@ -5430,6 +5441,10 @@ type CancelTasksResponse struct {
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Clean-ups, and their children, that were left out because the filter names no function. They are not in `matched`.
+	CleanUps int64 `protobuf:"varint,4,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
+	// Other tasks that were left out, because an end user may not change them.
+	Refused       int64 `protobuf:"varint,5,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5483,6 +5498,20 @@ func (x *CancelTasksResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *CancelTasksResponse) GetCleanUps() int64 {
+	if x != nil {
+		return x.CleanUps
+	}
+	return 0
+}
+
+func (x *CancelTasksResponse) GetRefused() int64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
 }
 
 type RetryTasksRequest struct {
@@ -5743,9 +5772,11 @@ type DeleteTasksResponse struct {
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Tasks that were left out, and are not in `matched`, because a dependent still needs them.
-	// DeleteTask names that one.
-	Needed        int64 `protobuf:"varint,4,opt,name=needed,proto3" json:"needed,omitempty"`
+	// Tasks that were left out, and are not in `matched`, because a dependent or an unfinished clean-up still needs them.
+	Needed int64 `protobuf:"varint,4,opt,name=needed,proto3" json:"needed,omitempty"`
+	// As in CancelTasksResponse. A clean-up that has succeeded or was cancelled is deleted like any task.
+	CleanUps      int64 `protobuf:"varint,5,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
+	Refused       int64 `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5804,6 +5835,20 @@ func (x *DeleteTasksResponse) GetNextPageToken() string {
 func (x *DeleteTasksResponse) GetNeeded() int64 {
 	if x != nil {
 		return x.Needed
+	}
+	return 0
+}
+
+func (x *DeleteTasksResponse) GetCleanUps() int64 {
+	if x != nil {
+		return x.CleanUps
+	}
+	return 0
+}
+
+func (x *DeleteTasksResponse) GetRefused() int64 {
+	if x != nil {
+		return x.Refused
 	}
 	return 0
 }
@@ -7322,7 +7367,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12#\n" +
 	"\rkeep_failures\x18\x03 \x01(\bR\fkeepFailures\"I\n" +
 	"\x12RepairTaskResponse\x123\n" +
-	"\x05retry\x18\x01 \x01(\v2\x1d.reparto.v1.RetryTaskResponseR\x05retry\"\x8e\x03\n" +
+	"\x05retry\x18\x01 \x01(\v2\x1d.reparto.v1.RetryTaskResponseR\x05retry\"\xab\x03\n" +
 	"\tRetryPlan\x12\x1a\n" +
 	"\brepeated\x18\x01 \x03(\tR\brepeated\x12\x19\n" +
 	"\bnew_keys\x18\x02 \x03(\tR\anewKeys\x12-\n" +
@@ -7337,7 +7382,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"incomplete\x18\n" +
 	" \x01(\bR\n" +
 	"incomplete\x12\x16\n" +
-	"\x06advice\x18\v \x03(\tR\x06advice\"\x8d\x01\n" +
+	"\x06advice\x18\v \x03(\tR\x06advice\x12\x1b\n" +
+	"\tclean_ups\x18\f \x03(\tR\bcleanUps\"\x8d\x01\n" +
 	"\x11RetriedDependents\x12\x18\n" +
 	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x03R\x04left\x12*\n" +
@@ -7375,11 +7421,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"q\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xa8\x01\n" +
 	"\x13CancelTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xaa\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x1b\n" +
+	"\tclean_ups\x18\x04 \x01(\x03R\bcleanUps\x12\x18\n" +
+	"\arefused\x18\x05 \x01(\x03R\arefused\"\xaa\x01\n" +
 	"\x11RetryTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
@@ -7402,12 +7450,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\x89\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xc0\x01\n" +
 	"\x13DeleteTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06needed\x18\x04 \x01(\x03R\x06needed\"j\n" +
+	"\x06needed\x18\x04 \x01(\x03R\x06needed\x12\x1b\n" +
+	"\tclean_ups\x18\x05 \x01(\x03R\bcleanUps\x12\x18\n" +
+	"\arefused\x18\x06 \x01(\x03R\arefused\"j\n" +
 	"\x19ListFailureReasonsRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x1d\n" +
 	"\n" +

@@ -194,7 +194,8 @@ type TaskServiceClient interface {
 	DeleteTask(ctx context.Context, in *DeleteTaskRequest, opts ...grpc.CallOption) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
-	// seconds. Call it again with `next_page_token` until that is empty.
+	// seconds. Call it again with `next_page_token` until that is empty. It leaves clean-ups
+	// alone, unless the filter names their function.
 	CancelTasks(ctx context.Context, in *CancelTasksRequest, opts ...grpc.CallOption) (*CancelTasksResponse, error)
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.
@@ -669,7 +670,8 @@ type TaskServiceServer interface {
 	DeleteTask(context.Context, *DeleteTaskRequest) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
-	// seconds. Call it again with `next_page_token` until that is empty.
+	// seconds. Call it again with `next_page_token` until that is empty. It leaves clean-ups
+	// alone, unless the filter names their function.
 	CancelTasks(context.Context, *CancelTasksRequest) (*CancelTasksResponse, error)
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.

@@ -69,3 +69,6 @@ func (c *Caller) RetryLimits() task.RetryLimits {
 	}
 	return task.RetryLimits{NoRepeats: !c.principal().RepeatsSuccesses(), NoUndone: true}
 }
+
+// ChangesChildren reports whether the caller may change the children and clean-ups that it owns like any other task.
+func (c *Caller) ChangesChildren() bool { return !c.IsEndUser() || c.principal().ChangesChildren() }

@@ -62,7 +62,7 @@ func (r *reader) everySubject(p *Principal, issuer string, n node) error {
 
 // checkEndUsers refuses rights that are too dangerous to grant to every account of an issuer.
 func (p *Principal) checkEndUsers(n node, f map[string]node) error {
-	for _, key := range []string{"per_subject", "repeat_successes"} {
+	for _, key := range []string{"per_subject", "repeat_successes", "change_children"} {
 		if value, given := f[key]; given && !p.endUsers {
 			return value.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
 		}

@@ -148,7 +148,7 @@ var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 func (r *reader) principal(n node) error {
 	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups",
 		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject",
-		"repeat_successes")
+		"repeat_successes", "change_children")
 	if err != nil {
 		return err
 	}
@@ -184,6 +184,7 @@ func (r *reader) principal(n node) error {
 		{"observe", func(n node) (err error) { p.observe, err = n.yes(); return err }},
 		{"payloads", func(n node) (err error) { p.payloads, err = n.yes(); return err }},
 		{"repeat_successes", func(n node) (err error) { p.repeats, err = n.yes(); return err }},
+		{"change_children", func(n node) (err error) { p.children, err = n.yes(); return err }},
 		{"limits", p.Limits.read},
 		{"per_subject", p.PerSubject.read},
 	}

@@ -21,6 +21,7 @@ type Principal struct {
 	payloads     bool
 	endUsers     bool
 	repeats      bool
+	children     bool
 }
 
 // Limits of one principal. 0 means the balancer's default for all principals. The keys
@@ -81,8 +82,11 @@ func (p *Principal) MaySubmit(function string) bool { return anyMatches(p.submit
 // MayWork reports whether the principal may run tasks of the function.
 func (p *Principal) MayWork(function string) bool { return anyMatches(p.work, function) }
 
-// RepeatsSuccesses reports whether the retries of the principal's end users may repeat successful steps and children.
+// RepeatsSuccesses reports whether the retries of the principal's end users may repeat work, and change its keys.
 func (p *Principal) RepeatsSuccesses() bool { return p.repeats }
+
+// ChangesChildren reports whether the principal's end users may change all children and clean-ups of their runs.
+func (p *Principal) ChangesChildren() bool { return p.children }
 
 // MaySubmitAny reports whether the principal may submit tasks for any function at all.
 func (p *Principal) MaySubmitAny() bool { return len(p.submit) > 0 }

@@ -62,6 +62,12 @@ func (p *page) dryRun() (any, error) {
 	if n.needed > 0 {
 		d.LeftOut = fmt.Sprintf(p.T["LeftOutNeeded"], p.number(n.needed))
 	}
+	if n.spared > 0 {
+		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["SparedCleanUps"], p.number(n.spared)))
+	}
+	if n.forbidden > 0 {
+		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutForbidden"], p.number(n.forbidden)))
+	}
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
@@ -103,7 +109,7 @@ func (a *action) changeAll() (next string, err error) {
 	if rest == "" && n.moreRuns {
 		next = withParameter(bulkPath(do, f), "more", "1")
 	}
-	if left := n.ordered + n.refused + n.cleanUps + n.left + n.needed; left > 0 {
+	if left := n.ordered + n.refused + n.cleanUps + n.left + n.needed + n.spared + n.forbidden; left > 0 {
 		next = withParameter(next, "left", strconv.FormatInt(left, 10))
 	}
 	return withNotice(next, noticeOf[do], n.changed), err
@@ -118,6 +124,8 @@ const (
 // bulkCounts are the sums of the responses to a change of many tasks.
 type bulkCounts struct {
 	matched, changed, ordered, refused, cleanUps, dependents, dependencies, left, needed int64
+	// spared counts the clean-ups that are not cancelled or deleted, and forbidden what the caller may not remove.
+	spared, forbidden int64
 	// runs counts the runs that are retried for their children. moreRuns means that there may be others.
 	runs, children int64
 	moreRuns       bool
@@ -188,6 +196,10 @@ func (cl *clients) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest
 		}
 		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
 			n.needed += deleted.GetNeeded()
+			n.spared, n.forbidden = n.spared+deleted.GetCleanUps(), n.forbidden+deleted.GetRefused()
+		}
+		if cancelled, ok := resp.(*pb.CancelTasksResponse); ok {
+			n.spared, n.forbidden = n.spared+cancelled.GetCleanUps(), n.forbidden+cancelled.GetRefused()
 		}
 		if token == "" || time.Since(start) > limit {
 			return n, token, nil

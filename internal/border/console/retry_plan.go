@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/wire/runs"
 )
 
@@ -37,6 +38,9 @@ func (p *page) askRetryFrom() (any, error) {
 	return d, p.readRun(t, func(run *runs.Run, _ bool) error {
 		names := run.Names()
 		i := slices.Index(names, d.From)
+		if i < 0 && d.From == task.FromEnd {
+			i = len(names)
+		}
 		if i < 0 {
 			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
 		}
@@ -72,6 +76,7 @@ func (p *page) showPlan(d *retryFromData, resp *pb.RetryTaskResponse) {
 	add(p.T["ForgottenFailures"], plan.GetForgottenFailures())
 	add(p.T["StayFailed"], slices.Concat(plan.GetKeptFailures(), plan.GetKeptChildren()))
 	add(p.T["BlockedChildren"], plan.GetBlockedChildren())
+	add(p.T["CleanUpsRun"], plan.GetCleanUps())
 	add(p.T["MaybeUndone"], plan.GetMaybeUndone())
 	add(p.T["NewKeys"], plan.GetNewKeys())
 	d.Incomplete, d.Interrupted = plan.GetIncomplete(), plan.GetInterrupted()

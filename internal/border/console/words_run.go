@@ -89,6 +89,22 @@ var runWords = map[string]text{
 		"The clean-up %s of task %s has failed, so that task's work may not be undone.",
 		"La limpieza %s de la tarea %s ha fallado, así que su trabajo puede no haberse deshecho.",
 	},
+	"CleanUpsRun":   {"Clean-ups that have run", "Limpiezas que se han ejecutado"},
+	"ForgetNothing": {"none: go on at the end", "ninguno: continuar al final"},
+	"PlanIncomplete": {
+		"The retry may do more than this, such as run a kept failure again or change further keys. " +
+			"Steps have overlapped, or the run could not be read to its end.",
+		"El reintento puede hacer más que esto, como repetir un fallo conservado o cambiar más claves. " +
+			"Hay pasos que se han solapado, o la ejecución no se ha podido leer entera.",
+	},
+	"SparedCleanUps": {
+		"Tasks of clean-ups that are left out, since they undo the work of runs: %s. To include them, choose their function.",
+		"Tareas de limpiezas que se omiten, porque deshacen el trabajo de ejecuciones: %s. Para incluirlas, elige su función.",
+	},
+	"LeftOutForbidden": {
+		"Tasks that are left out because you may not change them: %s.",
+		"Tareas que se omiten porque no tienes permiso para cambiarlas: %s.",
+	},
 	"LeftOutCleanUps": {
 		"Runs that are left out because their clean-ups may have undone steps: %s. Retry each from a name, on its page.",
 		"Ejecuciones que se omiten porque sus limpiezas pueden haber deshecho pasos: %s. " +

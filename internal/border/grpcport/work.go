@@ -187,7 +187,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(), OutputItems: r.GetOutputItems(),
 				Suspend: api.SuspendFromWire(r.GetSuspend()),
 				Journal: task.JournalChange{
-					Replace: r.GetReplacesJournal(), Record: r.GetJournal(),
+					Replace: r.GetReplacesJournal(), Record: r.GetJournal(), StepsOverlapped: r.GetStepsOverlapped(),
 					Report: task.NewStepReport(r.GetFailedSteps(), r.GetRepeatedSteps()),
 				},
 			})

@@ -186,9 +186,17 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("included: %s that must run first", display.Count(int(r.Dependencies), "dependency", "dependencies"))
 			}
 			if r.Needed > 0 {
-				c.notef("left out: %s that dependents still need, or a parent; reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
+				c.notef("left out: %s that dependents still need, or a parent or a clean-up; reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
 			}
-			if r.Refused > 0 && cmd.Name() != "retry" {
+			if r.CleanUps > 0 {
+				c.notef("left out: %s of clean-ups, which undo the work of runs; only a filter with --function includes them",
+					display.Count(int(r.CleanUps), "task", "tasks"))
+			}
+			removes := cmd.Name() == "cancel" || cmd.Name() == "delete"
+			if r.Refused > 0 && removes {
+				c.notef("left out: %s that you may not change; reparto %s ID says why",
+					display.Count(int(r.Refused), "task", "tasks"), cmd.Name())
+			} else if r.Refused > 0 && cmd.Name() != "retry" {
 				c.noteNotMoved(cmd.Name(), r.Refused)
 			} else if r.Refused > r.WithCleanUps {
 				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", display.Count(int(r.Refused-r.WithCleanUps), "task", "tasks"))

@@ -53,6 +53,7 @@ func (c *caller) noteRepair(t *client.TaskInfo) {
 		rest := client.RetryPlan{
 			Repeated: p.Repeated, ForgottenFailures: p.ForgottenFailures, Interrupted: p.Interrupted,
 			BlockedChildren: p.BlockedChildren, DeletedChildren: p.DeletedChildren,
+			CleanUps: p.CleanUps, Incomplete: p.Incomplete,
 		}
 		for _, line := range c.planLines(&rest) {
 			c.notef("%s %s", id, line)

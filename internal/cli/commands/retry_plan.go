@@ -52,11 +52,13 @@ func (c *caller) planLines(p *client.RetryPlan) (lines []string) {
 		lines = append(lines, "gives a new idempotency key to any step that was interrupted")
 	}
 	add("forgets kept failures", p.ForgottenFailures)
+	add("follows clean-ups that have run", p.CleanUps)
 	add("takes as done what a clean-up may have undone", p.MaybeUndone)
 	add("keeps the failures of", slices.Concat(p.KeptFailures, p.KeptChildren))
 	add("can't continue children with clean-ups", p.BlockedChildren)
 	if p.Incomplete {
-		lines = append(lines, "may do more: the run is very large, a child has not ended, or its worker is old")
+		lines = append(lines, "may do more, such as run a kept failure again or change further keys: "+
+			"steps have overlapped, the run is very large, a child has not ended, or its worker is old")
 	}
 	return lines
 }

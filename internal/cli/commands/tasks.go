@@ -87,7 +87,8 @@ func newRetry() *cobra.Command {
 		"  client retry order-7 --repeat charge\n  client retry --all --reason WORKER_LOST"
 	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
 	cmd.Flags().StringVar(&o.From, "from", "",
-		"forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys")
+		"forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys; "+
+			":end forgets nothing")
 	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
 	cmd.Flags().BoolVar(&o.KeepFailures, "keep-failures", false,
 		"with --from: keep the failures before that name, so that no step runs beside its fallback")

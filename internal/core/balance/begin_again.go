@@ -29,6 +29,7 @@ func (v Saver) BeginAgain(next *task.BeginAgain) error {
 	e.history.lifeAt = v.Position()
 	firstPayload := int(e.size) - e.task.InputBytes()
 	run.Rewinds++
+	run.StepsOverlapped = false
 	run.Place = task.RunPlace{}
 	run.Traceparent = "" // a trace of years could not be shown
 	run.Life = task.Life{

@@ -59,6 +59,11 @@ func (j runJournal) end(now time.Time, change task.JournalChange) {
 		j.append(change.Record, 0)
 	}
 	j.report(now, change.Report)
+	if change.StepsOverlapped {
+		run := j.e.task.Run()
+		run.StepsOverlapped = true
+		j.store(run)
+	}
 }
 
 // report adds to the log of the task's failed steps. r may be nil.

@@ -15,6 +15,9 @@ import (
 // maxAnchors limits the hidden names in Anchors. The plan names the failures that are forgotten beyond that.
 const maxAnchors = 100
 
+// mostParallel bounds the search among the names that follow a failure.
+const mostParallel = 100
+
 // Anchors are names that the assignment for the cut has beside those of the task.
 type Anchors struct {
 	// Names has one in each line.
@@ -155,7 +158,6 @@ func orderOf(steps []Step) callOrder {
 
 // callsAfter returns the first of begun and of sure that have begun after a failure; -1 for none.
 func (o *callOrder) callsAfter(f *FailedStep) (first, sure int) {
-	const mostParallel = 100 // bounds the search
 	search := func(calls []int) int {
 		at, _ := slices.BinarySearch(calls, f.Names)
 		for _, i := range calls[at:min(at+mostParallel, len(calls))] {

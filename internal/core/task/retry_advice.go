@@ -65,14 +65,15 @@ func (h *History) offer(introduction string, choices ...choice) (text string) {
 	for _, c := range choices {
 		p := h.effects(c.Retry)
 		plans = append(plans, p)
-		if len(p.NewKeys) > 0 || p.Interrupted {
+		mayLackKeys := p.Interrupted || p.overlap || c.From == FromEnd // the error may not name its step
+		if len(p.NewKeys) > 0 || mayLackKeys {
 			warning = "; " + newKeysWarning
 		}
 	}
 	for _, most := range []int{listedNames, 2, 0} {
 		var parts []string
 		for i, c := range choices {
-			parts = append(parts, c.purpose+" "+RetryCommand(h.ID, c.flags()...)+h.caveats(plans[i], most))
+			parts = append(parts, c.purpose+" "+RetryCommand(h.ID, c.flags()...)+h.caveats(c.Retry, plans[i], most))
 		}
 		text = introduction + strings.Join(parts, "; ") + warning
 		if len(text) <= maxAdvice {
@@ -86,7 +87,7 @@ func (h *History) offer(introduction string, choices ...choice) (text string) {
 }
 
 // caveats returns what a reader must know of a plan, in parentheses; "" if it is harmless.
-func (h *History) caveats(p *RetryPlan, mostNames int) string {
+func (h *History) caveats(o Retry, p *RetryPlan, mostNames int) string {
 	var parts []string
 	list := func(label string, names []string) {
 		if len(names) > 0 {
@@ -96,15 +97,19 @@ func (h *History) caveats(p *RetryPlan, mostNames int) string {
 	list("repeats what has succeeded", p.Repeated)
 	list("starts deleted children anew", p.DeletedChildren)
 	list("forgets kept failures", p.ForgottenFailures)
+	list("clean-ups that have run", p.CleanUps)
 	list("takes as done what a clean-up may have undone", p.MaybeUndone)
 	list("new keys", p.NewKeys)
 	if p.Interrupted {
 		parts = append(parts, "an interrupted step gets a new key")
 	}
+	if p.overlap {
+		parts = append(parts, "steps have overlapped, so kept failures may run again, and more steps may get new keys")
+	}
 	if p.Incomplete {
 		parts = append(parts, "not all effects are known")
 	}
-	if h.Limits.check(p) != nil {
+	if h.checkLimits(o, p) != nil {
 		parts = append(parts, "needs an administrator")
 	}
 	if len(parts) == 0 {
@@ -115,6 +120,9 @@ func (h *History) caveats(p *RetryPlan, mostNames int) string {
 
 // sparing returns o with KeepFailures, unless the retry is known to keep no failure anyway.
 func (h *History) sparing(o Retry) Retry {
+	if h.withImplied(o).KeepFailures {
+		return o
+	}
 	keeping := o
 	keeping.KeepFailures = true
 	p := h.effects(keeping)
@@ -135,8 +143,8 @@ func (h *History) resumption(repeat Repeat) Retry {
 	switch at := indexOfStep(steps, o.From); {
 	case at >= 0 && steps[at].StaysFailed(len(steps)) && repeat.IsZero():
 		return h.restartOfKeptChild(at)
-	case o.From == "", at >= 0 && steps[at].Kind == ChildStep: // a failed child before the name continues
-		o.From = steps[len(steps)-1].Name
+	case o.From == "", at >= 0 && !steps[at].Kind.TakesSignals(): // a failed child continues, and a value stays
+		o.From = FromEnd
 	case h.keepsFailureOf(o.From) && repeat.IsZero():
 		o.Repeat.Steps = []string{o.From}
 	}

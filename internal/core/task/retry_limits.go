@@ -1,7 +1,6 @@
 package task
 
 import (
-	"fmt"
 	"slices"
 
 	"reparto/gen/reason"
@@ -9,24 +8,37 @@ import (
 
 // RetryLimits says what the retry of an end user may not do. The zero value allows everything.
 type RetryLimits struct {
-	// NoRepeats refuses a retry that repeats a step or a child which has succeeded, or may have.
+	// NoRepeats allows only a retry that continues the run: it may forget waits, and nothing else. Such a retry keeps
+	// the KeySeed, so it changes no key even if a step has run that the plan does not know.
 	NoRepeats bool
 	// NoUndone refuses a retry with RetryPlan.MaybeUndone.
 	NoUndone bool
 }
 
-func (l RetryLimits) check(p *RetryPlan) error {
-	var problem string
-	repeated := slices.Concat(p.Repeated, p.DeletedChildren)
+// checkLimits returns a *StepError if the caller may not have a retry with this plan.
+func (h *History) checkLimits(o Retry, p *RetryPlan) error {
 	switch {
-	case l.NoRepeats && len(repeated) > 0:
-		problem = "may not repeat work that has succeeded, and this retry would repeat " + FewNames(repeated)
-	case l.NoRepeats && p.Interrupted:
-		problem = "may not give a new idempotency key to a step that was interrupted, since it may have succeeded"
-	case l.NoUndone && len(p.MaybeUndone) > 0:
-		problem = fmt.Sprintf("may not take %q as done, since a clean-up may have undone that step", p.MaybeUndone[0])
-	default:
-		return nil
+	case h.Limits.NoUndone && len(p.MaybeUndone) > 0:
+		return StepErrorf(reason.MayNotAdminister, "an end user may not take %q as done, "+
+			"since a clean-up may have undone that step: ask an administrator", p.MaybeUndone[0])
+	case h.Limits.NoRepeats && !h.onlyContinues(o, p):
+		return StepErrorf(reason.MayNotAdminister, "an end user may only continue a run, and this retry may repeat "+
+			"work or a clean-up, or change an idempotency key: ask an administrator, "+
+			"who can also give the principal \"repeat_successes: true\" in the auth file")
 	}
-	return StepErrorf(reason.MayNotAdminister, "an end user %s: ask an administrator", problem)
+	return nil
+}
+
+// onlyContinues reports whether a retry is known to repeat no work and no clean-up, and needs no new key.
+func (h *History) onlyContinues(o Retry, p *RetryPlan) bool {
+	if len(p.DeletedChildren)+len(p.NewKeys)+len(p.ForgottenFailures) > 0 {
+		return false
+	}
+	if o.IsPlain() {
+		return true
+	}
+	isWork := func(s Step) bool { return s.Kind != Sleep && !s.Kind.TakesSignals() }
+	forgetsWork := slices.ContainsFunc(h.Saves.Steps[p.keep:], isWork)
+	isKnown := !p.Interrupted && !p.Incomplete
+	return isKnown && !forgetsWork && h.Run().CleanUps == 0
 }

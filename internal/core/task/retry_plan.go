@@ -13,6 +13,10 @@ type Retry struct {
 	Repeat     Repeat
 }
 
+// FromEnd is the Retry.From that forgets nothing, unless the task has a call of that name. It continues a task with
+// clean-ups, whose plain retry is refused.
+const FromEnd = ":end"
+
 // IsPlain reports whether the retry forgets nothing.
 func (o Retry) IsPlain() bool { return o.From == "" && o.Repeat.IsZero() }
 
@@ -47,6 +51,7 @@ type RetryPlan struct {
 	Repeated, NewKeys, ForgottenFailures, MaybeUndone []string
 	KeptFailures, KeptChildren                        []string
 	BlockedChildren, DeletedChildren                  []string
+	CleanUps                                          []string
 	Interrupted, Incomplete                           bool
 	// Rewind carries the plan out. It is nil for a plain retry.
 	Rewind *Rewind
@@ -56,6 +61,8 @@ type RetryPlan struct {
 	// keep is how many names stay.
 	keep int
 	cut  journalCut
+	// overlap says that the plan is Incomplete because steps have overlapped.
+	overlap bool
 	// blocked is the first of BlockedChildren, and blockedAt the index of the name that leads to it.
 	blocked   *History
 	blockedAt int
@@ -69,11 +76,12 @@ func (h *History) Plan(o Retry) (*RetryPlan, error) {
 	if err := h.checkFrom(o.From); err != nil {
 		return nil, err
 	}
+	o = h.withImplied(o)
 	p := h.effects(o)
 	if err := h.checkRepeat(o.Repeat.Steps, p.keep); err != nil {
 		return nil, err
 	}
-	if err := h.Limits.check(p); err != nil || o.IsPlain() {
+	if err := h.checkLimits(o, p); err != nil || o.IsPlain() {
 		return p, err
 	}
 	p.Rewind = h.rewind(o, p)
@@ -86,8 +94,17 @@ func (h *History) Plan(o Retry) (*RetryPlan, error) {
 	return p, p.Rewind.AddRepeat(o.Repeat)
 }
 
+// withImplied returns o with the options that its From implies.
+func (h *History) withImplied(o Retry) Retry {
+	if o.From == FromEnd && indexOfStep(h.Saves.Steps, FromEnd) < 0 {
+		o.KeepFailures = true
+	}
+	return o
+}
+
 // effects is Plan for valid options, without the Rewind.
 func (h *History) effects(o Retry) *RetryPlan {
+	o = h.withImplied(o)
 	steps := h.Saves.Steps
 	p := &RetryPlan{keep: h.Saves.namesBefore(o.From), Incomplete: !h.Run().ListsAllFailures()}
 	if o.From != "" {
@@ -111,7 +128,41 @@ func (h *History) effects(o Retry) *RetryPlan {
 	}
 	p.forgetNames(h, p.keep, "")
 	p.addFailuresAndKeys(h, o)
+	p.addCleanUps(h, "")
+	p.overlap = !o.IsPlain() && h.stepsOverlapped()
+	p.Incomplete = p.Incomplete || p.overlap
 	return p
+}
+
+// stepsOverlapped reports whether the handler has run steps side by side, or one inside another. An older worker does
+// not report that, and neither does an attempt that is cut off. Then it may show in a step that ran during a failure.
+func (h *History) stepsOverlapped() bool {
+	steps := h.Saves.Steps
+	ranDuring := func(f FailedStep) bool {
+		first := min(max(f.Names, 0), len(steps))
+		later := steps[first:min(first+mostParallel, len(steps))]
+		return f.Kept && slices.ContainsFunc(later, func(s Step) bool { return !s.beganAfter(&f) })
+	}
+	return h.Run().StepsOverlapped || slices.ContainsFunc(h.Failed, ranDuring)
+}
+
+// addCleanUps adds the clean-ups of h, and of its descendants that have ended without success. path leads to h.
+func (p *RetryPlan) addCleanUps(h *History, path string) {
+	for i, step := range h.Saves.Steps {
+		if step.Kind == CleanUp {
+			p.CleanUps = append(p.CleanUps, path+step.Name)
+		}
+		if step.Kind != ChildStep {
+			continue
+		}
+		switch c, _ := h.child(i); {
+		case c == nil || !c.State.Terminal():
+		case c.Saves != nil:
+			p.addCleanUps(c, path+step.Name+Inside)
+		case c.Run().CleanUps > 0:
+			p.Incomplete = true
+		}
+	}
 }
 
 // child returns the child with an index, or nil if that was deleted or has succeeded.
@@ -219,9 +270,10 @@ func (p *RetryPlan) addFailuresAndKeys(h *History, o Retry) {
 	}
 }
 
-// interrupted reports whether the task was cancelled or has expired while its handler may have been in a step.
+// interrupted reports whether the balancer has ended the task while its handler may have been in a step.
 func (r *Record) interrupted() bool {
-	if r.State == Failed || len(r.Attempts) == 0 {
+	wasCutOff := r.State != Failed || r.Reason() == ReasonAttemptTimeout || r.Reason() == ReasonWorkerLost
+	if !wasCutOff || len(r.Attempts) == 0 {
 		return false
 	}
 	last := &r.Attempts[len(r.Attempts)-1]

@@ -28,8 +28,8 @@ func longHistory(names int, prefix string) *History {
 func TestAdvice_LargestRun_IsShortWithItsCommandAndWarnings(t *testing.T) {
 	_, err := longHistory(MaxSteps, strings.Repeat("n", MaxStepName-5)).Plan(Retry{})
 	_, command, after := shell.CutCommand(err.Error())
-	warns := strings.Contains(after, "has succeeded") && strings.Contains(after, "may have undone")
-	if len(err.Error()) > maxAdvice || !warns || !strings.HasSuffix(command, `9999 --keep-failures"`) {
+	warns := strings.Contains(after, "have run: undo") && strings.Contains(after, "may have undone")
+	if len(err.Error()) > maxAdvice || !warns || !strings.HasSuffix(command, `--from :end"`) {
 		t.Errorf("got %d bytes: %v", len(err.Error()), err)
 	}
 }

@@ -1,6 +1,9 @@
 package task
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // failedTree returns the tasks of a failed run by ID. The run has the children a and b, and each of these has two.
 func failedTree() map[string]*History {
@@ -24,7 +27,7 @@ func failedTree() map[string]*History {
 	return tree
 }
 
-func TestPlan_AnyTaskOfATreeWasInterrupted_WarnsAndRefusesAnEndUser(t *testing.T) {
+func TestPlan_AnyTaskOfATreeWasInterrupted_Warns(t *testing.T) {
 	for _, id := range []string{"none", "run", "a", "a1", "a2", "b", "b1", "b2"} {
 		tree := failedTree()
 		cancelled, want := tree[id]
@@ -35,11 +38,6 @@ func TestPlan_AnyTaskOfATreeWasInterrupted_WarnsAndRefusesAnEndUser(t *testing.T
 		p, err := run.Plan(Retry{From: "a"})
 		if err != nil || p.Interrupted != want {
 			t.Errorf("%s was interrupted: got %+v, %v", id, p, err)
-		}
-		run.Limits.NoRepeats = true
-		_, err = run.Plan(Retry{From: "a"})
-		if (err != nil) != want {
-			t.Errorf("%s was interrupted: an end user gets %v", id, err)
 		}
 	}
 }
@@ -57,6 +55,29 @@ func TestPlan_AnyDescendantWasNotRead_IsIncomplete(t *testing.T) {
 			if err != nil || p.Incomplete != want {
 				t.Errorf("%s was not read, from %q: got %+v, %v", id, from, p, err)
 			}
+		}
+	}
+}
+
+func TestPlan_LastAttemptWasCutOff_WarnsOfNewKey(t *testing.T) {
+	for why, want := range map[string]bool{ReasonAttemptTimeout: true, ReasonWorkerLost: true, "DECLINED": false} {
+		run := failedTree()["run"]
+		run.Outcome.Failure = &Failure{Reason: why}
+		run.Attempts = []Attempt{{Number: 1, Failure: run.Outcome.Failure}}
+		if p, err := run.Plan(Retry{From: FromEnd}); err != nil || p.Interrupted != want {
+			t.Errorf("%s: got %+v, %v", why, p, err)
+		}
+	}
+}
+
+func TestPlan_OlderWorkersStepRanDuringKeptFailure_IsIncomplete(t *testing.T) {
+	failed := time.Unix(1000, 0)
+	for took, want := range map[time.Duration]bool{time.Second: false, 3 * time.Second: true} {
+		run := failedTree()["a1"]
+		run.Saves.Steps = []Step{{Name: "label", Kind: PlainStep, Ended: failed.Add(2 * time.Second), Took: took}}
+		run.Failed = []FailedStep{{StepFailure: StepFailure{Name: "bank"}, Reported: failed, Kept: true}}
+		if p, err := run.Plan(Retry{From: "label", KeepFailures: true}); err != nil || p.Incomplete != want {
+			t.Errorf("the label took %v: got %+v, %v", took, p, err)
 		}
 	}
 }

@@ -60,7 +60,9 @@ func (h *History) rewind(o Retry, p *RetryPlan) *Rewind {
 	if o.From == "" {
 		return w
 	}
-	w.Run.Rewinds++
+	if !h.Limits.NoRepeats {
+		w.Run.Rewinds++
+	}
 	if !h.HasSaves { // the name is that of the failed step, and only the KeySeed changes
 		w.Notes = p.cut.applyTo(&w.Run, o)
 		return w
@@ -112,7 +114,7 @@ func (s *Saves) hasTimeoutOf(name string) bool {
 // has ended the task was never saved, nor was a receive that still waited. These count as the last.
 func (h *History) checkFrom(name string) error {
 	saves := h.Saves
-	if name == "" || name == h.FailedIn() {
+	if name == "" || name == FromEnd || name == h.FailedIn() {
 		return nil
 	}
 	if indexOfStep(saves.Steps, name) >= 0 || saves.hasTimeoutOf(name) {

@@ -36,13 +36,16 @@ type Run struct {
 	// ReportsSteps says that a worker has reported a StepTry before the first save. Like HasSaves, it shows
 	// other balancers that the holder may know of a running step.
 	ReportsSteps bool
+	// StepsOverlapped says that the handler has run steps side by side, or one inside another, in this life.
+	StepsOverlapped bool
 	// Inbox may have signals without HasSaves too.
 	Inbox InboxSum
 	// BackoffAfter is the last attempt with Attempt.StepBacksOff, which a listing does not show.
 	BackoffAfter int32
 	// CleanUps counts the names of the kind CleanUp.
 	CleanUps int32
-	// Rewinds counts the retries from a name, and the lives. The IDs of later children and the KeySeed differ by it.
+	// Rewinds counts the lives, and the retries from a name without RetryLimits.NoRepeats. The IDs of later children
+	// and the KeySeed differ by it.
 	Rewinds int32
 	Life    Life
 	// DeletedSignals counts all that were ever added to the task's DeletedSignals.

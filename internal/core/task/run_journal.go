@@ -44,10 +44,15 @@ type JournalChange struct {
 	Report *StepReport
 	// Reporting says that the worker reports its failed steps, which an older one does not.
 	Reporting bool
+	// StepsOverlapped sets Run.StepsOverlapped.
+	StepsOverlapped bool
 }
 
 // IsZero reports whether c changes nothing.
-func (c JournalChange) IsZero() bool { return !c.Replace && len(c.Record) == 0 && c.Report == nil }
+func (c JournalChange) IsZero() bool {
+	changesRecords := c.Replace || len(c.Record) > 0
+	return !changesRecords && c.Report == nil && !c.StepsOverlapped
+}
 
 // JournalBytes returns what records count against MaxJournalBytes.
 func JournalBytes(records ...[]byte) (n int) {

@@ -208,7 +208,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata, OutputItems: x.OutputItems, Suspend: waitsFromWire(x.Suspend),
 				Journal: task.JournalChange{
-					Replace: x.ReplacesRunJournal, Record: x.RunJournal,
+					Replace: x.ReplacesRunJournal, Record: x.RunJournal, StepsOverlapped: x.StepsOverlapped,
 					Report: task.NewStepReport(x.FailedSteps, x.RepeatedSteps), Reporting: x.Reporting,
 				},
 			})

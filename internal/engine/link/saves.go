@@ -88,7 +88,7 @@ func (l *Link) keepRequests(all []request) {
 			answer.Suspend = waitsToWire(r.waits)
 			answer.RunJournal, answer.ReplacesRunJournal = r.journal.Record, r.journal.Replace
 			answer.FailedSteps, answer.RepeatedSteps = reportToWire(r.journal.Report)
-			answer.Reporting = r.journal.Reporting
+			answer.Reporting, answer.StepsOverlapped = r.journal.Reporting, r.journal.StepsOverlapped
 			(*f).reportBytes = r.journal.Report.Bytes()
 		case r.save != nil:
 			r.save.Refuse(errEnded)

@@ -1,11 +1,12 @@
 """Kept failures, the repair of children, and the backoffs of steps."""
 
+import asyncio
 import contextlib
 
 import pytest
 from runs import error_of, runs_fixture
 
-from reparto import ChildFailed, Context, Retry, RetryPlan, Snooze, Worker, testing
+from reparto import BulkResult, ChildFailed, Context, Retry, RetryPlan, Snooze, Worker, testing
 
 __all__ = ["runs_fixture"]
 
@@ -190,3 +191,52 @@ async def test_plan_says_whether_a_reported_child_runs_again(runs, keeps):
     plan = await repaired(runs, from_name="report", keep_failures=keeps)
     assert (plan.kept_children if keeps else plan.forgotten_failures) == ("pay",)
     assert banks.calls == (["ship"] if keeps else ["pay", "ship"])
+
+
+async def test_retry_from_the_end_names_each_clean_up_and_repeats_nothing(runs):
+    banks = Banks()
+    runs.worker.task("release")(lambda: None)
+
+    async def main(ctx: Context) -> int:
+        await ctx.step("charge", lambda: banks.calls.append("charge"))
+        await ctx.on_abort("late", "release")
+        if not banks.mended:
+            raise ConnectionError
+        return 1
+
+    await error_of(runs.run(main))
+    await runs.client.wait((await runs.children())["late"].id)
+    banks.mended = True
+    info = await runs.client.retry("main", from_name=":end")
+    assert info.plan == RetryPlan(clean_ups=("late",))
+    assert (await runs.result(), banks.calls) == (1, ["charge"])
+
+
+@pytest.mark.parametrize("form", ["parallel", "nested", "sequential"])
+async def test_plan_is_incomplete_if_steps_have_overlapped(runs, form):
+    async def main(ctx: Context) -> None:
+        def pay(name):
+            return ctx.step(name, lambda: Banks().call(name))
+
+        await ctx.step("first", int)
+        if form == "parallel":
+            await asyncio.gather(pay("a"), pay("b"))
+        await (ctx.step("outer", lambda: pay("a")) if form == "nested" else pay("a"))
+
+    await error_of(runs.run(main))
+    info = await runs.client.retry("main", from_name="first", dry_run=True)
+    assert info.plan.incomplete == (form != "sequential")
+    assert not (await runs.client.retry("main", dry_run=True)).plan.incomplete
+
+
+async def test_bulk_calls_remove_an_owed_clean_up_only_by_its_function(runs):
+    async def main(ctx: Context) -> None:
+        await ctx.on_abort("undo", "release", delay="1h")
+        raise ConnectionError
+
+    await error_of(runs.run(main, key="acme"))
+    client = runs.client
+    assert await client.cancel_tasks(key="acme") == BulkResult(clean_ups=1)
+    assert await client.delete_tasks(key="acme") == BulkResult(needed=1)
+    assert (await client.cancel_tasks(function="release")).changed == 1
+    assert (await client.delete_tasks(key="acme")).changed == 2

@@ -99,6 +99,41 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     return plan!;
   }
 
+  test("a retry from the end names each clean-up, and repeats nothing", async () => {
+    const banks = new Banks();
+    const c = await start(async (_, { onAbort, step }) => {
+      await step("charge", () => banks.calls.push("charge"));
+      await onAbort("late", "undo", "");
+      if (!banks.mended) throw new RangeError("the shop is down");
+    });
+    const plan = await repaired(c, banks, { fromName: ":end" });
+    expect(plan).toMatchObject({ cleanUps: ["late"], repeated: [], newKeys: [] });
+    expect(banks.calls).toEqual([]);
+  });
+
+  test.each(["parallel", "nested", "sequential"])("a plan knows whether steps were %s", async (form) => {
+    const banks = new Banks();
+    const c = await start(async (_, { step }) => {
+      const pay = (name: string) => step(name, () => banks.call(name));
+      await step("first", () => {}, { attempts: 2 });
+      if (form === "parallel") await Promise.all([pay("a"), pay("b")]);
+      else await (form === "nested" ? step("outer", () => pay("a")) : pay("a"));
+    });
+    expect((await repaired(c, banks, { fromName: "first" })).incomplete).toBe(form !== "sequential");
+  });
+
+  test("bulk calls remove an owed clean-up only by its function", async () => {
+    const c = await start(async (_, { onAbort }) => {
+      await onAbort("undo", "release", "");
+      throw new RangeError("the shop is down");
+    });
+    await expect(c.wait("main")).rejects.toThrow("is down");
+    expect(await c.cancelTasks({ idPrefix: "main" })).toMatchObject({ matched: 0, cleanUps: 1 });
+    expect(await c.deleteTasks({ idPrefix: "main" })).toMatchObject({ matched: 0, needed: 1 });
+    expect((await c.cancelTasks({ function: "release" })).changed).toBe(1);
+    expect((await c.deleteTasks({ idPrefix: "main" })).changed).toBe(2);
+  });
+
   describe.each([true, false])("a retry with keepFailures: %s", (keepFailures) => {
     test.each(["fails", "pauses", "step", "child", "clean-up", "checkpoint"])(
       "from a fallback: %s",

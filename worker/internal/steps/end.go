@@ -22,10 +22,11 @@ type Ending struct {
 	// Step is for the attempt's failure, if it has one: the name of the call whose error has escaped, or "".
 	Step string
 	// The other fields are for the TaskResult.
-	Journal  []byte
-	Replaces bool
-	Failed   []*pb.StepFailure
-	Repeated []string
+	Journal    []byte
+	Replaces   bool
+	Failed     []*pb.StepFailure
+	Repeated   []string
+	Overlapped bool
 }
 
 // Exit is how a handler has ended.
@@ -50,6 +51,7 @@ func (r *Run) End(exit Exit) Ending {
 	defer r.mu.Unlock()
 	r.handler = exit.Handler
 	end := r.end(exit)
+	end.Overlapped = r.running.overlapped
 	for _, timer := range []*time.Timer{r.running.timer, r.checkpoints.timer} {
 		if timer != nil {
 			timer.Stop()

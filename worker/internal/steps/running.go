@@ -25,6 +25,8 @@ type running struct {
 	// timer is set while armed. Quick steps that follow each other share one period of it.
 	timer *time.Timer
 	armed bool
+	// overlapped says that a step has begun beside or inside another call.
+	overlapped bool
 }
 
 // track reports a step if it takes some time, until end is called.
@@ -35,6 +37,9 @@ func (r *Run) track(c *call) (end func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	tracked := r.running.steps.PushBack(c)
+	if r.running.steps.Len() > 1 || r.journal.Parallel() {
+		r.running.overlapped = true
+	}
 	r.reportRunning()
 	return func() {
 		r.mu.Lock()

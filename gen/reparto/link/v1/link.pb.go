@@ -2254,6 +2254,8 @@ type Result struct {
 	RepeatedSteps []string       `protobuf:"bytes,14,rep,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
 	// As in Save.
 	Reporting bool `protobuf:"varint,15,opt,name=reporting,proto3" json:"reporting,omitempty"`
+	// As in reparto.v1.TaskResult.
+	StepsOverlapped bool `protobuf:"varint,16,opt,name=steps_overlapped,json=stepsOverlapped,proto3" json:"steps_overlapped,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -2391,6 +2393,13 @@ func (x *Result) GetRepeatedSteps() []string {
 func (x *Result) GetReporting() bool {
 	if x != nil {
 		return x.Reporting
+	}
+	return false
+}
+
+func (x *Result) GetStepsOverlapped() bool {
+	if x != nil {
+		return x.StepsOverlapped
 	}
 	return false
 }
@@ -3269,7 +3278,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06begins\x18\x05 \x01(\bR\x06begins\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb8\x05\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xe3\x05\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3288,7 +3297,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x14replaces_run_journal\x18\f \x01(\bR\x12replacesRunJournal\x12?\n" +
 	"\ffailed_steps\x18\r \x03(\v2\x1c.reparto.link.v1.StepFailureR\vfailedSteps\x12%\n" +
 	"\x0erepeated_steps\x18\x0e \x03(\tR\rrepeatedSteps\x12\x1c\n" +
-	"\treporting\x18\x0f \x01(\bR\treporting\x12A\n" +
+	"\treporting\x18\x0f \x01(\bR\treporting\x12)\n" +
+	"\x10steps_overlapped\x18\x10 \x01(\bR\x0fstepsOverlapped\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

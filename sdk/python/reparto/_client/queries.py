@@ -395,13 +395,14 @@ class _Queries(_Base):
         return _reports.failure_reasons_of(found)
 
     async def _bulk(self, call: str, request: Any, response: type[Any]) -> BulkResult:
-        matched = changed = ordered = needed = retried = left = first = refused = 0
+        matched = changed = ordered = needed = retried = left = first = refused = spared = 0
         async for page in pages(self._transport, f"TaskService/{call}", request, response):
             matched, changed = matched + page.matched, changed + page.changed
             ordered += getattr(page, "ordered", 0)
             needed += getattr(page, "needed", 0)
             refused += getattr(page, "refused", 0)
+            spared += getattr(page, "clean_ups", 0)
             if isinstance(page, pb.RetryTasksResponse):
                 retried, left = retried + page.dependents.retried, left + page.dependents.left
                 first += page.dependencies
-        return BulkResult(matched, changed, ordered, needed, retried, left, first, refused)
+        return BulkResult(matched, changed, ordered, needed, retried, left, first, refused, spared)

@@ -38,7 +38,10 @@ class BulkResult:
         refused: Other tasks that `retry_tasks` has left out: those with a dependency that it can't
             retry, children that are not detached, and those that you may not submit. `retry`
             retries such a task, or says why it can't. From `reschedule_tasks`: those for which
-            `reschedule` would raise an error.
+            `reschedule` would raise an error. From the others: those that an end user may not
+            change.
+        clean_ups: Clean-ups, with their children, that `cancel_tasks` or `delete_tasks` has left
+            out. These calls remove one that has yet to do its work only if you give `function`.
     """
 
     matched: int = 0
@@ -49,6 +52,7 @@ class BulkResult:
     dependents_left: int = 0
     dependencies: int = 0
     refused: int = 0
+    clean_ups: int = 0
 
 
 @dataclass(frozen=True)

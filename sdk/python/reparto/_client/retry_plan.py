@@ -19,9 +19,10 @@ class RetryPlan:
         kept_failures, kept_children: The steps and the children that stay failed.
         blocked_children: They have clean-ups, so each needs a retry with `from_name`.
         deleted_children: They start anew, and repeat all their steps.
-        interrupted: A cancellation or an expiry may have interrupted a step, which gets a new key.
-        incomplete: The lists may lack names, as for a very large run.
+        interrupted: A cancellation, time limit or crash may have cut off a step: its key changes.
+        incomplete: The retry may do more than the lists say, as after parallel or nested steps.
         advice: For people: the commands that get past the failures which a plain retry keeps.
+        clean_ups: Those that have run. Each may have undone any step of its task.
     """
 
     repeated: tuple[str, ...] = ()
@@ -35,6 +36,7 @@ class RetryPlan:
     interrupted: bool = False
     incomplete: bool = False
     advice: tuple[str, ...] = ()
+    clean_ups: tuple[str, ...] = ()
 
 
 def plan_of(plan: pb.RetryPlan) -> RetryPlan:
@@ -50,4 +52,5 @@ def plan_of(plan: pb.RetryPlan) -> RetryPlan:
         interrupted=plan.interrupted,
         incomplete=plan.incomplete,
         advice=tuple(plan.advice),
+        clean_ups=tuple(plan.clean_ups),
     )

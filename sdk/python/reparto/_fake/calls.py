@@ -8,7 +8,7 @@ from typing import Any
 from .._client.info import State
 from .._errors import NoVerdict
 from ..v1 import task_pb2 as pb
-from . import signals
+from . import clean_ups, signals
 from .new_time import NewTime
 from .retry_plan import Plan
 from .rewind import check_rewind, ended_ancestors, rewind
@@ -143,7 +143,7 @@ class TaskService:
         return response
 
     def CancelTasks(self, request: pb.CancelTasksRequest) -> pb.CancelTasksResponse:
-        counts = self._bulk(request, lambda record: not record.done, self._tasks.cancel)
+        counts = self._remove(request, lambda record: not record.done, self._tasks.cancel)
         return pb.CancelTasksResponse(**counts)
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
@@ -171,13 +171,20 @@ class TaskService:
             wanted = is_retry or not request.retries_only
             return wanted and record.task.state == pb.TASK_STATE_SCHEDULED
 
+        def stays(record: Record) -> bool:
+            if request.HasField("time_to_live") and clean_ups.is_spared(record, request.filter):
+                return True
+            return bool(to.obstacle(record))
+
         to = NewTime(self._tasks, request)
-        refused = [r for r in self._select(request.filter) if selects(r) and to.obstacle(r)]
-        counts = self._bulk(request, lambda r: selects(r) and not to.obstacle(r), to.give)
+        refused = [r for r in self._select(request.filter) if selects(r) and stays(r)]
+        counts = self._bulk(request, lambda r: selects(r) and not stays(r), to.give)
         return pb.RescheduleTasksResponse(refused=len(refused), **counts)
 
     def DeleteTasks(self, request: pb.DeleteTasksRequest) -> pb.DeleteTasksResponse:
-        return pb.DeleteTasksResponse(**self._bulk(request, lambda r: r.done, self._delete))
+        needed = set(filter(clean_ups.is_needed, self._select(request.filter)))
+        counts = self._remove(request, lambda r: r.done and r not in needed, self._delete)
+        return pb.DeleteTasksResponse(needed=len(needed), **counts)
 
     def ListFailureReasons(
         self, request: pb.ListFailureReasonsRequest
@@ -240,6 +247,14 @@ class TaskService:
     def _select(self, conditions: pb.TaskFilter) -> list[Record]:
         found = [r for r in self._tasks.stored.values() if _matches(r.task, conditions)]
         return sorted(found, key=lambda record: record.task.task_id, reverse=True)
+
+    def _remove(
+        self, request: Any, applies: Callable[[Record], bool], change: Callable[[Record], None]
+    ) -> dict[str, Any]:
+        selected = filter(applies, self._select(request.filter))
+        spared = {record for record in selected if clean_ups.is_spared(record, request.filter)}
+        counts = self._bulk(request, lambda r: applies(r) and r not in spared, change)
+        return {**counts, "clean_ups": len(spared)}
 
     def _bulk(
         self, request: Any, applies: Callable[[Record], bool], change: Callable[[Record], None]

@@ -19,6 +19,7 @@ def begin_again(tasks: Tasks, record: Record, request: worker_pb2.BeginAgain) ->
     record.sizes, record.steps, record.children, record.failed_steps = {}, {}, {}, {}
     record.sleeps, record.ends, record.step_seqs, record.failure_places = {}, {}, {}, {}
     record.journal, record.journal_bytes = [], 0
+    record.steps_overlapped = False
     record.key_seed, record.later_payload = os.urandom(16), request.payload
     if not limits.has_own_limit(record.request):
         record.time_to_live, record.skipped = limits.time_to_live(record.request), 0

@@ -7,6 +7,8 @@ from .tasks import RETRYABLE, Record
 
 _ADDED_SLEEP = re.compile(r"~(retry/[0-9]+|timeout(/[0-9]+)?)$")
 _INSIDE = " > "
+#: The `from_name` that forgets nothing.
+FROM_END = ":end"
 
 
 class Plan:
@@ -28,13 +30,24 @@ class Plan:
         self.effects = pb.RetryPlan()
         self.anchors: set[str] = set()
         removes = bool(self.removed) or f"{start}~timeout" in record.sleeps
-        self.cuts_journal = bool(start and names) and (removes or not request.keep_failures)
+        keeps_failures = request.keep_failures or start == FROM_END
+        self.cuts_journal = bool(start and names) and (removes or not keeps_failures)
         self.saved_seq = record.saved_seq
         if self.removed and not request.keep_failures:
             self.saved_seq = max((record.step_seqs.get(name, 0) for name in self._kept), default=0)
         self._add_kept_names()
         self._forget(record, self.removed, "")
         self._add_failures_and_keys()
+        self._add_clean_ups(record, "")
+        forgets = bool(start or request.retry.repeat_failed or request.retry.repeat_steps)
+        self.effects.incomplete = forgets and record.steps_overlapped
+
+    def _add_clean_ups(self, record: Record, path: str) -> None:
+        for name, child in record.children.items():
+            if child.task.clean_up:
+                self.effects.clean_ups.append(path + name)
+            elif child.task.state in RETRYABLE:
+                self._add_clean_ups(child, path + name + _INSIDE)
 
     def _add_kept_names(self) -> None:
         record, follows_clean_up = self._record, False

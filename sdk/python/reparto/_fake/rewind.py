@@ -9,7 +9,7 @@ from .._steps.names import derived
 from .._text import quote
 from ..v1 import task_pb2 as pb
 from . import limits
-from .retry_plan import Plan
+from .retry_plan import FROM_END, Plan
 from .tasks import Record, invalid, refusal
 
 _MOST_REPEATS = 100
@@ -23,7 +23,7 @@ def check_rewind(record: Record, request: pb.RetryTaskRequest) -> None:
     if clean_ups and not (name and all(each.done for each in clean_ups)):
         advice = "once they have ended, retry it with from_name; dry_run shows what that repeats"
         raise refusal(record, "CLEAN_UP_BEGUN", f"has clean-ups: {advice}")
-    if name and name not in record.sizes and name != record.task.failure.step:
+    if name and name not in record.sizes and name not in (record.task.failure.step, FROM_END):
         raise refusal(record, "STEP_NOT_FOUND", f"has saved nothing as {quote(name)}")
     if request.drop_signal:
         _taken_signal(record, name)

@@ -135,14 +135,18 @@ class CancelTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class CancelTasksResponse(_message.Message):
-    __slots__ = ["changed", "matched", "next_page_token"]
+    __slots__ = ["changed", "clean_ups", "matched", "next_page_token", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
+    clean_ups: int
     matched: int
     next_page_token: str
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+    refused: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
 
 class Cause(_message.Message):
     __slots__ = ["failure", "state", "task_id"]
@@ -197,16 +201,20 @@ class DeleteTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteTasksResponse(_message.Message):
-    __slots__ = ["changed", "matched", "needed", "next_page_token"]
+    __slots__ = ["changed", "clean_ups", "matched", "needed", "next_page_token", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEEDED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
+    clean_ups: int
     matched: int
     needed: int
     next_page_token: str
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., needed: _Optional[int] = ...) -> None: ...
+    refused: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., needed: _Optional[int] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
 
 class EnqueueRequest(_message.Message):
     __slots__ = ["shared", "tasks"]
@@ -657,9 +665,10 @@ class RetriedDependents(_message.Message):
     def __init__(self, retried: _Optional[int] = ..., left: _Optional[int] = ..., continue_task_ids: _Optional[_Iterable[str]] = ..., incomplete: bool = ...) -> None: ...
 
 class RetryPlan(_message.Message):
-    __slots__ = ["advice", "blocked_children", "deleted_children", "forgotten_failures", "incomplete", "interrupted", "kept_children", "kept_failures", "maybe_undone", "new_keys", "repeated"]
+    __slots__ = ["advice", "blocked_children", "clean_ups", "deleted_children", "forgotten_failures", "incomplete", "interrupted", "kept_children", "kept_failures", "maybe_undone", "new_keys", "repeated"]
     ADVICE_FIELD_NUMBER: _ClassVar[int]
     BLOCKED_CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
     DELETED_CHILDREN_FIELD_NUMBER: _ClassVar[int]
     FORGOTTEN_FAILURES_FIELD_NUMBER: _ClassVar[int]
     INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
@@ -671,6 +680,7 @@ class RetryPlan(_message.Message):
     REPEATED_FIELD_NUMBER: _ClassVar[int]
     advice: _containers.RepeatedScalarFieldContainer[str]
     blocked_children: _containers.RepeatedScalarFieldContainer[str]
+    clean_ups: _containers.RepeatedScalarFieldContainer[str]
     deleted_children: _containers.RepeatedScalarFieldContainer[str]
     forgotten_failures: _containers.RepeatedScalarFieldContainer[str]
     incomplete: bool
@@ -680,7 +690,7 @@ class RetryPlan(_message.Message):
     maybe_undone: _containers.RepeatedScalarFieldContainer[str]
     new_keys: _containers.RepeatedScalarFieldContainer[str]
     repeated: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, repeated: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., forgotten_failures: _Optional[_Iterable[str]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., kept_failures: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., blocked_children: _Optional[_Iterable[str]] = ..., deleted_children: _Optional[_Iterable[str]] = ..., interrupted: bool = ..., incomplete: bool = ..., advice: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, repeated: _Optional[_Iterable[str]] = ..., new_keys: _Optional[_Iterable[str]] = ..., forgotten_failures: _Optional[_Iterable[str]] = ..., maybe_undone: _Optional[_Iterable[str]] = ..., kept_failures: _Optional[_Iterable[str]] = ..., kept_children: _Optional[_Iterable[str]] = ..., blocked_children: _Optional[_Iterable[str]] = ..., deleted_children: _Optional[_Iterable[str]] = ..., interrupted: bool = ..., incomplete: bool = ..., advice: _Optional[_Iterable[str]] = ..., clean_ups: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RetryTaskRequest(_message.Message):
     __slots__ = ["drop_signal", "from_name", "include_dependents", "repeat_failed", "repeat_steps", "task_id"]

@@ -25,9 +25,15 @@ export interface BulkResult {
   dependencies?: number;
   /**
    * Other tasks that `retryTasks` left out: those with a dependency that it can't retry, children that are not
-   * detached, and those that you may not submit. `retry` retries one, or says why it can't. Absent if there are none.
+   * detached, and those that you may not submit. `retry` retries one, or says why it can't. From the other calls: those
+   * that an end user may not change. Absent if there are none.
    */
   refused?: number;
+  /**
+   * The clean-ups, with their children, that `cancelTasks` or `deleteTasks` left out. These calls remove one that has
+   * yet to do its work only if the filter has `function`. Absent if there are none.
+   */
+  cleanUps?: number;
 }
 
 /** The failed tasks of one function, reason and type of error. */
@@ -81,7 +87,8 @@ export async function changeAll(
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     if ("ordered" in page) total.ordered += Number(page.ordered);
-    if ("refused" in page && page.refused) total.refused = (total.refused ?? 0) + Number(page.refused);
+    if ("cleanUps" in page && page.cleanUps) total.cleanUps = (total.cleanUps ?? 0) + Number(page.cleanUps);
+    if (page.refused) total.refused = (total.refused ?? 0) + Number(page.refused);
     if ("needed" in page && page.needed) total.needed = (total.needed ?? 0) + Number(page.needed);
     if ("dependencies" in page && page.dependencies)
       total.dependencies = (total.dependencies ?? 0) + Number(page.dependencies);

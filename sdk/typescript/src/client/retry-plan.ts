@@ -21,14 +21,16 @@ export interface RetryPlan {
   blockedChildren: string[];
   /** The children that were deleted without success. They start anew, and repeat all their steps. */
   deletedChildren: string[];
-  /** A cancellation or an expiry may have interrupted a step, which gets a new key too. */
+  /** A cancellation, a time limit or a crash may have cut off a step, which gets a new key too. */
   interrupted: boolean;
-  /** The lists may lack names, as for a very large run. */
+  /** The retry may do more than the lists say, as after parallel or nested steps. */
   incomplete: boolean;
   /** For people: the commands that get past the failures which a plain retry keeps. */
   advice: string[];
+  /** The clean-ups that have run. Each may have undone any step of its task. Absent if there are none. */
+  cleanUps?: string[];
 }
 
-export function planOf({ $typeName: _type, $unknown: _unknown, ...plan }: Message): RetryPlan {
-  return plan;
+export function planOf({ $typeName: _type, $unknown: _unknown, cleanUps, ...plan }: Message): RetryPlan {
+  return cleanUps.length > 0 ? { ...plan, cleanUps } : plan;
 }

@@ -65,6 +65,8 @@ export class Entry {
   readonly failedSteps = new Map<string, FailedStep>();
   /** How many names have preceded each of them. */
   readonly failurePlaces = new Map<string, number>();
+  /** As in a result of its handler, for this life. */
+  stepsOverlapped = false;
   /** What its suspended handler waits for. */
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */

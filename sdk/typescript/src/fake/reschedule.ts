@@ -12,6 +12,7 @@ import {
   type RescheduleTaskRequest,
   type RescheduleTasksRequest,
 } from "../gen/reparto/v1/task_pb.js";
+import { isSpared } from "./clean-ups.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { detailed, select } from "./queries.js";
@@ -50,7 +51,8 @@ export function rescheduleTasks(
   const selected = select(ledger, filter).filter(
     (entry) => entry.task.state === TaskState.SCHEDULED && (!retriesOnly || isRetry(entry)),
   );
-  const matched = selected.filter((entry) => !obstacleOf(entry, to));
+  const mayExpireCleanUp = (entry: Entry) => to.timeToLive > 0 && isSpared(entry, filter);
+  const matched = selected.filter((entry) => !obstacleOf(entry, to) && !mayExpireCleanUp(entry));
   const changed = dryRun ? [] : matched;
   for (const entry of changed) ledger.reschedule(entry, to.at, to.timeToLive);
   return {

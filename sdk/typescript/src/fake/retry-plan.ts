@@ -11,6 +11,8 @@ import type { Entry } from "./entry.js";
 
 const ADDED_SLEEP = /~(retry\/\d+|timeout(\/\d+)?)$/;
 const INSIDE = " > ";
+/** The `fromName` that forgets nothing. */
+export const FROM_END = ":end";
 
 /** It changes nothing. */
 export class Plan {
@@ -38,13 +40,24 @@ export class Plan {
     this.removed = names.slice(keep);
     const rewinds = fromName !== "" && names.length > 0;
     const removes = this.removed.length > 0 || entry.steps.has(`${fromName}~timeout`);
-    this.cutsJournal = rewinds && (removes || !keepFailures);
+    const keepsFailures = keepFailures || fromName === FROM_END;
+    this.cutsJournal = rewinds && (removes || !keepsFailures);
     this.savedAt = entry.savedAt;
     if (this.removed.length > 0 && !keepFailures)
       this.savedAt = this.#kept.flatMap((name) => entry.stepsSavedAt.get(name) ?? []).at(-1) ?? 0n;
     this.#addKeptNames();
     this.#forget(entry, this.removed, "");
     this.#addFailuresAndKeys();
+    this.#addCleanUps(entry, "");
+    const repeats = request.repeatFailed || request.repeatSteps.length > 0;
+    this.effects.incomplete = entry.stepsOverlapped && (fromName !== "" || repeats);
+  }
+
+  #addCleanUps({ children }: Entry, path: string): void {
+    for (const [name, child] of children) {
+      if (child.task.cleanUp) this.effects.cleanUps.push(path + name);
+      else if (child.retryable) this.#addCleanUps(child, path + name + INSIDE);
+    }
   }
 
   #addKeptNames(): void {

@@ -142,7 +142,8 @@ export class Runs {
   }
 
   /** See FAILED STEPS in worker.proto. */
-  report(entry: Entry, { failedSteps = [], repeatedSteps = [] }: LastRecord): void {
+  report(entry: Entry, { failedSteps = [], repeatedSteps = [], stepsOverlapped = false }: LastRecord): void {
+    entry.stepsOverlapped ||= stepsOverlapped;
     for (const step of repeatedSteps.flatMap((name) => entry.failedSteps.get(name) ?? [])) step.kept = false;
     const seen = {
       failTime: timestampFromMs(this.ledger.now),
@@ -212,6 +213,7 @@ export class Runs {
     this.record(entry, { replacesJournal: true });
     entry.failedSteps.clear();
     entry.failurePlaces.clear();
+    entry.stepsOverlapped = false;
     entry.laterPayload = Uint8Array.from(payload);
     const { task } = entry;
     entry.firstSavedIn = Math.min(entry.firstSavedIn, task.attempt);

@@ -16,6 +16,7 @@ import {
   type TaskService,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
+import { isNeeded, isSpared } from "./clean-ups.js";
 import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
@@ -66,11 +67,11 @@ export class TaskCalls {
       retryTask: (request) => this.#retry(request),
       repairTask: (request) => ({ retry: this.#retry(request.retry!, request) }),
       deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
-      cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
+      cancelTasks: (request) => this.#removeAll(request, "cancel", ({ finished }) => !finished),
       retryTasks: (request) => this.#retryAll(request),
       rescheduleTask: (request) => rescheduleTask(ledger, request),
       rescheduleTasks: (request) => rescheduleTasks(ledger, request),
-      deleteTasks: (request) => this.#changeAll(request, "delete", ({ finished }) => finished),
+      deleteTasks: (request) => this.#deleteAll(request),
     };
   }
 
@@ -217,6 +218,23 @@ export class TaskCalls {
       dependencies: BigInt(again.size) - matched,
       refused: BigInt(selected.length) - matched,
     };
+  }
+
+  #deleteAll(request: Pick<CancelTasksRequest, "filter" | "dryRun">) {
+    const needed = new Set(select(this.ledger, request.filter).filter(isNeeded));
+    const counts = this.#removeAll(request, "delete", (entry) => entry.finished && !needed.has(entry));
+    return { ...counts, needed: BigInt(needed.size) };
+  }
+
+  #removeAll(
+    request: Pick<CancelTasksRequest, "filter" | "dryRun">,
+    action: "cancel" | "delete",
+    applies: (entry: Entry) => boolean,
+  ) {
+    const selected = select(this.ledger, request.filter).filter(applies);
+    const spared = new Set(selected.filter((entry) => isSpared(entry, request.filter)));
+    const counts = this.#changeAll(request, action, (entry) => applies(entry) && !spared.has(entry));
+    return { ...counts, cleanUps: BigInt(spared.size) };
   }
 
   #changeAll(

@@ -566,6 +566,7 @@ function writeWorkRequest(w: Writer, m: worker.WorkRequest): void {
 
 function writeTaskResult(w: Writer, m: worker.TaskResult): void {
   w.map(m.resultMetadata, 282);
+  if (m.stepsOverlapped !== false) w.bool(m.stepsOverlapped).tag(104);
   for (let i = m.repeatedSteps.length - 1; i >= 0; i--) w.string(m.repeatedSteps[i]!).tag(98);
   for (let i = m.failedSteps.length - 1; i >= 0; i--) w.message(worker.StepFailureSchema, m.failedSteps[i]!).tag(90);
   if (m.replacesJournal !== false) w.bool(m.replacesJournal).tag(80);

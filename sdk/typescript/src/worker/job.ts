@@ -115,6 +115,7 @@ export class Job {
       replacesJournal: !!outcome.replacesJournal,
       failedSteps: outcome.failedSteps ?? [],
       repeatedSteps: outcome.repeatedSteps ?? [],
+      stepsOverlapped: !!outcome.stepsOverlapped,
     };
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();

@@ -6,7 +6,7 @@ import { encodeRecord, encodeWhole, JOURNAL_BYTES, RECORD_OVERHEAD } from "./rec
 
 /** The part of a result that changes the journal, or reports on its failures. */
 export type LastRecord = Partial<
-  Pick<TaskResult, "journal" | "replacesJournal" | "failedSteps" | "repeatedSteps">
+  Pick<TaskResult, "journal" | "replacesJournal" | "failedSteps" | "repeatedSteps" | "stepsOverlapped">
 >;
 
 /** What a journal needs of its assignment. */

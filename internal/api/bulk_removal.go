@@ -1,0 +1,71 @@
+package api
+
+import (
+	"context"
+
+	"reparto/internal/core/task"
+)
+
+// removable chooses the tasks of one bulk cancel or bulk delete, and counts those that it leaves out.
+//
+// A clean-up shares the key, the owner and the ID prefix of its run, so most filters that select a run also select
+// its clean-ups. These must run because the run is cancelled. So only a filter with their function removes them.
+type removable struct {
+	rights        *changeRights
+	namesFunction bool
+
+	cleanUps, refused int64
+}
+
+func newRemovable(backend TaskBackend, q task.Query) *removable {
+	return &removable{rights: newChangeRights(backend), namesFunction: q.Function != ""}
+}
+
+// among returns the tasks that may be removed. It reuses the memory of listed.
+func (m *removable) among(ctx context.Context, listed []task.Record) ([]task.Record, error) {
+	kept := listed[:0]
+	for i := range listed {
+		accepted, err := m.accepts(ctx, &listed[i])
+		if err != nil {
+			return nil, err
+		}
+		if accepted {
+			kept = append(kept, listed[i])
+		}
+	}
+	return kept, nil
+}
+
+func (m *removable) accepts(ctx context.Context, r *task.Record) (bool, error) {
+	if !m.namesFunction {
+		owed, err := m.rights.cleanUps.isOwed(ctx, r)
+		if err != nil {
+			return false, err
+		}
+		if owed {
+			m.cleanUps++
+			return false, nil
+		}
+	}
+	err := m.rights.check(ctx, r, removal)
+	if err != nil && isForbidden(err) {
+		m.refused++
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// scanRemovable is scan for the tasks that a bulk cancel or a bulk delete may remove.
+func (s *Tasks) scanRemovable(
+	ctx context.Context, q task.Query, token string, use func([]task.Record) error,
+) (next string, leftOut *removable, err error) {
+	m := newRemovable(s.backend, q)
+	next, err = s.scan(ctx, q, token, everyTask, func(listed []task.Record) error {
+		found, err := m.among(ctx, listed)
+		if err != nil {
+			return err
+		}
+		return use(found)
+	})
+	return next, m, err
+}

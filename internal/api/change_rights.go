@@ -1,0 +1,101 @@
+package api
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+)
+
+// changeKind is what a call does to a stored task.
+type changeKind int
+
+const (
+	// removal cancels or deletes the task.
+	removal changeKind = iota
+	// restart retries the task, or gives it a new time. task.RetryLimits say what a retry may repeat.
+	restart
+	// reply sends the task a signal, or answers it.
+	reply
+)
+
+// changeRights decides which tasks the caller of one call may change. Its methods may be called concurrently.
+type changeRights struct {
+	cleanUps cleanUpFinder
+}
+
+func newChangeRights(backend TaskBackend) *changeRights {
+	return &changeRights{cleanUpFinder{backend: backend}}
+}
+
+// check returns nil if the caller may make a change. Every call that changes a stored task asks here. The error is a
+// refusal, for which isForbidden reports true, or comes from the store.
+//
+// An end user owns all tasks of a run, but the handler has started the children with its own rights. So:
+//
+//	                            removal         restart         reply
+//	a task that the user sent   yes             needs submit    needs answer
+//	a child or a callback       needs submit    needs submit    needs answer
+//	a clean-up, or its child    no              no              no
+//
+// The first row holds for all tasks of any other owner.
+func (c *changeRights) check(ctx context.Context, r *task.Record, kind changeKind) error {
+	who := admission.From(ctx)
+	err := checkAsOwner(who, r, kind)
+	if err != nil || who.ChangesChildren() {
+		return err
+	}
+	cleanUp, err := c.cleanUps.stateOf(ctx, r)
+	if err != nil {
+		return err
+	}
+	const remedy = `: change its run instead, or ask an administrator, ` +
+		`who can also give the principal "change_children: true" in the auth file`
+	if cleanUp != task.None {
+		return NewRefusal(codes.PermissionDenied, reason.MayNotAdminister, "an end user may not change a clean-up"+remedy)
+	}
+	isStartedForUser := r.Parent() != nil || task.IsCallbackID(r.ID)
+	if kind == removal && isStartedForUser && who.MaySubmit(r.Function) != nil {
+		return NewRefusal(codes.PermissionDenied, reason.MayNotSubmit,
+			"an end user who may not submit "+r.Function+" may not change this part of a run"+remedy)
+	}
+	return nil
+}
+
+// checkAsOwner applies the rules that hold for every caller.
+func checkAsOwner(who *admission.Caller, r *task.Record, kind changeKind) error {
+	if kind == reply {
+		return who.MayAnswer(r.Function, r.Owner)
+	}
+	if isAdministrator(who) {
+		return nil
+	}
+	err := who.MayChange(r.Owner)
+	if err != nil || kind == removal {
+		return err
+	}
+	return mayCause(who, &r.Task)
+}
+
+// checkID is check for a task that has not been read.
+func (c *changeRights) checkID(ctx context.Context, id string, kind changeKind) error {
+	if isAdministrator(admission.From(ctx)) {
+		return nil
+	}
+	r, err := seen(ctx, c.cleanUps.backend, id)
+	if err != nil {
+		return err
+	}
+	return c.check(ctx, r, kind)
+}
+
+func isAdministrator(who *admission.Caller) bool { return who.MayChange("") == nil }
+
+func isForbidden(err error) bool {
+	refused, is := errors.AsType[*refusal](Refuse(err))
+	return is && refused.code == codes.PermissionDenied
+}

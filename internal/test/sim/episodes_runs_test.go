@@ -123,6 +123,11 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 	const outlasts = 20 * time.Second
 	stubborn := script{Takes: time.Hour, Outlasts: outlasts}
 	cancel := func(x *episode) { x.must(x.caller.CancelTask(x.ctx, "run")) }
+	purge := func(x *episode) {
+		x.must(x.caller.CancelTasks(x.ctx, client.Filter{IDPrefix: "run"}, client.BulkOptions{}))
+		time.Sleep(time.Second / 2)
+		x.must(x.caller.DeleteTasks(x.ctx, client.Filter{IDPrefix: "run"}, client.BulkOptions{}))
+	}
 	crash := func(x *episode) { cancel(x); time.Sleep(time.Second / 2); x.end(&x.home.process, true, 0) }
 	loseWorker := func(x *episode) { cancel(x); x.end(x.workers[0], true, time.Second) }
 	for name, c := range map[string]struct {
@@ -133,6 +138,7 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 	}{
 		"cancel":       {1, stubborn, cancel, outlasts},
 		"another home": {2, stubborn, cancel, outlasts},
+		"bulk":         {2, stubborn, purge, outlasts},
 		"expiry":       {1, stubborn, func(*episode) { time.Sleep(9 * time.Second) }, outlasts},
 		"crash":        {1, stubborn, crash, outlasts},
 		"lost worker":  {1, stubborn, loseWorker, time.Second},

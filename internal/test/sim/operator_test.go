@@ -51,6 +51,9 @@ type action struct {
 
 // reaches reports whether the action may have changed a task.
 func (a *action) reaches(s *story) bool {
+	if a.kind == cancelAll && s.belongsToCleanUp() { // its filter names no function
+		return false
+	}
 	if a.named == nil {
 		return a.batch == s.batch && (a.kind != deleteAll || len(s.results(a.to)) > 0)
 	}
@@ -63,6 +66,15 @@ func (a *action) reaches(s *story) bool {
 	}
 	// A dependent is retried with all that it needs, which may be any task of its graph.
 	return a.named == s || a.kind == retryOne && a.named.needs(s) || a.kind == repair && a.batch == s.batch
+}
+
+// belongsToCleanUp reports whether s is a clean-up, or descends from one.
+func (s *story) belongsToCleanUp() bool {
+	return s != nil && (s.cleanUp || s.parent.belongsToCleanUp())
+}
+
+func (s *story) hasCleanUp() bool {
+	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Kind == onAbort })
 }
 
 func (a *action) String() string {
@@ -151,6 +163,9 @@ func (h *history) choose(kind actionKind, d dice) *story {
 	prefer(50, func(s *story) bool { return len(h.actions) > 0 && h.actions[len(h.actions)-1].batch == s.batch })
 	if slices.Contains(retries, kind) && slices.ContainsFunc(fit, (*story).takesSignals) {
 		prefer(80, (*story).takesSignals)
+	}
+	if kind == cancelAll && slices.ContainsFunc(fit, (*story).hasCleanUp) {
+		prefer(60, (*story).hasCleanUp)
 	}
 	if len(fit) == 0 {
 		return nil

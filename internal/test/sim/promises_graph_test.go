@@ -207,7 +207,9 @@ func (f *findings) checkBulkIsAtOnce() {
 			}
 		}
 		for _, s := range batch {
-			if b.kind == cancelAll {
+			if b.kind == cancelAll && s.belongsToCleanUp() {
+				f.checkCleanUpSpared(b, s)
+			} else if b.kind == cancelAll {
 				f.checkCancelStartsNothing(b, s)
 			} else if b.kind == retryAll {
 				f.checkRetryRevivesNothingReplaced(b, s)

@@ -18,6 +18,7 @@ var (
 	timeoutStays    = newCheck(decisionsStay, "a wait with a timeout ends the same way in each attempt")
 	cleanUpIfNeeded = newCheck(cleanUpsRun, "a clean-up starts only after its parent has ended without success")
 	cleanUpNotLost  = newCheck(cleanUpsRun, "a clean-up is skipped only after a success")
+	cleanUpSpared   = newCheck(cleanUpsRun, "a bulk cancel leaves a clean-up alone")
 	rewindKeeps     = newCheck(cleanUpsRun, "a retry from a name keeps the earlier steps")
 )
 
@@ -166,6 +167,18 @@ func (f *findings) checkCleanUp(s *story) {
 		if !f.storedBy(s.parent, never, func(v *version) bool { return v.state == task.Succeeded }) {
 			f.report(cleanUpsRun, about, "the clean-up was skipped, and its parent has not succeeded")
 		}
+	}
+}
+
+// checkCleanUpSpared: a bulk cancel of its batch does not end a part of a clean-up.
+func (f *findings) checkCleanUpSpared(b *action, s *story) {
+	end, seen := s.lastOutcome()
+	if !seen || s.sent.to > b.from {
+		return
+	}
+	byItsID := f.history.may([]actionKind{cancelOne}, s, always)
+	if f.judges(cleanUpSpared, byItsID) && reasonOf(end.Err) == string(reason.TaskCancelled) {
+		f.report(cleanUpsRun, []*story{s}, "the clean-up was cancelled with its batch: %v", b)
 	}
 }
 

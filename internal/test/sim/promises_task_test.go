@@ -256,7 +256,7 @@ func (f *findings) checkCancelArrives(s *story) {
 	}
 	for _, c := range f.history.actions {
 		single := c.kind == cancelOne && c.named == s && c.state == client.Cancelled
-		bulk := c.kind == cancelAll && c.batch == s.batch && c.err == nil && s.acked && s.sent.to < c.from
+		bulk := c.kind == cancelAll && c.reaches(s) && c.err == nil && s.acked && s.sent.to < c.from
 		if (single || bulk) && c.to != never {
 			cancels = append(cancels, c.span)
 		}

@@ -39,6 +39,7 @@ func leaveDormant(t *testing.T, by programs, location, dir string) {
 	w.leave()
 	f := &filler{balancer: b, report: newReport(), round: "only"}
 	f.addRepaired()
+	f.addOverlapped()
 	stop(t, b.Process)
 }
 
@@ -90,6 +91,7 @@ func TestFixtures_DormantRuns_GoOn(t *testing.T) {
 				dir := filepath.Join(unpack(t, path), name)
 				b := today(t).openForRuns(t, k.restore(t, dir), dir)
 				b.wantDormantToGoOn()
+				b.wantOverlap(commit, "only.overlapped")
 				if storesAnchors(t, commit) {
 					b.wantAnchors("only.repaired")
 				}

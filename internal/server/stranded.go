@@ -75,8 +75,7 @@ func (v stranded) watch(ctx context.Context) {
 func (v stranded) look(before map[string]int) map[string]int {
 	looks := map[string]int{}
 	for f := range v.here.all {
-		waits := f.Queued > 0 && !f.Paused
-		if waits && f.Workers == 0 {
+		if lacksWorker(f) {
 			looks[f.Name] = before[f.Name] + 1
 		}
 	}

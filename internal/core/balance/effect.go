@@ -40,7 +40,7 @@ type Effect struct {
 	Attempt int          // Assign
 	Reason  string       // CancelAssignment
 	TaskID  string       // CancelAssignment, Finish
-	Task    Work         // Assign
+	Task    Work         // Assign; Finish has only its Function
 	Ref     Ref          // Assign, Finish, and all from Await on
 	Outcome task.Outcome // Finish
 	// Waiter is the task's waiter. It is not set if the task stays in the tables: then

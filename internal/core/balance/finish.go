@@ -48,6 +48,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	x := s.addEffect(Finish, e)
 	x.Ref = e.ref
 	x.Outcome = o
+	x.Task.Function = e.task.Function
 	if e.d == nil {
 		x.Waiter, e.waiter = e.waiter, Waiter{}
 	}

@@ -215,6 +215,9 @@ func (d *Dispatcher) finish(e *balance.Effect) {
 		d.log.Debug("task finished", "task_id", e.TaskID, "state", e.Outcome.State.String())
 	}
 	d.logIfDamaged(e)
+	if e.Durable {
+		d.endLog.Note(e.Task.Function, e.TaskID, &e.Outcome)
+	}
 	if d.trails != nil && !e.Foreign {
 		d.trails.taskFinished(e)
 	}

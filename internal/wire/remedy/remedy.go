@@ -81,6 +81,7 @@ var forApplication = strings.NewReplacer(
 	"check the blob store and --blobs", "run these tasks with the program reparto-balancer",
 	"use --cluster", "use the program reparto-balancer for the cluster",
 
+	"reparto explain ID says more", "Client().Explain says more",
 	"with --migrate auto", "without Options.SkipMigrations",
 	"with --store file:", "with Options.Store file:",
 	"it ends now, and must be started again", "it rejoins by itself, and its running jobs may run twice",

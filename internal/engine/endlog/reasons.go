@@ -1,0 +1,64 @@
+package endlog
+
+import (
+	"cmp"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+	"reparto/internal/wire/remedy"
+)
+
+func reasonOf(o *task.Outcome) string {
+	r := task.Record{State: o.State, Outcome: *o}
+	return r.Reason()
+}
+
+// wasAskedFor reports whether a caller or the handler has chosen this end. Every other reason is logged, so a new one
+// can't be forgotten.
+func wasAskedFor(o *task.Outcome, why string) bool {
+	switch reason.Reason(why) {
+	case reason.TaskCancelled, reason.Superseded, reason.ParentSucceeded:
+		return o.State == task.Cancelled // a handler may also pass such a reason on, from a task that it has called
+	case reason.Rejected:
+		return true
+	}
+	isHandlersOwn := !reason.Reason(why).Known() && why != ""
+	return isHandlersOwn && !o.Failure.Retry
+}
+
+// nextStep returns what the reader of a line should do.
+func nextStep(why string) string {
+	cure := cmp.Or(cures[reason.Reason(why)], "mend the cause, which the worker's log has")
+	if why != task.CancelParentFinished {
+		cure += ", then retry the tasks"
+	}
+	return remedy.Fit(cure + "; reparto explain ID says more")
+}
+
+// cures has the reasons whose cause is not an error of the handler.
+var cures = map[reason.Reason]string{
+	reason.TaskExpired:              "run enough workers for the function, or give it a longer time to live",
+	reason.Snoozed:                  "let the handler snooze less, or give the function a longer time to live",
+	reason.NoWorker:                 "start a worker for the function",
+	reason.UnknownFunction:          "start a worker that has a handler for the function",
+	reason.WorkerLost:               "find out why the workers crash or hang",
+	reason.ProcessDied:              "find out why the handler's process dies",
+	reason.MemoryExceeded:           "raise the worker's limit of memory",
+	reason.AttemptTimeout:           "make the handler faster, or raise its attempt timeout",
+	reason.InvalidPayload:           "roll the worker back, or let its type accept the payload",
+	reason.StepValueInvalid:         "roll the worker back, or let its types accept the saved values",
+	reason.StepNameReused:           "roll the worker back, or give each call its own name",
+	reason.StepOutcomeChanged:       "check what both branches of the handler have done",
+	reason.ChildrenReordered:        "compute the list of children in a step",
+	reason.TooManySteps:             "let the handler begin again before it has 10,000 names",
+	reason.NotesTooLarge:            "make the values of steps, children and dependencies smaller",
+	reason.ResultTooLarge:           "return a smaller result, or a reference to it",
+	reason.PayloadTooLargeForWorker: "start a worker that accepts larger payloads",
+	reason.PayloadTooLargeForText:   "start a worker that does not use the text protocol",
+	reason.BlobMissing:              "restore the payload in the blob store",
+	reason.StoreRefused:             "mend the error of the store, which this log has",
+	reason.StoreUnavailable:         "mend the error of the store, which this log has",
+	reason.DependencyFailed:         "mend the dependency or the child that has not succeeded",
+	reason.DependencyMissing:        "enqueue the dependency again",
+	reason.ParentFinished:           "if they should finish, let the parent wait for them, or detach them",
+}

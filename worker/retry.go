@@ -21,7 +21,8 @@ import (
 //	worker.Handlers{"mail": policy.Wrap(mail)} // or handlers.With(policy.Wrap)
 type RetryPolicy struct {
 	// An error is retried if it matches one of On, as in errors.Is, or if If returns true. With
-	// neither, every error is retried that has no reason from Fail.
+	// neither, every error is retried that has no reason from Fail. A saved value that the handler
+	// can't read is always retried, so that a rollback helps.
 	On []error
 	If func(error) bool
 	// Backoff is the wait after the first failure. It doubles with each further one, up to
@@ -68,7 +69,7 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 		e = failure.Combine(err)
 	}
 	retriesAll := len(p.On) == 0 && p.If == nil
-	matches := retriesAll && (e.Unexpected() || e.Unreadable) ||
+	matches := e.Unreadable || retriesAll && e.Unexpected() ||
 		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
 	if !matches || e.Retry != failure.Unset {
 		return err

@@ -110,7 +110,7 @@ func TestStep_UnreadableValue_FollowsTheRetryPolicy(t *testing.T) {
 		"none":          {swallows, 1},
 		"every error":   {swallows.With(worker.RetryPolicy{}.Wrap), 3},
 		"this error":    {swallows.With(worker.RetryPolicy{On: []error{worker.ErrInvalidValue}}.Wrap), 3},
-		"another error": {swallows.With(worker.RetryPolicy{On: []error{errDeclined}}.Wrap), 1},
+		"another error": {swallows.With(worker.RetryPolicy{On: []error{errDeclined}}.Wrap), 3},
 		"by hand":       {runs(func(ctx context.Context) error { return worker.Retry(misread(ctx), 0) }), 3},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -40,8 +40,8 @@ type Error struct {
 	PolicyNames func() bool
 	// RetryByDefault applies if no wrapper, inside or outside of this one, has chosen a consequence.
 	RetryByDefault Choice
-	// Unreadable means that the handler can't read what its run has saved. A rollback helps, so a rule that retries
-	// every error retries this one despite its Reason.
+	// Unreadable means that the handler can't read what its run has saved. A rollback helps, so every policy
+	// retries this one despite its Reason.
 	Unreadable bool
 	// Misfit, if not empty, says why the payload can't be decoded, without quoting it.
 	Misfit string

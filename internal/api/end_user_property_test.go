@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-var userSeeds = flag.Uint64("user.seeds", 40, "how many programs TestEndUser_RandomCalls disturbs")
+var userSeeds = flag.Uint64("user.seeds", 80, "how many programs TestEndUser_RandomCalls disturbs")
 
 // No plan is announced to the shop, so it also fails the test if a success or a handled failure runs again, if a key
 // changes, or if a step counts as done after its refund.
@@ -148,8 +149,12 @@ func (u *randomUser) anyTask() *pb.Task {
 	if len(list.GetTasks()) == 0 {
 		return nil
 	}
-	other := oneOf(u, list.GetTasks()...).GetTaskId()
-	found, _ := u.tasks.GetTask(u.ctx, &pb.GetTaskRequest{TaskId: oneOf(u, "run", other, other), Steps: true})
+	ids := []string{"run", oneOf(u, list.GetTasks()...).GetTaskId()}
+	unfinished := slices.DeleteFunc(list.GetTasks(), func(t *pb.Task) bool { return t.GetFinishTime() != nil })
+	if len(unfinished) > 0 {
+		ids = append(ids, oneOf(u, unfinished...).GetTaskId())
+	}
+	found, _ := u.tasks.GetTask(u.ctx, &pb.GetTaskRequest{TaskId: oneOf(u, ids...), Steps: true})
 	return found.GetTask()
 }
 

@@ -73,8 +73,9 @@ func (s *story) belongsToCleanUp() bool {
 	return s != nil && (s.cleanUp || s.parent.belongsToCleanUp())
 }
 
+// hasCleanUp reports whether the handler has begun to register one. The caller holds h.mu.
 func (s *story) hasCleanUp() bool {
-	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Kind == onAbort })
+	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Kind == onAbort && s.children[m.Name] != nil })
 }
 
 func (a *action) String() string {
@@ -153,6 +154,9 @@ func (h *history) choose(kind actionKind, d dice) *story {
 			fit = slices.DeleteFunc(fit, func(s *story) bool { return !better(s) })
 		}
 	}
+	if kind == cancelAll && slices.ContainsFunc(fit, (*story).hasCleanUp) {
+		prefer(80, (*story).hasCleanUp)
+	}
 	runs := func(s *story) bool { return len(s.attempts) > 0 && s.attempts[len(s.attempts)-1].to == never }
 	prefer(50, func(s *story) bool { return runs(s) && !h.calm(s.attempts[len(s.attempts)-1].span, anyFault) })
 	prefer(60, runs)
@@ -163,9 +167,6 @@ func (h *history) choose(kind actionKind, d dice) *story {
 	prefer(50, func(s *story) bool { return len(h.actions) > 0 && h.actions[len(h.actions)-1].batch == s.batch })
 	if slices.Contains(retries, kind) && slices.ContainsFunc(fit, (*story).takesSignals) {
 		prefer(80, (*story).takesSignals)
-	}
-	if kind == cancelAll && slices.ContainsFunc(fit, (*story).hasCleanUp) {
-		prefer(60, (*story).hasCleanUp)
 	}
 	if len(fit) == 0 {
 		return nil

@@ -185,6 +185,7 @@ func (p *plan) fitFeatures(d dice) {
 	}
 	if p.has(signals) {
 		p.Features = append(p.Features, runs)
+		p.Actions = append(p.Actions, cancelAll) // so that it meets clean-ups
 	}
 	if p.has(ballast) && p.MaxWarm == 0 {
 		p.MaxWarm = 64

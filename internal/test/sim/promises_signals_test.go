@@ -173,7 +173,8 @@ func (f *findings) checkCleanUp(s *story) {
 // checkCleanUpSpared: a bulk cancel of its batch does not end a part of a clean-up.
 func (f *findings) checkCleanUpSpared(b *action, s *story) {
 	end, seen := s.lastOutcome()
-	if !seen || s.sent.to > b.from {
+	wasUnfinished := seen && s.sent.from < b.from && f.history.at(end.Finished) >= b.from
+	if !wasUnfinished {
 		return
 	}
 	byItsID := f.history.may([]actionKind{cancelOne}, s, always)

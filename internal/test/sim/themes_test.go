@@ -92,7 +92,7 @@ var themes = []theme{
 	},
 	{
 		"retried runs", []feature{signals, failures, repeatedSteps}, []string{plain},
-		[]actionKind{retryOne, retryOne, retryOne, cancelOne, cancelAll}, nil,
+		[]actionKind{retryOne, retryOne, cancelOne}, nil,
 		func(p *plan, _ dice) { p.enoughWorkers() },
 	},
 	{

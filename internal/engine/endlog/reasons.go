@@ -21,9 +21,10 @@ func wasAskedFor(o *task.Outcome, why string) bool {
 		return o.State == task.Cancelled // a handler may also pass such a reason on, from a task that it has called
 	case reason.Rejected:
 		return true
+	default:
+		isHandlersOwn := !reason.Reason(why).Known() && why != ""
+		return isHandlersOwn && !o.Failure.Retry
 	}
-	isHandlersOwn := !reason.Reason(why).Known() && why != ""
-	return isHandlersOwn && !o.Failure.Retry
 }
 
 // nextStep returns what the reader of a line should do.

@@ -38,8 +38,8 @@ func leaveDormant(t *testing.T, by programs, location, dir string) {
 	}
 	w.leave()
 	f := &filler{balancer: b, report: newReport(), round: "only"}
-	f.addRepaired()
 	f.addOverlapped()
+	f.addRepaired()
 	stop(t, b.Process)
 }
 

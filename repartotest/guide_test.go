@@ -101,8 +101,9 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 	}
 	source := read("guide_test.go") + read("clock_test.go")
 	source += read("guide_jobs_test.go") + read("../cmd/outbox/jobs_test.go")
+	source += read("../internal/server/embedded/asynq_test.go")
 	guides := read("../docs/reference/go.md") + read("../docs/reference/outbox.md")
-	guides += read("../docs/guides/river.md")
+	guides += read("../docs/guides/river.md") + read("../docs/guides/asynq.md")
 	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(guides, -1)
 	if len(blocks) == 0 {
 		t.Error("the guide has no code")

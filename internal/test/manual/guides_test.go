@@ -28,6 +28,7 @@ var guides = slices.Concat(jobGuides, limitGuides, queueSizeGuides, workflowGuid
 var testedElsewhere = map[string]string{
 	"docs/guides/agents.md":   "sdk/python/tests/adapters/test_openai_agents.py",
 	"docs/guides/amqp.md":     "cmd/amqp/main_test.go",
+	"docs/guides/asynq.md":    "internal/server/embedded/asynq_test.go",
 	"docs/guides/browser.md":  "sdk/typescript/test/chat-oracle.test.mjs",
 	"docs/guides/bullmq.md":   "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/celery.md":   "sdk/python/tests/frameworks/test_guides.py",

@@ -82,6 +82,7 @@ func causeOf(c *pb.Cause) *Cause {
 // a later request names it. It yields the results of each request.
 func (c *Client) inOrder(ctx context.Context, tasks []DurableTask) iter.Seq[[]Enqueued] {
 	return func(yield func([]Enqueued) bool) {
+		warnOfEmptyPipes(&c.warnings, tasks)
 		rejected := map[string]bool{}
 		for len(tasks) > 0 {
 			results := c.enqueueFirst(ctx, tasks, rejected)

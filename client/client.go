@@ -35,6 +35,7 @@ import (
 	"reparto/internal/wire/dial"
 	"reparto/internal/wire/failover"
 	"reparto/internal/wire/netaddr"
+	"reparto/internal/wire/warn"
 )
 
 // Client submits and enqueues tasks. All methods may be called concurrently.
@@ -50,6 +51,8 @@ type Client struct {
 	apart   apart
 	waits   *retry.Waits                // of Wait and Run
 	limits  atomic.Pointer[knownLimits] // for large payloads; nil: ask the balancer
+
+	warnings warn.Log
 
 	mu        sync.Mutex // guards closed, closeErr, and most of what follows
 	closed    bool
@@ -135,6 +138,7 @@ func newClient(conn grpc.ClientConnInterface, o options) *Client {
 	c := &Client{
 		endpoint: endpoint{conn: conn, failover: failover.New(conn), opt: o},
 		batches:  batches{wake: make(chan struct{}, maxRequests)},
+		warnings: warn.Log{To: o.warnings},
 	}
 	c.inFlight = inFlight{limiter: inflight.Limiter{Bound: o.maxInFlight}, callbacks: &c.callbacks}
 	c.callbacks = callbacks{mu: &c.mu, limiter: &c.inFlight.limiter, changed: make(chan struct{}, 1)}

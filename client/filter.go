@@ -114,10 +114,15 @@ func (c *Client) RetryTasks(ctx context.Context, f Filter, o BulkOptions) (BulkR
 }
 
 // DeleteTasks is like CancelTasks, but deletes the tasks that have their outcome; see DeleteTask.
+// It logs a warning if the filter selects only unfinished tasks.
 func (c *Client) DeleteTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
-	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
+	result, err := bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.DeleteTasks, &pb.DeleteTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
 	})
+	if err == nil && result == (BulkResult{}) {
+		c.warnOfUnfinished(ctx, f)
+	}
+	return result, err
 }
 
 type bulkResponse interface {

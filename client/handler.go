@@ -22,7 +22,7 @@ func FromContext(ctx context.Context) *Client {
 	}
 	l, _ := shared.Client(func() io.Closer {
 		c := New(shared.Conn, WithTracerProvider(shared.Tracers))
-		c.lent = true
+		c.lent, c.warnings.To = true, shared.Log
 		return lender{c}
 	}).(lender)
 	return l.client

@@ -33,6 +33,7 @@ type options struct {
 	restartTimeout time.Duration
 	maxInFlight    int
 	log            *slog.Logger
+	warnings       *slog.Logger // nil: slog.Default()
 	tracer         trace.Tracer // nil: no spans
 	http           *http.Client
 	sent           func(bytes, total int64)
@@ -78,8 +79,9 @@ func WithRestartTimeout(d time.Duration) Option {
 func WithMaxInFlight(n int) Option { return func(c *options) { c.maxInFlight = n } }
 
 // WithLog sets the logger. It gets a line when a connection is made or lost, and when
-// Wait retries. Default: none.
-func WithLog(log *slog.Logger) Option { return func(c *options) { c.log = log } }
+// Wait retries. It also gets a warning for a call that succeeds but will not do what it appears
+// to; see docs/reference/go.md. Default: slog.Default() gets the warnings, and nothing else.
+func WithLog(log *slog.Logger) Option { return func(c *options) { c.log, c.warnings = log, log } }
 
 func collect(opts []Option) (options, error) {
 	o := options{credentials: insecure.NewCredentials()}

@@ -120,6 +120,7 @@ func OutboxSignal(taskID string, s Signal) (Row, error) {
 }
 
 func outboxRows(ctx context.Context, tasks []DurableTask) (rows []Row, err error) {
+	warnOfEmptyPipes(&outboxWarnings, tasks)
 	rows = make([]Row, len(tasks))
 	for i, t := range tasks {
 		if rows[i], err = OutboxRow(ctx, t); err != nil {

@@ -204,6 +204,7 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		case e == nil || e.GetReason() == string(reason.KeyInUse) && k.firstID != "":
 			k.existed, k.state, k.runAt = r.GetExisted() || e != nil, stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			k.ordered = r.GetOrdered()
+			s.c.warnings.Enqueued(k.wire.Function, r)
 			stored = append(stored, k)
 		case failover.AnotherMayAccept(e.GetMetadata()["dependency_reason"]) && err != nil:
 			rest = append(rest, k)

@@ -10,6 +10,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/warn"
 )
 
 // TakeOutboxSQL removes the rows from the outbox of a test's database, and returns them for RelayQuery.
@@ -80,6 +81,7 @@ func (b *Balancer) relay(ctx context.Context, c *client.Client, function string,
 	if err != nil {
 		b.t.Fatalf("relay a task of %s: %v", function, err)
 	}
+	warn.Of(c).Enqueued(function, response.GetResults()[0])
 	// Like the real relay, it drops a duplicate under keep-first.
 	if e := response.GetResults()[0].GetError(); e != nil && e.GetReason() != string(reason.KeyInUse) {
 		b.t.Fatalf("relay a task of %s: %s: %s", function, e.GetReason(), e.GetMessage())

@@ -51,7 +51,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	o.Log = o.Log.With("worker_id", o.ID)
 	// base continues after ctx ends, so that the worker can finish its tasks; giveUp ends
 	// it. Handlers get only the values of ctx and are cancelled separately.
-	shared := &dial.Shared{Conn: conn, Tracers: o.TracerProvider}
+	shared := &dial.Shared{Conn: conn, Tracers: o.TracerProvider, Log: newErrorLog(&o).log}
 	defer shared.Close()
 	values := shared.In(context.WithoutCancel(ctx))
 	base, giveUp := context.WithCancelCause(values)

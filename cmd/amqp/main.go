@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/link/rabbit"
 	"reparto/internal/host/redact"
+	"reparto/internal/wire/warn"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -132,6 +133,10 @@ func (f *flags) serve(c *cobra.Command) error {
 	conn.Connect()                      // connect now, so that TLS errors appear at the start
 	sdk := client.New(conn, client.WithTracerProvider(traces.Tracers()))
 	defer func() { _ = sdk.Close() }()
+	warn.Of(sdk).To = log
+	if f.reject { // a message with the ID of a failed task is then rejected, or runs that task again
+		warn.Of(sdk).To = slog.New(slog.DiscardHandler)
+	}
 	return f.balancer.Guard(ctx, conn, func(ctx context.Context) error {
 		r := cli.LogReloader(c, f.log, log, func() (*cobra.Command, *cli.Log) {
 			fresh, f := newFlags()

@@ -1,11 +1,11 @@
 package typed
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
 	"reparto/client/schedules"
+	"reparto/internal/wire/warn"
 )
 
 // Schedule says when a function runs: it needs Every or Cron. Its Task may have further options.
@@ -16,7 +16,8 @@ type Schedule = schedules.Schedule
 // operator has paused stays paused.
 //
 // It replaces the schedule with the same ID, which is the job's name by default, with ":" for "/". So a second
-// schedule of one job needs an ID of its own. A schedule outlives the program; package client/schedules deletes it.
+// schedule of one job needs an ID of its own, and the client logs a warning if it has none. A schedule outlives the
+// program; package client/schedules deletes it.
 func (j Job[In]) Schedule(ctx context.Context, c *Client, in In, s Schedule) error {
 	t, err := j.Task(ctx, c, in, optionsOf(s.Task))
 	if err != nil {
@@ -38,10 +39,21 @@ func (f Function[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Sch
 }
 
 func put(ctx context.Context, c *Client, s Schedule, t Options) error {
-	s.ID = cmp.Or(s.ID, strings.ReplaceAll(t.Function, "/", ":"))
+	stored, given, hasOwnID := schedules.New(c), fingerprintOf(s, t), s.ID != ""
+	if !hasOwnID {
+		s.ID = strings.ReplaceAll(t.Function, "/", ":")
+		defaultIDs.forgetDeleted(ctx, stored, s.ID, given)
+	}
 	s.KeepPaused, s.Task = true, scheduledTask(t)
-	_, err := schedules.New(c).Put(ctx, s)
-	return err
+	if _, err := stored.Put(ctx, s); err != nil {
+		return err
+	}
+	if hasOwnID {
+		defaultIDs.forget(s.ID)
+	} else if defaultIDs.record(s.ID, given) {
+		warn.Of(c).ScheduleReplaced(t.Function, s.ID)
+	}
+	return nil
 }
 
 func optionsOf(t schedules.Task) Options {

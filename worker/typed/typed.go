@@ -21,8 +21,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"reparto/client"
+	"reparto/internal/wire/warn"
 	"reparto/worker"
 )
 
@@ -37,7 +39,16 @@ type Function[In, Out any] struct {
 }
 
 // Define returns the function with this name.
-func Define[In, Out any](name string) Function[In, Out] { return Function[In, Out]{name: name} }
+func Define[In, Out any](name string) Function[In, Out] {
+	warn.Define(name, warn.Signature{HasArgument: hasValue[In](), HasResult: hasValue[Out]()})
+	return Function[In, Out]{name: name}
+}
+
+// hasValue is false for None and other structs without fields.
+func hasValue[T any]() bool {
+	t := reflect.TypeFor[T]()
+	return t.Kind() != reflect.Struct || t.NumField() > 0
+}
 
 // Name returns the function's name.
 func (f Function[In, Out]) Name() string { return f.name }

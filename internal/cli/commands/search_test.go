@@ -70,3 +70,14 @@ func TestDelete_ByIDOrFilter_RemovesOnlyFinishedTasks(t *testing.T) {
 		t.Errorf("want d and ab:\n%s", out)
 	}
 }
+
+func TestDelete_FilterWithOnlyUnfinishedTasks_AdvisesToCancel(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--delay", "1h", "sum", "1")
+	code, out, note := b.asked(t, "", "delete", "--all", "--function", "sum")
+	if code != cli.OK || out != "0 tasks deleted\n" || !strings.Contains(note, "reparto cancel --all") {
+		t.Errorf("exit code %d, stdout %q, stderr %q", code, out, note)
+	}
+	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--function", "sum")
+	b.want(t, cli.OK, `1 task deleted\n`, "delete", "--all", "--function", "sum")
+}

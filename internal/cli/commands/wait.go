@@ -19,6 +19,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/wire/warn"
 )
 
 const waitLong = `wait waits for the outcomes of enqueued tasks and prints their results, one per
@@ -184,6 +185,13 @@ func (l *waitLog) WithAttrs([]slog.Attr) slog.Handler       { return l }
 func (l *waitLog) WithGroup(string) slog.Handler            { return l }
 
 func (l *waitLog) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == warn.OnlyUnfinished {
+		_, err := fmt.Fprintln(l.to, r.Message+"; if they should not run, use reparto cancel --all with this filter")
+		return err
+	}
+	if r.Level == slog.LevelWarn { // the commands report an ended task themselves, or retry it
+		return nil
+	}
 	id, why, storeFails := "", "", false
 	for a := range r.Attrs {
 		switch err, _ := a.Value.Any().(error); {

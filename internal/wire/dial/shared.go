@@ -3,6 +3,7 @@ package dial
 import (
 	"context"
 	"io"
+	"log/slog"
 	"sync"
 
 	"go.opentelemetry.io/otel/trace"
@@ -14,6 +15,7 @@ import (
 type Shared struct {
 	Conn    grpc.ClientConnInterface
 	Tracers trace.TracerProvider // nil: no spans
+	Log     *slog.Logger         // for warnings; nil: slog.Default()
 
 	mu     sync.Mutex
 	client io.Closer

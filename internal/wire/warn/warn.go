@@ -1,0 +1,94 @@
+// Package warn logs the calls that succeed, but will not do what they appear to. The Go SDK and the outbox's relay
+// share its texts and its limits. A warning never has a payload.
+package warn
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+const (
+	// pause is the least time between two lines with the same message and function.
+	pause = 10 * time.Minute
+	// linesPerMinute limits the lines of all functions together, and thereby the memory of a Log.
+	linesPerMinute = 10
+)
+
+// Log writes warnings, and drops those that repeat. The zero value works, and its methods may be called concurrently.
+type Log struct {
+	// To receives the lines; nil: slog.Default(). Set it before the first use.
+	To *slog.Logger
+
+	mu      sync.Mutex
+	written map[subject]time.Time
+}
+
+type subject struct{ message, function string }
+
+// Of returns the Log of a *client.Client. Package client sets it, which keeps the Log out of its public API.
+var Of func(client any) *Log
+
+// Enqueued warns if the balancer has answered a task with an earlier one that has ended without success.
+func (l *Log) Enqueued(function string, answer *pb.Enqueued) {
+	state := answer.GetState()
+	unsuccessful := state == pb.TaskState_TASK_STATE_FAILED || state == pb.TaskState_TASK_STATE_CANCELLED ||
+		state == pb.TaskState_TASK_STATE_EXPIRED
+	if !answer.GetExisted() || !unsuccessful {
+		return
+	}
+	l.write("nothing was enqueued: the ID belongs to a task that has ended without success", function,
+		"task_id", answer.GetTaskId(), "state", strings.TrimPrefix(state.String(), "TASK_STATE_"),
+		"do", "use a new ID, or delete that task first; to run it again now, retry it")
+}
+
+// ScheduleReplaced warns of a second schedule under a default ID.
+func (l *Log) ScheduleReplaced(function, id string) {
+	l.write("a schedule has replaced a different one that this process put under the same default ID", function,
+		"schedule_id", id, "do", "give each schedule its own Schedule.ID")
+}
+
+// OnlyUnfinished is the message of NothingDeleted.
+const OnlyUnfinished = "nothing is deleted: the filter selects only unfinished tasks"
+
+// NothingDeleted warns of a filter that selects only unfinished tasks. id is one of them, or empty.
+func (l *Log) NothingDeleted(function, id string) {
+	l.write(OnlyUnfinished, function, "task_id", id,
+		"do", "if they should not run, call CancelTasks with this filter; cancelled tasks can be deleted")
+}
+
+func (l *Log) write(message, function string, args ...any) {
+	if l.admit(subject{message, function}) {
+		cmp.Or(l.To, slog.Default()).Warn(message, append([]any{"function", function}, args...)...)
+	}
+}
+
+// admit reports whether a line may be written now, and if so records it.
+func (l *Log) admit(s subject) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if now.Sub(l.written[s]) < pause {
+		return false
+	}
+	maps.DeleteFunc(l.written, func(_ subject, at time.Time) bool { return now.Sub(at) >= pause })
+	recent := 0
+	for _, at := range l.written {
+		if now.Sub(at) < time.Minute {
+			recent++
+		}
+	}
+	if recent >= linesPerMinute {
+		return false
+	}
+	if l.written == nil {
+		l.written = map[subject]time.Time{}
+	}
+	l.written[s] = now
+	return true
+}

@@ -58,6 +58,11 @@ func (s *Server) openRelay(ctx context.Context) error {
 	if !s.o.Outbox.Relay {
 		return nil
 	}
+	nameIsUnused := s.o.Outbox.Principal != "" && s.o.Auth == ""
+	if nameIsUnused && !s.restarted {
+		s.o.Log.Warn("the relay is on: the value of --outbox is the name of a principal, which has no effect without --auth",
+			"value", s.o.Outbox.Principal, "do", "give --outbox=false to turn the relay off, or plain --outbox to keep it")
+	}
 	err := s.postgres.Lend(ctx, s.o.prepareOutbox)
 	if err != nil && !s.restarted { // a balancer that has served keeps serving, and its relay reports the error
 		return fmt.Errorf("%w: prepare the outbox: %w", ErrStore, err)
@@ -96,7 +101,7 @@ func (o *Options) prepareOutbox(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// runRelay relays rows until ctx ends. The returned function waits for its end.
+// runRelay relays rows until ctx ends, or reports those that lack a relay. The returned function waits for its end.
 func (s *Server) runRelay(ctx context.Context) (wait func()) {
 	var running sync.WaitGroup
 	if s.relay != nil {
@@ -107,6 +112,8 @@ func (s *Server) runRelay(ctx context.Context) (wait func()) {
 		if s.link == nil {
 			running.Go(func() { s.watchStranded(ctx) })
 		}
+	} else if s.postgres != nil {
+		running.Go(func() { unrelayed{s.o.Log, s.postgres, s.dispatch.Stalls()}.watch(ctx) })
 	}
 	return running.Wait
 }

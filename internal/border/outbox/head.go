@@ -1,0 +1,63 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// Head is the oldest row that waits for a relay. A balancer that does not relay compares two of them, to tell whether
+// another process does. The zero Head means that no row is known to wait.
+type Head struct {
+	TaskID string
+	// Function is empty for the row of a signal.
+	Function string
+	Since    time.Time
+
+	seq     int64
+	late    bool  // it has waited for longWait
+	deleted int64 // rows that have ever left the outbox, by the server's statistics
+}
+
+// StuckSince reports whether the row has waited long, and no row has left the outbox since an earlier Head.
+func (h Head) StuckSince(earlier Head) bool {
+	unchanged := h.seq == earlier.seq && h.deleted == earlier.deleted
+	return h.late && unchanged
+}
+
+const (
+	// readableTables reads only the catalog, so it leaves no error in the server's log, and waits for no migration.
+	readableTables = `SELECT bool_or(relname = 'task') IS TRUE, bool_or(relname = 'signal') IS TRUE,
+			coalesce(sum(pg_stat_get_tuples_deleted(c.oid)), 0)::bigint
+		FROM pg_class c WHERE relnamespace = to_regnamespace('reparto_outbox') AND relname IN ('task', 'signal')
+			AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
+			AND NOT EXISTS (SELECT FROM pg_locks WHERE relation = c.oid AND mode = 'AccessExclusiveLock')`
+	// oldestTask first asks the index of waiting rows, so that an idle outbox is not read past its distant ones.
+	oldestTask = `(SELECT seq, id, function, created_at FROM reparto_outbox.task WHERE refusal IS NULL
+		AND (SELECT seq FROM reparto_outbox.task WHERE refusal IS NULL ORDER BY function, seq LIMIT 1) IS NOT NULL
+		ORDER BY seq LIMIT 1)`
+	oldestSignal = `(SELECT seq, task_id, '', created_at FROM reparto_outbox.signal WHERE refusal IS NULL
+		AND task_id NOT IN (SELECT id FROM reparto_outbox.task WHERE ` + isAside + `) ORDER BY seq LIMIT 1)`
+)
+
+// ReadHead makes two short statements. If there is no outbox, or conn may not read it, it makes one, and returns zero.
+func ReadHead(ctx context.Context, conn *pgx.Conn) (Head, error) {
+	var h Head
+	var hasTasks, hasSignals bool
+	err := conn.QueryRow(ctx, readableTables).Scan(&hasTasks, &hasSignals, &h.deleted)
+	if err != nil || !hasTasks {
+		return Head{}, err
+	}
+	oldest := oldestTask
+	if hasSignals {
+		oldest += " UNION ALL " + oldestSignal
+	}
+	query := `SELECT *, created_at <= now() - make_interval(secs => $1) FROM (` + oldest + `) oldest ORDER BY seq LIMIT 1`
+	err = conn.QueryRow(ctx, query, longWait.Seconds()).Scan(&h.seq, &h.TaskID, &h.Function, &h.Since, &h.late)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return Head{}, nil
+	}
+	return h, err
+}

@@ -1,0 +1,72 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/border/outbox"
+	"reparto/internal/engine/stall"
+	"reparto/internal/store/postgres"
+	"reparto/internal/wire/loop"
+)
+
+const (
+	// unrelayedInterval is the time between two looks while a row waits, and unrelayedIdle while none does.
+	unrelayedInterval = 5 * time.Second
+	unrelayedIdle     = 10 * time.Second
+	// unrelayedPause is the least time between two warnings.
+	unrelayedPause = 10 * time.Minute
+
+	unrelayedProblem = "rows wait in the outbox, and no relay moves them"
+	unrelayedRemedy  = `start the balancer as "reparto-balancer --outbox"; if another process is the relay, see its log`
+)
+
+// unrelayed reports the rows that stay in the outbox of the store's database, for a balancer without a relay.
+type unrelayed struct {
+	log    *slog.Logger
+	store  *postgres.Store
+	stalls *stall.Board
+}
+
+// watch returns when ctx ends.
+func (v unrelayed) watch(ctx context.Context) {
+	var earlier outbox.Head
+	var warned time.Time
+	for interval := unrelayedInterval; loop.Sleep(ctx, interval); {
+		head, err := v.look(ctx)
+		if err != nil { // the dispatcher reports an outage
+			continue
+		}
+		stuck := head.StuckSince(earlier)
+		earlier, interval = head, unrelayedInterval
+		if head.Since.IsZero() {
+			interval = unrelayedIdle
+		}
+		if !stuck {
+			v.stalls.Set(stall.Outbox)
+			continue
+		}
+		since := head.Since.UTC().Format(time.RFC3339)
+		problem := fmt.Sprintf("%s: the oldest, for the task %s, since %s", unrelayedProblem, head.TaskID, since)
+		v.stalls.Set(stall.Outbox, stall.Stall{Problem: problem, Remedy: unrelayedRemedy})
+		if time.Since(warned) >= unrelayedPause {
+			warned = time.Now()
+			v.log.Warn(unrelayedProblem,
+				"function", head.Function, "task_id", head.TaskID, "since", since, "do", unrelayedRemedy)
+		}
+	}
+}
+
+func (v unrelayed) look(ctx context.Context) (head outbox.Head, err error) {
+	ctx, cancel := context.WithTimeout(ctx, unrelayedInterval)
+	defer cancel()
+	err = v.store.LendBriefly(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		head, err = outbox.ReadHead(ctx, conn)
+		return err
+	})
+	return head, err
+}

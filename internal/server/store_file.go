@@ -4,6 +4,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"reparto/internal/engine/dispatch"
@@ -33,11 +34,19 @@ func (s *Server) openFile(ctx context.Context, dir string, o *dispatch.Options) 
 		o.WorkerWait = min(o.WorkerWait, firstWorkerWait)
 	}
 	f, err := file.Open(ctx, dir, disk)
+	if errors.Is(err, file.ErrInUse) && s.o.embedded() { // no worker would see the jobs in another directory
+		return nil, fmt.Errorf("%w: the data directory %s is %w: stop that one first; or, to enqueue beside it, "+
+			"set its Options.Listen, and call typed.Connect with that address in place of Start",
+			ErrStore, dir, file.ErrInUse)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	o.Store, o.StoreFull, o.Survives = f, f.Full, func() bool { return true }
 	o.Cold, o.Contents = f, f
+	if s.o.embedded() { // the program promises its monitoring to find a broken disk without a task
+		o.InspectStore = f.Inspect
+	}
 	s.o.API.Checkpoint = f.Checkpoint
 	return f.Close, nil
 }

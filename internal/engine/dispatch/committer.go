@@ -127,3 +127,14 @@ func (c *committer) writePart(changes []task.Change) ([]task.Verdict, error) {
 	}
 	return verdicts, err
 }
+
+// checkIdle tests a store that has nothing to write, within the time limit. inspect is Options.InspectStore.
+func (c *committer) checkIdle(inspect func(context.Context) error) error {
+	if inspect == nil {
+		_, err := c.writePart(nil)
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.limit)
+	defer cancel()
+	return inspect(ctx)
+}

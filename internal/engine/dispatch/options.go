@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -97,6 +98,9 @@ type Options struct {
 	// StoreCheck is how often an idle store is tested with an empty write, to detect a
 	// failure before a task is affected. Default 2 s.
 	StoreCheck time.Duration
+	// InspectStore takes the place of that empty write while the store works, so that its disk can rest. Only a write
+	// ends a failure. Default: the empty write.
+	InspectStore func(context.Context) error
 	// StoreFull returns why the store rejects new tasks, though it accepts all other
 	// changes, or nil. With task.ErrDiskFull, no durable task is assigned either. It is called
 	// at the start and after each write, and must not block. Default: always nil.

@@ -43,7 +43,7 @@ func (s *Server) openFile(ctx context.Context, dir string, o *dispatch.Options) 
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	o.Store, o.StoreFull, o.Survives = f, f.Full, func() bool { return true }
-	o.Cold, o.Contents = f, f
+	o.Cold, o.Contents, o.StoreProgress = f, f, f.Progress
 	if s.o.embedded() { // the program promises its monitoring to find a broken disk without a task
 		o.InspectStore = f.Inspect
 	}

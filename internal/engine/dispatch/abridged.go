@@ -41,7 +41,7 @@ func (s completingStore) Write(ctx context.Context, changes []task.Change) ([]ta
 		}
 		// The store works. If a task still can't be read, it is damaged, which must not stop all others.
 		if err := s.complete(ctx, changes); ctx.Err() != nil {
-			return nil, ctx.Err()
+			return nil, context.Cause(ctx)
 		} else if err != nil {
 			s.log.Error("earlier attempts of a task can't be read; it goes on without them", "error", err)
 		}

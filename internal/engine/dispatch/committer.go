@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/output"
@@ -16,7 +15,7 @@ import (
 // it. Dispatcher.mu guards the fields from next on.
 type committer struct {
 	store   Store
-	limit   time.Duration // of one write
+	limit   writeLimit
 	ctx     context.Context
 	cancel  context.CancelFunc // ends ctx, and so the running write
 	dirty   chan struct{}      // wakes the goroutine when a group is open
@@ -40,7 +39,10 @@ type committer struct {
 
 func newCommitter(o *Options) committer {
 	ctx, cancel := context.WithCancel(context.Background()) // writes last as long as the Dispatcher
-	return committer{store: completingStore{o.Store, o.MaxReads, o.Log}, limit: o.StoreLimit, ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
+	return committer{
+		store: completingStore{o.Store, o.MaxReads, o.Log}, limit: writeLimit{o.StoreLimit, o.StoreProgress},
+		ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{}),
+	}
 }
 
 // join returns the group of the next write, and wakes the goroutine if the group is new.
@@ -119,7 +121,7 @@ func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err e
 
 // writePart writes changes to the store, within the time limit.
 func (c *committer) writePart(changes []task.Change) ([]task.Verdict, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.limit)
+	ctx, cancel := c.limit.start(c.ctx)
 	defer cancel()
 	verdicts, err := c.store.Write(ctx, changes)
 	if err == nil && verdicts != nil && len(verdicts) != len(changes) {
@@ -134,7 +136,7 @@ func (c *committer) checkIdle(inspect func(context.Context) error) error {
 		_, err := c.writePart(nil)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.limit)
+	ctx, cancel := c.limit.start(c.ctx)
 	defer cancel()
 	return inspect(ctx)
 }

@@ -71,7 +71,7 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	at := d.state.Clock.Forgettable(d.now())
 	d.committer.replaced = replacedOutcomes{}
 	d.mu.Unlock()
-	after, step := r.next, r.step
+	after, step, began := r.next, r.step, time.Now()
 	r.next, r.early, r.step = "", false, sweepStep
 	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: step})
 	if err != nil {
@@ -93,8 +93,20 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 		}
 	}
 	if r.next = next; next != "" && !r.early && len(page) > 0 && at.Sub(page[0].ForgetAt) > maxSweepLag {
-		r.step = min(2*step, maxSweepStep)
+		r.step = nextSweepStep(step, time.Since(began), d.opt.StoreLimit)
 	}
+}
+
+// nextSweepStep returns the size of the next step while the retention is behind. All other changes wait for the write
+// of a step, so that must stay well within the store's time limit.
+func nextSweepStep(step int, took, limit time.Duration) int {
+	switch {
+	case took > limit/2:
+		return max(step/2, sweepStep)
+	case took > limit/4:
+		return step
+	}
+	return min(2*step, maxSweepStep)
 }
 
 // withoutLapsed removes the tasks whose retention has passed. After the wall clock was set, Query.KeptAt

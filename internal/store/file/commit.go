@@ -45,6 +45,7 @@ func (w *writer) write() error {
 		} else if err != nil {
 			return err
 		}
+		w.s.noteProgress(i + 1)
 		// Pebble may keep a batch that exceeds its tables in memory until later ones replace it.
 		if size := w.b.size(); (size+log.Pending() >= maxBatch || size >= max(w.in.memory/2, maxReusedBatch)) && i < len(w.changes)-1 {
 			if err := w.commit(); err != nil {

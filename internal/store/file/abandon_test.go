@@ -1,0 +1,61 @@
+package file
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/storetest"
+)
+
+// Opening the database again replays its log, which turns one late write on a slow machine into a long outage.
+func TestWrite_CallerLeavesAtAnyRead_KeepsTheDatabaseOpen(t *testing.T) {
+	read := int64(1)
+	for leaveDeletion(t, read) {
+		read++
+	}
+	if read == 1 {
+		t.Error("the deletion has not read the disk")
+	}
+}
+
+// leaveDeletion gives up a deletion during the given read of the disk. It reports whether the deletion has that many.
+func leaveDeletion(t *testing.T, read int64) bool {
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	var reads atomic.Int64 // until the one that hangs
+	answer := make(chan struct{})
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt && reads.Add(-1) == 0 {
+			leave()
+			<-answer
+		}
+		return nil
+	}))
+	s := openWith(t, "data", Options{FS: fs, Memory: 2 << 20, alwaysApart: true})
+	r := storetest.Small("t", task.Succeeded)
+	r.Outcome.Result = make([]byte, minApartBytes)
+	storetest.Write(t, s, storetest.New(r))
+	in := s.current.Load()
+	if err := in.flush(nil); err != nil {
+		t.Fatal(err)
+	}
+	reads.Store(read)
+	_, err := s.Write(ctx, []task.Change{{Forget: "t"}})
+	close(answer)
+	left := ctx.Err() != nil
+	if err != nil && !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	storetest.Write(t, s, task.Change{Forget: "t"})
+	if in.dead() {
+		t.Errorf("read %d: the database was given up: %v", read, in.cause)
+	}
+	storetest.Want(t, s, "t", nil)
+	return left
+}

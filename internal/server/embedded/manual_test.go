@@ -3,6 +3,8 @@
 package embedded_test
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,6 +19,8 @@ import (
 	"reparto"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
+	"reparto/worker"
+	"reparto/worker/typed"
 )
 
 // buildLikeTheTest returns the command that builds program.go, with the race detector if the test has it.
@@ -71,6 +75,61 @@ func TestGuide_Application_DoesWhatThePageSays(t *testing.T) {
 	if code := p.Exit(); code != 0 {
 		t.Errorf("it has ended with %d", code)
 	}
+}
+
+// secondProcess is a program around the guide's two examples for a directory.
+const secondProcess = `package main
+import ("context"; "os"; "reparto/client/admin"; "reparto/worker/typed")
+var Welcome = typed.DefineJob[string]("welcome")
+func run(ctx context.Context, backup string) error {
+	%s
+	if err != nil { return err }
+	%s
+	return err
+}
+func main() { if err := run(context.Background(), os.Args[1]); err != nil { panic(err) } }`
+
+func TestGuide_SecondProcess_EnqueuesAndBacksUp(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/guides/embedded.md")
+	check(t, err)
+	dir, err := os.MkdirTemp("", "shop") // t.TempDir may be too long for a socket
+	check(t, err)
+	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
+	program, backup, socket := dir+"/second", dir+"/backup", "unix:"+dir+"/sock"
+	code := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(page, -1)
+	source := strings.ReplaceAll(fmt.Sprintf(secondProcess, code[1][1], code[2][1]), "unix:/run/shop.sock", socket)
+	check(t, os.WriteFile(program+".go", []byte(source), 0o600))
+
+	o := reparto.Options{Store: "file:" + dir + "/data", Listen: socket}
+	first := start(t, o)
+	for _, cmd := range []*exec.Cmd{buildLikeTheTest(program), exec.Command(program, backup)} {
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	wantWelcome(t, first)
+	check(t, first.Close())
+
+	check(t, os.RemoveAll(dir+"/data"))
+	check(t, os.Rename(backup, dir+"/data"))
+	restored, log := startWithLog(t, o)
+	wantWelcome(t, restored)
+	if strings.Contains(log.String(), "ERROR") {
+		t.Error("the restored application has logged an error")
+	}
+}
+
+func wantWelcome(t *testing.T, b *reparto.Balancer) {
+	t.Helper()
+	var got testkit.Output
+	work(t, b, typed.DefineJob[string]("welcome").Handlers(func(_ context.Context, _ worker.Task, to string) error {
+		_, err := fmt.Fprintln(&got, to)
+		return err
+	}))
+	testkit.Eventually(t, "the job runs", func() bool { return strings.Contains(got.String(), "ada@example.com") })
 }
 
 func TestGuide_PoolSetsAnotherRole_AdviceWorksAlsoThroughAPooler(t *testing.T) {

@@ -143,17 +143,13 @@ func TestEmbedded_FilesVanishWhileIdle_IsNotReady(t *testing.T) {
 	})
 }
 
-func TestFileStore_OnlyALargeWrite_ExtendsItsTimeLimit(t *testing.T) {
+func TestFileStore_Write_ShowsItsProgressToTheDispatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := startApplication(t, vfs.NewMem())
-		for _, jobs := range []int{10, 500} {
-			began := time.Now()
-			_, err := reminder.EnqueueAll(t.Context(), a.Client, make([]int, jobs))
-			a.noError(err)
-			extended := !a.s.dispatch.Options().StoreProgress().Before(began)
-			if extended != (jobs == 500) {
-				t.Errorf("%d jobs: extended is %v", jobs, extended)
-			}
+		time.Sleep(time.Second)
+		a.noError(a.s.dispatch.CheckStore(t.Context()))
+		if age := time.Since(a.s.dispatch.Options().StoreProgress()); age != 0 {
+			t.Errorf("the last progress was %v ago", age)
 		}
 	})
 }

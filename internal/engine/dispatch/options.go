@@ -95,7 +95,7 @@ type Options struct {
 	// before the store counts as failing. It is also how long Close waits for a running
 	// write. Default 5 s.
 	StoreLimit time.Duration
-	// StoreProgress returns when a write last got through a part of its changes. StoreLimit then counts from that time.
+	// StoreProgress returns when a write was last known to advance. StoreLimit then counts from that time.
 	// It must not block. Default: StoreLimit is for the whole write.
 	StoreProgress func() time.Time
 	// StoreCheck is how often an idle store is tested with an empty write, to detect a

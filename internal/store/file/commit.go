@@ -45,7 +45,9 @@ func (w *writer) write() error {
 		} else if err != nil {
 			return err
 		}
-		w.s.noteProgress(i + 1)
+		if (i+1)%progressStep == 0 {
+			w.s.noteProgress()
+		}
 		// Pebble may keep a batch that exceeds its tables in memory until later ones replace it.
 		if size := w.b.size(); (size+log.Pending() >= maxBatch || size >= max(w.in.memory/2, maxReusedBatch)) && i < len(w.changes)-1 {
 			if err := w.commit(); err != nil {
@@ -86,9 +88,11 @@ func (w *writer) commit() error {
 	g.writer.Add(g.last.Key(), b.Repr())
 	maps.Copy(g.all, w.usage)
 	clear(w.usage)
+	defer w.in.applying.Store(nil) // after noteProgress, so that Progress does not fall back
 	if err := w.blocking(func() error { return w.in.commit(b) }); err != nil {
 		return err
 	}
+	w.s.noteProgress()
 	return b.Close()
 }
 
@@ -142,6 +146,7 @@ func (in *instance) commit(b *pebble.Batch) error {
 	})
 	in.syncLog()
 	close(synced)
+	in.applying.Store(new(time.Now()))
 	if err := in.await(applied); err != nil || g.writer.Size() < in.segmentSize() {
 		return err
 	}

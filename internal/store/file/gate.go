@@ -49,6 +49,8 @@ type gate struct {
 	// syncing is open while a commit may be in the database but not yet on disk; see awaitSync.
 	syncing atomic.Pointer[chan struct{}]
 
+	operations operations // see Store.Progress
+
 	mu    sync.RWMutex
 	filed sync.Mutex
 	files map[*gateFile]struct{} // open files; guarded by filed
@@ -84,10 +86,14 @@ func (g *gate) enter() bool {
 		g.mu.RUnlock()
 		return false
 	}
+	g.operations.begin()
 	return true
 }
 
-func (g *gate) leave() { g.mu.RUnlock() }
+func (g *gate) leave() {
+	g.operations.end()
+	g.mu.RUnlock()
+}
 
 // read runs an operation that changes nothing.
 func (g *gate) read(op func() error) error {

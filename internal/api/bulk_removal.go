@@ -11,14 +11,14 @@ import (
 // A clean-up shares the key, the owner and the ID prefix of its run, so most filters that select a run also select
 // its clean-ups. These must run because the run is cancelled. So only a filter with their function removes them.
 type removable struct {
-	rights        *changeRights
-	namesFunction bool
+	rights   *changeRights
+	function string // of the filter
 
 	cleanUps, refused int64
 }
 
 func newRemovable(backend TaskBackend, q task.Query) *removable {
-	return &removable{rights: newChangeRights(backend), namesFunction: q.Function != ""}
+	return &removable{rights: newChangeRights(backend), function: q.Function}
 }
 
 // among returns the tasks that may be removed. It reuses the memory of listed.
@@ -37,17 +37,15 @@ func (m *removable) among(ctx context.Context, listed []task.Record) ([]task.Rec
 }
 
 func (m *removable) accepts(ctx context.Context, r *task.Record) (bool, error) {
-	if !m.namesFunction {
-		owed, err := m.rights.cleanUps.isOwed(ctx, r)
-		if err != nil {
-			return false, err
-		}
-		if owed {
-			m.cleanUps++
-			return false, nil
-		}
+	spared, err := m.rights.cleanUps.spares(ctx, r, m.function)
+	if err != nil {
+		return false, err
 	}
-	err := m.rights.check(ctx, r, removal)
+	if spared {
+		m.cleanUps++
+		return false, nil
+	}
+	err = m.rights.check(ctx, r, removal)
 	if err != nil && isForbidden(err) {
 		m.refused++
 		return false, nil

@@ -49,13 +49,17 @@ func (c *changeRights) check(ctx context.Context, r *task.Record, kind changeKin
 	if err != nil || who.ChangesChildren() {
 		return err
 	}
-	cleanUp, err := c.cleanUps.stateOf(ctx, r)
+	isUnneeded := r.IsCleanUp() && r.State == task.Cancelled && r.Reason() == task.CancelParentSucceeded
+	if isUnneeded && kind == removal { // its run can't be deleted without it
+		return nil
+	}
+	cleanUp, err := c.cleanUps.find(ctx, r)
 	if err != nil {
 		return err
 	}
 	const remedy = `: change its run instead, or ask an administrator, ` +
 		`who can also give the principal "change_children: true" in the auth file`
-	if cleanUp != task.None {
+	if cleanUp != nil {
 		return NewRefusal(codes.PermissionDenied, reason.MayNotAdminister, "an end user may not change a clean-up"+remedy)
 	}
 	isStartedForUser := r.Parent() != nil || task.IsCallbackID(r.ID)

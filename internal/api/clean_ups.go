@@ -18,16 +18,19 @@ type cleanUpFinder struct {
 
 // ancestor is what a cleanUpFinder keeps of a task. It is zero for a deleted task.
 type ancestor struct {
-	parent task.Parent
-	state  task.State
+	parent   task.Parent
+	function string
+	state    task.State
 }
 
-// stateOf returns the state of the clean-up that r is or descends from, or task.None if there is no such clean-up.
-func (f *cleanUpFinder) stateOf(ctx context.Context, r *task.Record) (task.State, error) {
-	a := ancestor{r.Run().Parent, r.State}
+func ancestorOf(r *task.Record) ancestor { return ancestor{r.Run().Parent, r.Function, r.State} }
+
+// find returns the clean-up that r is or descends from, or nil.
+func (f *cleanUpFinder) find(ctx context.Context, r *task.Record) (*ancestor, error) {
+	a := ancestorOf(r)
 	for range task.MaxDepth + 1 { // a chain of detached children may have no end
 		if a.parent.CleanUp {
-			return a.state, nil
+			return new(a), nil
 		}
 		if !task.IsChildID(a.parent.ID) { // each clean-up is a child
 			break
@@ -35,10 +38,10 @@ func (f *cleanUpFinder) stateOf(ctx context.Context, r *task.Record) (task.State
 		var err error
 		a, err = f.read(ctx, a.parent.ID)
 		if err != nil {
-			return task.None, err
+			return nil, err
 		}
 	}
-	return task.None, nil
+	return nil, nil
 }
 
 func (f *cleanUpFinder) read(ctx context.Context, id string) (ancestor, error) {
@@ -49,7 +52,7 @@ func (f *cleanUpFinder) read(ctx context.Context, id string) (ancestor, error) {
 	r, err := f.backend.Task(ctx, id)
 	switch {
 	case err == nil:
-		a = ancestor{r.Run().Parent, r.State}
+		a = ancestorOf(r)
 	case !errors.Is(err, dispatch.ErrTaskNotFound) && !errors.Is(err, dispatch.ErrDamaged):
 		return a, err
 	}
@@ -60,13 +63,14 @@ func (f *cleanUpFinder) read(ctx context.Context, id string) (ancestor, error) {
 // owedStates are those of a clean-up whose work is still to be done. A cancelled one is not wanted.
 const owedStates = task.UnfinishedStates | 1<<task.Failed | 1<<task.Expired
 
-// isOwed reports whether r is a clean-up, or a part of one, whose work is still to be done.
-func (f *cleanUpFinder) isOwed(ctx context.Context, r *task.Record) (bool, error) {
-	state, err := f.stateOf(ctx, r)
-	if state == task.None {
+// spares reports whether a bulk call must leave r alone, because r is a clean-up or a part of one whose work is still
+// to be done. named is the function in the call's filter, whose own clean-ups are not spared.
+func (f *cleanUpFinder) spares(ctx context.Context, r *task.Record, named string) (bool, error) {
+	cleanUp, err := f.find(ctx, r)
+	if cleanUp == nil || cleanUp.function == named {
 		return false, err
 	}
-	return owedStates.Has(state) || !r.State.Terminal(), nil
+	return owedStates.Has(cleanUp.state) || !r.State.Terminal(), nil
 }
 
 // unfinishedOf returns an unfinished clean-up that the end of a run has released, or nil. Without the run's record,

@@ -182,3 +182,32 @@ func TestEndUser_DeletesRun_WaitsForItsCleanUp(t *testing.T) {
 		b.text(b.tasks.DeleteTask(b.as("alice"), run))
 	})
 }
+
+func TestCancelTasks_FilterNamesOnlyTheChildOfACleanUp_LeavesThatChild(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRun(t, "shop", func(ctx context.Context, t worker.Task) ([]byte, error) {
+			if t.Function == "internal" {
+				return worker.Call(ctx, "pay", worker.ChildTask{Function: "f", Delay: time.Hour})
+			}
+			return nil, errors.Join(worker.OnAbort(ctx, "refund", worker.ChildTask{Function: "internal"}), errBank)
+		})
+		time.Sleep(time.Minute)
+		resp, err := r.tasks.CancelTasks(r.as("staff"), &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
+		if resp.GetMatched() != 0 || resp.GetCleanUps() != 1 {
+			t.Errorf("got %v, %v", resp, err)
+		}
+	})
+}
+
+func TestEndUser_RunHasSucceeded_DeletesItWithItsUnneededCleanUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRun(t, "alice", func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			return nil, worker.OnAbort(ctx, "refund", worker.ChildTask{Function: "internal"})
+		})
+		r.settled()
+		resp, err := r.tasks.DeleteTasks(r.as("alice"), &pb.DeleteTasksRequest{Filter: &pb.TaskFilter{IdPrefix: "run"}})
+		if resp.GetChanged() != 2 {
+			t.Errorf("got %v, %v", resp, err)
+		}
+	})
+}

@@ -71,11 +71,11 @@ func (s *Tasks) RescheduleTasks(
 	}
 	rights := newChangeRights(s.backend)
 	mayExpireCleanUp := func(r *task.Record) bool { // see removable
-		if to.TTL == 0 || req.GetFilter().GetFunction() != "" {
+		if to.TTL == 0 {
 			return false
 		}
-		owed, err := rights.cleanUps.isOwed(ctx, r)
-		return owed || err != nil
+		spared, err := rights.cleanUps.spares(ctx, r, req.GetFilter().GetFunction())
+		return spared || err != nil
 	}
 	var leftOut int64
 	movable := func(r *task.Record) bool {

@@ -5441,7 +5441,7 @@ type CancelTasksResponse struct {
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Clean-ups, and their children, that were left out because the filter names no function. They are not in `matched`.
+	// Clean-ups, and their children, that were left out because the filter does not name the clean-up's function.
 	CleanUps int64 `protobuf:"varint,4,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
 	// Other tasks that were left out, because an end user may not change them.
 	Refused       int64 `protobuf:"varint,5,opt,name=refused,proto3" json:"refused,omitempty"`

@@ -189,7 +189,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("left out: %s that dependents still need, or a parent or a clean-up; reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
 			}
 			if r.CleanUps > 0 {
-				c.notef("left out: %s of clean-ups, which undo the work of runs; only a filter with --function includes them",
+				c.notef("left out: %s of clean-ups, which undo the work of runs; "+
+					"only a filter with the --function of the clean-up selects it",
 					display.Count(int(r.CleanUps), "task", "tasks"))
 			}
 			removes := cmd.Name() == "cancel" || cmd.Name() == "delete"

@@ -172,9 +172,24 @@ func (h *History) unblocked(o Retry) Retry {
 	return o
 }
 
-// AdviseResumption returns purpose, and the command that continues the task and repeats least.
+// AdviseResumption returns purpose, and the commands that continue the task.
 func (h *History) AdviseResumption(purpose string) string {
-	return h.offer("", choice{purpose, h.resumption(Repeat{})})
+	return h.offer("", h.continuations(purpose, Repeat{})...)
+}
+
+// continuations returns the resumption. If a clean-up may have undone steps, only the reader knows whether these must
+// run again, so it also returns the retry that repeats them.
+func (h *History) continuations(purpose string, repeat Repeat) []choice {
+	least := h.resumption(repeat)
+	undone := h.Saves.maybeUndone(least.From)
+	if len(undone) == 0 {
+		return []choice{{purpose, least}}
+	}
+	all := h.unblocked(h.sparing(Retry{From: undone[0], Repeat: least.Repeat}))
+	return []choice{
+		{purpose, least},
+		{"but if a step was undone, you need to repeat all that followed the first clean-up, so use", all},
+	}
 }
 
 // AdviseDrop returns purpose, and the command that deletes the signal that a receive has taken.
@@ -219,12 +234,7 @@ func (h *History) errNeedsName(repeat Repeat) error {
 	if err := h.checkRepeat(repeat.Steps, len(h.Saves.Steps)); err != nil {
 		repeat = Repeat{}
 	}
-	least := h.resumption(repeat)
-	choices := []choice{{"to go on where it has failed, use", least}}
-	if undone := h.Saves.maybeUndone(least.From); len(undone) > 0 {
-		all := h.unblocked(h.sparing(Retry{From: undone[0], Repeat: least.Repeat}))
-		choices = append(choices, choice{"to repeat all that followed the first clean-up, use", all})
-	}
+	choices := h.continuations("to go on where it has failed, use", repeat)
 	introduction := "the clean-ups of task " + h.ID + " may have undone its steps, so name the first one to repeat: "
 	return &StepError{reason.CleanUpBegun, h.offer(introduction, choices...)}
 }

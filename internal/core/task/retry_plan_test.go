@@ -68,3 +68,11 @@ func BenchmarkPlan(b *testing.B) {
 		})
 	}
 }
+
+func TestAdviseResumption_CleanUpMayHaveUndoneAStep_AlsoOffersToRepeatIt(t *testing.T) {
+	advice := longHistory(2, "charge").AdviseResumption("use")
+	goOn, repeat, _ := strings.Cut(advice, "if a step was undone")
+	if !strings.Contains(goOn, "--from :end") || !strings.Contains(repeat, "--from charge1") {
+		t.Error(advice)
+	}
+}

@@ -29,7 +29,7 @@ func wasAskedFor(o *task.Outcome, why string) bool {
 
 // nextStep returns what the reader of a line should do.
 func nextStep(why string) string {
-	cure := cmp.Or(cures[reason.Reason(why)], "mend the cause, which the worker's log has")
+	cure := cmp.Or(cures[reason.Reason(why)], "mend the cause, which the task's error names")
 	if why != task.CancelParentFinished {
 		cure += ", then retry the tasks"
 	}
@@ -38,7 +38,7 @@ func nextStep(why string) string {
 
 // cures has the reasons whose cause is not an error of the handler.
 var cures = map[reason.Reason]string{
-	reason.TaskExpired:              "run enough workers for the function, or give it a longer time to live",
+	reason.TaskExpired:              "provide the worker, signal or answer in time, or raise the time to live",
 	reason.Snoozed:                  "let the handler snooze less, or give the function a longer time to live",
 	reason.NoWorker:                 "start a worker for the function",
 	reason.UnknownFunction:          "start a worker that has a handler for the function",

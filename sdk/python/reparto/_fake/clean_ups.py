@@ -7,11 +7,11 @@ _SETTLED = (pb.TASK_STATE_SUCCEEDED, pb.TASK_STATE_CANCELLED)
 
 
 def is_spared(record: Record, conditions: pb.TaskFilter) -> bool:
-    """Report whether a task belongs to an owed clean-up, and the filter names no function."""
+    """Report whether a task belongs to an owed clean-up whose function the filter lacks."""
     clean_up: Record | None = record
     while clean_up and not clean_up.task.clean_up:
         clean_up = clean_up.parent
-    if not clean_up or conditions.function:
+    if not clean_up or clean_up.task.function == conditions.function:
         return False
     return not record.done or clean_up.task.state not in _SETTLED
 

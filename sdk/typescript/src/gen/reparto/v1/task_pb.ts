@@ -3024,7 +3024,7 @@ export type CancelTasksResponse = Message<"reparto.v1.CancelTasksResponse"> & {
   nextPageToken: string;
 
   /**
-   * Clean-ups, and their children, that were left out because the filter names no function. They are not in `matched`.
+   * Clean-ups, and their children, that were left out because the filter does not name the clean-up's function.
    *
    * @generated from field: int64 clean_ups = 4;
    */

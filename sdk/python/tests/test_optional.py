@@ -73,6 +73,21 @@ def test_pydantic_model_reads_the_alias_that_it_writes():
         assert testing.call(identity(type(value)), value) == value
 
 
+def test_pydantic_json_field_arrives_whole(caplog):
+    pydantic = pytest.importorskip("pydantic")
+
+    class Page(pydantic.BaseModel):
+        lines: pydantic.Json[list[int]]
+        notes: pydantic.Json
+
+    book = pydantic.create_model("Book", pages=(dict[str, list[Page]] | None, ...))
+    for notes in '{"a":1}', '"12"', "null":
+        value = book(pages={"a": [Page(lines="[1]", notes=notes)]})
+        assert testing.call(identity(book), value) == value
+    assert testing.call(identity(Page), {"lines": "[1]", "notes": "12"}).notes == 12
+    assert not caplog.text
+
+
 def test_pydantic_model_that_would_change_is_refused():
     pydantic = pytest.importorskip("pydantic")
 

@@ -1,11 +1,14 @@
 """The models of Pydantic 1 and 2, which write and read their JSON themselves."""
 
+import contextlib
 import functools
 import inspect
 import json
 from collections.abc import Callable
-from types import UnionType
-from typing import Any, Union, get_args, get_origin
+from typing import Any, get_args
+
+from .model_input import readable
+from .outlines import outline_of
 
 
 def _is_model(kind: Any) -> bool:
@@ -24,54 +27,19 @@ def dump(model: Any) -> Any:
 
 def load(kind: Any, value: object) -> Any:
     parse = getattr(kind, "model_validate_json", None) or kind.parse_raw
-    return parse(json.dumps(_for_input(kind, value) if _has_input_keys(kind) else value))
-
-
-def _for_input(annotation: Any, value: Any) -> Any:
-    """Rename the keys that a model writes to those that it reads, also in the models within it."""
-    args = [arg for arg in get_args(annotation) if arg not in (type(None), ...)]
-    if get_origin(annotation) in (Union, UnionType):
-        return _for_input(args[0], value) if len(args) == 1 else value
-    if isinstance(value, list) and len(args) == 1:
-        return [_for_input(args[0], item) for item in value]
-    if not isinstance(value, dict):
-        return value
-    if get_origin(annotation) is dict and args:
-        return {key: _for_input(args[1], item) for key, item in value.items()}
-    keys = _input_keys(annotation) if isinstance(annotation, type) else {}
-    result = {}
-    for key, item in value.items():
-        read, inner = keys.get(key, (key, Any))
-        result[key if read in value else read] = _for_input(inner, item)
-    return result
-
-
-@functools.lru_cache(maxsize=1024)
-def _has_input_keys(kind: Any) -> bool:
-    """Report whether a model, or one within it, reads a field under another key than it writes."""
-    waiting, seen = [kind], set()
-    while waiting:
-        waiting += get_args(annotation := waiting.pop())
-        if isinstance(annotation, type) and annotation not in seen:
-            seen.add(annotation)
-            for written, (read, inner) in _input_keys(annotation).items():
-                if written != read:
-                    return True
-                waiting.append(inner)
-    return False
-
-
-@functools.lru_cache(maxsize=1024)
-def _input_keys(kind: Any) -> dict[str, tuple[str, Any]]:
-    """Return for each key that a model of Pydantic 2 writes the one that it reads, and the type."""
-    described = getattr(kind, "model_fields", {}).items()
-    reads = {name: field.validation_alias or name for name, field in described}
-    keys = {}
-    for name, field in described:
-        written, read = field.serialization_alias or name, reads[name]
-        renamed = isinstance(read, str) and written not in reads.values()
-        keys[written] = read if renamed else written, field.annotation
-    return keys
+    outline = outline_of(kind)
+    if outline.reads_what_it_writes:
+        return parse(json.dumps(value))
+    whole = readable(outline, value)
+    if outline.prepares_input and whole != value:
+        # The program's validators may convert the written form themselves, and may raise anything.
+        with contextlib.suppress(Exception):
+            unconverted = parse(json.dumps(value))
+            if dump(unconverted) == value:
+                return unconverted
+        with contextlib.suppress(Exception):
+            return parse(json.dumps(readable(outline, value, only_keys=True)))
+    return parse(json.dumps(whole))
 
 
 def revalidated(value: Any) -> Any:
@@ -80,13 +48,19 @@ def revalidated(value: Any) -> Any:
         return type(value)(map(revalidated, value))
     if type(value) is dict:
         return {key: revalidated(item) for key, item in value.items()}
-    if not is_model(kind := type(value)):
+    kind: Any = type(value)
+    if not is_model(kind):
         return value
     found = {name: revalidated(item) for name, item in values(value).items()}
     if getattr(kind, "__pydantic_root_model__", False):
         return kind(found["root"])
-    keys = {name: field.alias or name for name, field in declared(kind).items()}
-    return kind(**{keys.get(name, name): item for name, item in found.items()})
+    described = declared(kind).items()
+    keys = {name: getattr(field, "serialization_alias", field.alias) for name, field in described}
+    written = {keys.get(name) or name: item for name, item in found.items()}
+    outline = outline_of(kind)
+    if outline.reads_what_it_writes:
+        return kind(**written)
+    return kind(**readable(outline, written, only_keys=True))
 
 
 def declared(kind: Any) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 import dataclasses
 import enum
 import json
+import math
 import re
 from collections import abc, deque
 from decimal import Decimal
@@ -11,6 +12,8 @@ from typing import Any
 from .._text import quote, shorten, warn_once
 from . import models
 from .compare import clash, difference, differences, related
+from .model_input import with_quoted_strings
+from .outlines import outline_of
 from .texts import text_of
 
 # The end of a key that json may have made from a number, a bool or None.
@@ -94,12 +97,30 @@ def _simplify(value: Any) -> object:
 
 
 def _simplify_with_loss(value: Any) -> object:
-    return models.dump(value) if models.is_model(type(value)) else _simplify(value)
+    return _dump(value) if models.is_model(type(value)) else _simplify(value)
+
+
+def _dump(model: Any) -> object:
+    """Return what the model writes, unless the strings in its `Json` fields need quotes."""
+    kind: Any = type(model)
+    dumped, outline = models.dump(model), outline_of(kind)
+    if not outline.has_json:
+        return dumped
+    quoted = with_quoted_strings(outline, dumped)
+    is_better = quoted != dumped and _count_changes(model, quoted) < _count_changes(model, dumped)
+    return quoted if is_better else dumped
+
+
+def _count_changes(model: Any, dumped: object) -> float:
+    try:
+        return len(list(differences(model, models.load(type(model), dumped))))
+    except Exception:  # a validator may raise anything
+        return math.inf
 
 
 def _dump_whole(model: Any) -> object:
     """Refuse a model that masks or rounds a field by accident: only its sender can notice that."""
-    kind, dumped = type(model), models.dump(model)
+    kind, dumped = type(model), _dump(model)
     if not models.fields(kind):
         return dumped
     try:
@@ -114,7 +135,7 @@ def _dump_whole(model: Any) -> object:
     ]
     if not changes or _is_normal_form(copy, model):
         return dumped
-    stable = models.dump(copy) == dumped
+    stable = _dump(copy) == dumped
     for place, sent, read in changes:
         if _is_lost(sent, read) or not stable and _is_misread(sent, read):
             raise Lossy(

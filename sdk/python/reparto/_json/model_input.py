@@ -1,0 +1,193 @@
+"""Converts the JSON that a Pydantic model writes to the JSON that it reads.
+
+A model writes a field with an `AliasPath` under its name, a `Json` field parsed, and computed
+fields that it may forbid. The receiver converts these, since others may rely on the written form.
+JSON that already has the form for reading stays as it is.
+"""
+
+import json
+from dataclasses import dataclass, replace
+from typing import Any
+
+from . import outlines
+from .outlines import ANY, Field, Outline, Path, Schema
+
+_ABSENT = object()
+_SCALARS = "str", "int", "float", "bool", "none", "bytes", "decimal", "uuid", "date", "datetime"
+_WRONG_TYPE = 1000  # in misfits; a key that is unknown or absent counts 1
+
+
+def readable(outline: Outline, value: Any, *, only_keys: bool = False) -> Any:
+    """With `only_keys`, leave `Json` fields and computed fields to the model's own validators."""
+    return _Walk(outline, only_keys=only_keys).convert(outline.root, value, {})
+
+
+def with_quoted_strings(outline: Outline, dumped: Any) -> Any:
+    """Encode each string in a `Json` field, which a receiver would take for the field's JSON."""
+    return _Walk(outline, writing=True).convert(outline.root, dumped, {})
+
+
+@dataclass
+class _Walk:
+    """One pass over a value, which it does not modify."""
+
+    outline: Outline
+    only_keys: bool = False
+    writing: bool = False
+    #: How badly the value fits the schema. It selects the member of a union.
+    misfits: int = 0
+
+    def convert(self, schema: Schema, value: Any, config: Schema) -> Any:
+        kind, config = schema["type"], schema.get("config", config)
+        if kind == "nullable" and value is None:
+            return None
+        if kind == "json":
+            return self._json(schema.get("schema") or ANY, value, config)
+        if inner := self.outline.within(schema):
+            return self.convert(inner, value, config)
+        if members := outlines.members_of(schema):
+            return self._union(members, value, config)
+        if kind in outlines.RECORDS and self._fits(isinstance(value, dict)):
+            return self._record(schema, value, config)
+        if kind == "dict" and self._fits(isinstance(value, dict)):
+            each = schema.get("values_schema", ANY)
+            return {key: self.convert(each, item, config) for key, item in value.items()}
+        items = outlines.items_of(schema)
+        if items and self._fits(isinstance(value, list)):
+            last = len(items) - 1
+            return [self.convert(items[min(i, last)], item, config) for i, item in enumerate(value)]
+        if kind in _SCALARS:
+            self._fits(not isinstance(value, (dict, list)))
+        return value
+
+    def _fits(self, fits: bool) -> bool:
+        self.misfits += 0 if fits else _WRONG_TYPE
+        return fits
+
+    def _json(self, content: Schema, value: Any, config: Schema) -> Any:
+        if isinstance(value, str):
+            return json.dumps(value) if self.writing else value
+        converted = self.convert(content, value, config)
+        return converted if self.writing or self.only_keys else json.dumps(converted)
+
+    def _union(self, members: list[Schema], value: Any, config: Schema) -> Any:
+        """Convert for the member that fits best. Of equal ones, prefer one that changes nothing."""
+        tries = []
+        for member in members:
+            walk = replace(self, misfits=0)
+            converted = walk.convert(member, value, config)
+            tries.append((walk.misfits, converted != value, converted))
+        misfits, _, best = min(tries, key=lambda each: each[:2])
+        self.misfits += misfits
+        return best
+
+    def _record(self, schema: Schema, value: dict[str, Any], config: Schema) -> Any:
+        fields = [_configured(field, config) for field in self.outline.fields(schema)]
+        if not self._fits(all(_has_tag(field, value) for field in fields)):
+            return value
+        computed = outlines.computed_keys(schema)
+        read = {str(path[0]) for field in fields for path in field.paths}
+        written = {field.written for field in fields}
+        unread = set() if self.writing else value.keys() - read
+        self.misfits += len(value.keys() - read - computed - written)
+        result, misplaced = dict(value), []
+        for field in fields:
+            found = self._find(field, value, config)
+            if found is None:
+                self.misfits += field.written not in value
+                misplaced += [field] if _may_move(field, fields, value) else []
+                continue
+            # The model would read this field from another one, although it has its own key.
+            is_shadowed = found[0] in written and field.written in unread
+            if is_shadowed and value[field.written] == _at(value, found):
+                result.pop(field.written, None)
+            elif is_shadowed and found != field.paths[0]:
+                misplaced.append(field)
+            elif len(found) == 1:
+                key = str(found[0])
+                result[key] = self.convert(field.schema, value[key], config)
+        if outlines.forbids_extra(config) and not (self.writing or self.only_keys):
+            result = {key: item for key, item in result.items() if key not in computed - read}
+        return self._move(misplaced, result, config) if misplaced else result
+
+    def _find(self, field: Field, value: dict[str, Any], config: Schema) -> Path | None:
+        """Return where the value has a field, unless that is only a part of the written field."""
+        paths: list[Path] = [(field.written,)] if self.writing else field.paths
+        for path in paths:
+            item = _at(value, path)
+            if item is _ABSENT:
+                continue
+            if len(path) == 1 or path[0] != field.written:
+                return path
+            trial = replace(self, misfits=0)
+            trial.convert(field.schema, item, config)
+            if trial.misfits < _WRONG_TYPE:
+                return path
+        return None
+
+    def _move(self, fields: list[Field], value: dict[str, Any], config: Schema) -> Any:
+        """Put these fields where the model looks for them."""
+        moving = {field.written for field in fields}
+        root = _Branch((key, item) for key, item in value.items() if key not in moving)
+        for field in sorted(fields, key=lambda each: len(each.paths[0])):
+            item = value[field.written]
+            if item is None and field.schema.get("default", _ABSENT) is None:
+                continue  # a default need not be valid
+            item = self.convert(field.schema, item, config)
+            for path in field.paths:
+                if root.place(path, item):
+                    break
+        return root.plain()
+
+
+class _Branch(dict[Any, Any]):
+    """An object or an array on the path to a field."""
+
+    def place(self, path: Path, item: Any) -> bool:
+        """Return False if the value of another field is in the way."""
+        key, rest = path[0], path[1:]
+        if not rest:
+            return self.setdefault(key, item) is item
+        inner = self.setdefault(key, _Branch())
+        return isinstance(inner, _Branch) and inner.place(rest, item)
+
+    def plain(self) -> Any:
+        items = {k: item.plain() if isinstance(item, _Branch) else item for k, item in self.items()}
+        if set(map(type, items)) != {int}:
+            return items
+        array = [None] * (max(-1, *items) + 1 - min(0, *items))  # an index may be negative
+        for index, item in items.items():
+            array[index] = item
+        return array
+
+
+def _configured(field: Field, config: Schema) -> Field:
+    paths = field.paths if config.get("validate_by_alias", True) else []
+    by_name = config.get("validate_by_name") or config.get("populate_by_name")
+    return field._replace(paths=[*paths, (field.name,)]) if by_name else field
+
+
+def _has_tag(field: Field, value: dict[str, Any]) -> bool:
+    """Return False if the field is a `Literal`, and the value has something else there."""
+    schema = field.schema["schema"] if field.schema["type"] == "default" else field.schema
+    if schema["type"] != "literal" or value.get(field.written) is None:
+        return True
+    return value[field.written] in [getattr(each, "value", each) for each in schema["expected"]]
+
+
+def _may_move(field: Field, fields: list[Field], value: dict[str, Any]) -> bool:
+    """Report whether the value has the field's written key, and no other field reads that."""
+    others = (each for each in fields if each is not field)
+    paths = (path for each in others for path in each.paths if path[0] == field.written)
+    return field.written in value and all(_at(value, path) is _ABSENT for path in paths)
+
+
+def _at(value: Any, path: Path) -> Any:
+    for key in path:
+        if not isinstance(value, list if isinstance(key, int) else dict):
+            return _ABSENT
+        try:
+            value = value[key]
+        except LookupError:
+            return _ABSENT
+    return value

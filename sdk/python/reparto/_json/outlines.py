@@ -1,0 +1,146 @@
+"""The structure of a Pydantic model's JSON, from its core schema.
+
+Unlike annotations, that schema has resolved type variables, type aliases and alias generators.
+"""
+
+import functools
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+Schema = Mapping[str, Any]
+#: The keys and indexes that lead to a value, as in an `AliasPath`.
+Path = tuple[str | int, ...]
+
+ANY: Schema = {"type": "any"}
+RECORDS = "model-fields", "typed-dict", "dataclass-args"
+
+# The keys under which a schema has another one for the same value.
+_WRAPPED = "schema", "json_schema", "lax_schema", "arguments_schema"
+
+
+class Field(NamedTuple):
+    name: str
+    written: str
+    #: Where the model looks for it, in order.
+    paths: list[Path]
+    schema: Schema
+
+
+class Outline:
+    """That of one model, with all types within it."""
+
+    def __init__(self, root: Schema) -> None:
+        parts = list(_parts(root))
+        kinds = {part["type"] for part in parts}
+        records = [part for part in parts if part["type"] in RECORDS]
+        self.root = root
+        self.has_json = "json" in kinds
+        #: Whether code of the program sees the input before Pydantic does.
+        self.prepares_input = bool(kinds & {"function-before", "function-wrap"}) or any(
+            part.get("custom_init") for part in parts
+        )
+        self._by_ref = {part["ref"]: part for part in parts if "ref" in part}
+        self._fields = {id(each): _fields_of(each) for each in records}
+        moves = any((f.written,) not in f.paths for each in self._fields.values() for f in each)
+        forbids = any(forbids_extra(part.get("config", {})) for part in parts)
+        refuses_computed = forbids and any(map(computed_keys, records))
+        self.reads_what_it_writes = not (self.has_json or moves or refuses_computed)
+
+    def fields(self, record: Schema) -> list[Field]:
+        return self._fields[id(record)]
+
+    def within(self, schema: Schema) -> Schema | None:
+        """Return the schema that this one wraps or refers to."""
+        if schema["type"] == "definition-ref":
+            return self._by_ref.get(schema["schema_ref"], ANY)
+        return _wrapped(schema)
+
+
+@functools.lru_cache(maxsize=1024)
+def outline_of(kind: Any) -> Outline:
+    return Outline(getattr(kind, "__pydantic_core_schema__", None) or _model_of_v1(kind, set()))
+
+
+def _fields_of(record: Schema) -> list[Field]:
+    fields = record["fields"]
+    by_name = fields if isinstance(fields, dict) else {each["name"]: each for each in fields}
+    return [
+        Field(name, each.get("serialization_alias") or name, _paths(name, each), each["schema"])
+        for name, each in by_name.items()
+    ]
+
+
+def computed_keys(record: Schema) -> set[str]:
+    computed = record.get("computed_fields") or ()
+    return {each.get("alias") or each["property_name"] for each in computed}
+
+
+def forbids_extra(config: Schema) -> bool:
+    return config.get("extra_fields_behavior") == "forbid"
+
+
+def members_of(schema: Schema) -> list[Schema]:
+    """Return those of a union; nothing for another schema."""
+    choices = schema.get("choices", ())
+    members = choices.values() if isinstance(choices, dict) else choices
+    return [each[0] if isinstance(each, tuple) else each for each in members]
+
+
+def items_of(schema: Schema) -> list[Schema]:
+    """Return the schemas of a collection's items. The last one also holds for further items."""
+    if schema["type"] == "arguments":  # a named tuple
+        return [each["schema"] for each in schema["arguments_schema"]]
+    items = schema.get("items_schema", [])
+    return items if isinstance(items, list) else [items]
+
+
+def _paths(name: str, field: Schema) -> list[Path]:
+    alias = field.get("validation_alias") or name
+    if isinstance(alias, str):
+        return [(alias,)]
+    return [tuple(path) for path in alias] if isinstance(alias[0], list) else [tuple(alias)]
+
+
+def _wrapped(schema: Schema) -> Schema | None:
+    found = [*map(schema.get, _WRAPPED), *schema.get("steps", ())]
+    return next((each for each in found if isinstance(each, dict)), None)
+
+
+def _parts(schema: Schema) -> Iterator[Schema]:
+    yield schema
+    inner = [_wrapped(schema), schema.get("values_schema"), *schema.get("definitions", ())]
+    inner += members_of(schema) + items_of(schema)
+    if schema["type"] in RECORDS:
+        inner += [field.schema for field in _fields_of(schema)]
+    for each in inner:
+        if each:
+            yield from _parts(each)
+
+
+def _model_of_v1(kind: Any, seen: set[type]) -> Schema:
+    """Describe a model of Pydantic 1 as a core schema, as far as it leads to `Json` fields."""
+    if not hasattr(kind, "__pre_root_validators__"):
+        return ANY
+    if kind in seen:
+        return {"type": "definition-ref", "schema_ref": kind}
+    seen.add(kind)
+    fields = {f.alias: {"schema": _field_of_v1(f, seen)} for f in kind.__fields__.values()}
+    record = {"type": "model-fields", "fields": fields}
+    inner = fields["__root__"]["schema"] if "__root__" in fields else record
+    return {"type": "function-before", "schema": inner, "ref": kind}  # it may have validators
+
+
+def _field_of_v1(field: Any, seen: set[type]) -> Schema:
+    parts = [_field_of_v1(each, seen) for each in field.sub_fields or ()]
+    is_single = field.shape == 1  # pydantic.fields.SHAPE_SINGLETON
+    if not parts:
+        schema = _model_of_v1(field.type_, seen)
+    elif field.key_field:
+        schema = {"type": "dict", "values_schema": parts[0]}
+    elif is_single:
+        schema = {"type": "union", "choices": parts}
+    else:
+        schema = {"type": "list", "items_schema": parts}
+    if field.parse_json:
+        schema = {"type": "json", "schema": schema}
+    return {"type": "nullable", "schema": schema} if field.allow_none else schema

@@ -1,4 +1,7 @@
-"""Reports a value that does not fit its type. The log must not quote it, as a failure may."""
+"""Marks the failures that the SDK makes, such as for a value that does not fit its type.
+
+The worker logs them. The log must not quote a value, as a failure may.
+"""
 
 from typing import TypeVar
 
@@ -16,6 +19,15 @@ def fail(reason: str, what: str, error: Exception) -> Fail:
     """Return the failure for an error of a codec."""
     failure = Fail(f"{what}: {shorten(str(error))}", reason=reason)
     return logged(failure, f"{what}: {reason_of(error)}")
+
+
+def sdk_fail(message: str, *, reason: str) -> Fail:
+    """Return a failure that the worker logs without its message."""
+    return logged(Fail(message, reason=reason), "")
+
+
+def is_logged(error: BaseException) -> bool:
+    return isinstance(attribute(error, _LOG_TEXT), str)
 
 
 def logged(error: E, text: str) -> E:

@@ -22,7 +22,8 @@ from sentry_sdk.utils import event_from_exception
 from ._errors import ProcessDied
 from ._processes.relay import RelayedOutputs
 from ._worker.context import Context, current_context, reporting_stop
-from ._worker.failure import FAILED, ends_task, failure_of
+from ._worker.failure import ends_task, failure_of
+from ._worker.failure_log import FAILED
 from ._worker.hooks import Next
 from ._worker.worker import Worker
 

@@ -66,7 +66,8 @@ class Payment:
         assert caplog.messages == [
             "task main of main failed in attempt 2; retry requested: the saved value of 'paid' "
             "does not fit its type: $: missing fee; roll back the deploy, or make the type read "
-            "the saved value"
+            "the saved value; STEP_VALUE_INVALID: correct the value or its type; "
+            'see "reparto get main"'
         ]
 
 

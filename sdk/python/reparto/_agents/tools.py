@@ -11,6 +11,7 @@ import pydantic
 from agents.agent_tool_state import consume_agent_tool_run_result, get_agent_tool_state_scope
 from agents.tool import invoke_function_tool
 
+from .. import _unfit
 from .._errors import Fail
 from .._steps.children import Child, ChildFailed, ChildOptions
 from .._text import quote
@@ -146,10 +147,11 @@ class Tools:
         scope = get_agent_tool_state_scope(context)
         inner = consume_agent_tool_run_result(context.tool_call, scope_id=scope)
         if inner and inner.interruptions:
-            raise Fail(
+            problem = (
                 f"the agent in the tool {quote(tool.name)} needs an approval, which its one "
                 "step can't wait for: use a handoff, or a child that calls run_agent"
             )
+            raise _unfit.logged(Fail(problem), problem)
         return savable(value)
 
 

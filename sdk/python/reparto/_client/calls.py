@@ -27,6 +27,7 @@ from .._function import (
 )
 from ..v1 import task_pb2 as pb
 from . import graphs as _graphs
+from . import mistakes as _mistakes
 from . import options as _options
 from . import outgoing as _outgoing
 from .admin import Admin
@@ -213,6 +214,7 @@ class _Calls(_Results, _Queries, _LimitCalls):
         self._prepare(target.name, options)
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
+            _mistakes.check_pipe(target, task)
             id = await transport.enqueue(task, target.encode(payload), bool(options))
         return target.task_id(id)
 
@@ -291,6 +293,7 @@ class _Calls(_Results, _Queries, _LimitCalls):
         self._prepare(target.name, options)
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
+            _mistakes.check_pipe(target, task)
             return await self._transport().run(task, target.encode(payload), returns)
 
     @overload

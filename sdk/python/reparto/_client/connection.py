@@ -148,7 +148,7 @@ class Connection:
                     raise _status.for_task(error, task.task_id) from None
                 self.unary.connect_timeout.note(error.reason)
                 task.fresh_id, doubtful = False, _status.may_have_arrived(error)
-        await self.enqueuer.enqueue(task, _features.needed_by(task), doubtful)
+        await self.enqueuer.enqueue(task, _features.needed_by(task), doubtful, awaited=True)
         return pb.RunTaskResponse()
 
     async def call(self, method: str, request: Message, response: type[M]) -> M:

@@ -17,6 +17,7 @@ from .._transport import status as _status
 from .._transport import store_refusals as _store_refusals
 from .._transport.unary import ANSWER_TIMEOUT, Unary, is_temporary
 from ..v1 import task_pb2 as pb
+from . import mistakes as _mistakes
 
 PATH = "/reparto.v1.TaskService/Enqueue"
 #: The outcome of each FirstTry that has succeeded.
@@ -42,6 +43,7 @@ class _Entry:
     since: float
     needs: tuple[str, ...]  # features
     may_be_stored: bool = False  # by a request whose answer was lost
+    awaited: bool = False  # the caller gets its outcome, and so needs no warning
     store_failed: bool = False  # a write that has failed may yet take effect
     shared: bool = False  # it is in a request with the tasks of other functions and callers
     apart: bool = False  # it was not stored, and needs a request for its function
@@ -74,14 +76,19 @@ class Enqueuer:
         self._answered_at = 0.0
 
     async def enqueue(
-        self, task: pb.EnqueueTask, needs: tuple[str, ...], may_be_stored: bool = False
+        self,
+        task: pb.EnqueueTask,
+        needs: tuple[str, ...],
+        may_be_stored: bool = False,
+        *,
+        awaited: bool = False,
     ) -> None:
         """Return when the task is stored. It must have an ID, so that it can be sent again.
 
         One that `may_be_stored` may be running, so the connect timeout does not apply to it.
         """
         since = math.inf if may_be_stored else time.monotonic()
-        entry = _Entry(task, asyncio.Future(), since, needs, may_be_stored)
+        entry = _Entry(task, asyncio.Future(), since, needs, may_be_stored, awaited)
         if task.function not in self._apart:
             entry.shared = True
             await self._join(entry)
@@ -238,6 +245,8 @@ class Enqueuer:
         passing = None
         for entry, result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
+                if result.existed and not entry.awaited:
+                    _mistakes.check_existing(entry.task, result.state)
                 entry.apart = result.send_apart
                 resolve(entry.stored, None)
             elif result.error.reason == "KEY_IN_USE":

@@ -19,6 +19,7 @@ from .._function import (
 from .._text import quote
 from ..v1 import task_pb2 as pb
 from . import after as _after
+from . import mistakes as _mistakes
 from . import options as _options
 from .after import After
 from .options import EnqueueOptions
@@ -169,7 +170,9 @@ def single(given: AnyStep) -> Step[Any]:
 
 
 def task_of(step: Step[Any]) -> tuple[pb.EnqueueTask, _codecs.Content]:
-    return _options.enqueue_task(step.function, step.options), step._content()
+    task = _options.enqueue_task(step.function, step.options)
+    _mistakes.check_pipe(step._target, task)
+    return task, step._content()
 
 
 def _unchained(last: Step[Any]) -> list[Step[Any]]:
@@ -189,4 +192,6 @@ def _last_id(last: Step[Any], id: str | None) -> str:
 def _task(step: Step[Any], id: str, after: After) -> pb.EnqueueTask:
     options = step.options.copy()
     options["id"], options["after"] = id, after
-    return _options.enqueue_task(step.function, options)
+    task = _options.enqueue_task(step.function, options)
+    _mistakes.check_pipe(step._target, task)
+    return task

@@ -16,6 +16,7 @@ from .._text import quote
 from .._time import Duration, seconds_left
 from ..v1 import task_pb2 as pb
 from . import filters as _filters
+from . import mistakes as _mistakes
 from . import options as _options
 from . import output_items as _output_items
 from . import reports as _reports
@@ -390,7 +391,12 @@ class _Queries(_Base):
         """Delete all tasks that match and have their outcome; see `cancel_tasks`."""
         conditions = _filters.to_change(filter, "dry_run")
         request = pb.DeleteTasksRequest(filter=conditions, dry_run=dry_run)
-        return await self._bulk("DeleteTasks", request, pb.DeleteTasksResponse)
+        result = await self._bulk("DeleteTasks", request, pb.DeleteTasksResponse)
+        if not dry_run and not any(dataclasses.astuple(result)):
+            search = _filters.list_request(filter, "id", 1)
+            listing = pages(self._transport, "TaskService/ListTasks", search, pb.ListTasksResponse)
+            await _mistakes.check_empty_delete(conditions, listing)
+        return result
 
     async def failure_reasons(self, **filter: Unpack[TaskFilter]) -> FailureReasons:
         """Count the FAILED tasks that match by function and reason. The filter is as in `list`."""

@@ -9,11 +9,11 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Any, cast
 
+from .. import _unfit
 from .._client.client import Client
 from .._client.outgoing import ClientMiddleware
 from .._client.sync import SyncClient
 from .._client.transport import Transport
-from .._errors import Fail
 from .._steps.host import FEATURES
 from .._steps.saves import Answer, answered
 from .._worker import capture as _capture
@@ -178,7 +178,7 @@ class Attempt:
             ctx.raise_if_cancelled()
             result = await executor.run(self._handler, ctx)
         if len(result) > most:
-            raise Fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
+            raise _unfit.sdk_fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
         return cast(bytes, result)
 
     def _conclude(self, outcome: bytes | pb.Failure) -> None:

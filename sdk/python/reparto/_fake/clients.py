@@ -131,7 +131,7 @@ class _Recorder:
                 with self._fake.tasks.lock:
                     signals.send(self._fake.tasks, request)
             else:
-                self._fake._add(request, request.payload)
+                self._fake.store(request, request.payload)
 
     @contextlib.contextmanager
     def intercept(self) -> Iterator[None]:

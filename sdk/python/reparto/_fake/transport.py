@@ -12,6 +12,7 @@ from typing import Any, TypeVar, cast
 
 from google.protobuf.message import Message
 
+from .._client import mistakes as _mistakes
 from .._client import options as _options
 from .._client.graphs import Graph
 from .._client.info import result_of
@@ -80,16 +81,16 @@ class FakeTransport:
         return result_of(record.task, returns)
 
     async def enqueue(self, task: pb.EnqueueTask, payload: Content, has_options: bool) -> str:
-        return self._add(task, payload).task.task_id
+        return self.store(task, payload).task.task_id
 
     async def enqueue_graph(self, graph: Graph) -> str:
-        return [self._add(task, payload) for task, payload in graph][-1].task.task_id
+        return [self.store(task, payload) for task, payload in graph][-1].task.task_id
 
     async def enqueue_each(self, tasks: Graph) -> list[NoVerdict | None]:
         errors: list[NoVerdict | None] = [None] * len(tasks)
         for number, (task, payload) in enumerate(tasks):
             try:
-                self._add(task, payload)
+                self.store(task, payload)
             except NoVerdict as error:
                 errors[number] = error
         return errors
@@ -140,6 +141,14 @@ class FakeTransport:
                     change = self._attempt(record)
                 await change
                 self._raise_mismatch()
+
+    def store(self, task: pb.EnqueueTask, payload: Content) -> Record:
+        """Add a task whose caller does not wait for it."""
+        existing = self.tasks.stored.get(task.task_id)
+        record = self._add(task, payload)
+        if record is existing:
+            _mistakes.check_existing(task, record.task.state)
+        return record
 
     def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
         task.payload = payload if isinstance(payload, bytes) else payload.read()

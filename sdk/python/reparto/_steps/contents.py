@@ -5,6 +5,7 @@ import itertools
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 
+from .. import _unfit
 from .._errors import Fail
 from .._text import quote
 
@@ -93,4 +94,4 @@ class Contents:
 
 def reordered(what: str) -> Fail:
     message = f"{what}: compute the list inside a step, or sort it"
-    return Fail(message, reason="CHILDREN_REORDERED")
+    return _unfit.sdk_fail(message, reason="CHILDREN_REORDERED")

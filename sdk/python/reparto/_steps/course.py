@@ -8,7 +8,8 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
-from .._errors import Fail, Suspended
+from .. import _unfit
+from .._errors import Suspended
 from .._raised import is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
@@ -192,7 +193,7 @@ class Course:
                 f"the step {quote(step.name)} has succeeded, although the handler had acted on "
                 "its failure: check what both branches have done, then retry the task"
             )
-            self.activity.abort(Fail(message, reason="STEP_OUTCOME_CHANGED"))
+            self.activity.abort(_unfit.sdk_fail(message, reason="STEP_OUTCOME_CHANGED"))
             raise Suspended from None
 
     def _follow_failures(self, scope: Scope, call: Call) -> None:

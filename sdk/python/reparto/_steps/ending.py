@@ -4,7 +4,8 @@ import logging
 from collections.abc import Callable, Collection
 from typing import NoReturn
 
-from .._errors import Fail, Snooze, Suspended
+from .. import _unfit
+from .._errors import Snooze, Suspended
 from .._raised import attribute, chain_of, is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
@@ -230,7 +231,7 @@ class Ending:
         )
         self._host.note_flaw(f"copy of {kind}", message)
         if call.decision:
-            return self._activity.abort(Fail(message, reason="STEP_OUTCOME_CHANGED"))
+            return self._activity.abort(_unfit.sdk_fail(message, reason="STEP_OUTCOME_CHANGED"))
         if call.kind is Kind.STEP and call.name not in self._saved:
             self._journal.update(call.entry, rerun=True)
         else:

@@ -10,7 +10,7 @@ from typing import TypeAlias, TypeVar, get_args
 
 from .. import _codecs, _unfit
 from .._codecs import Codec
-from .._errors import Fail, InvalidSignal, WaitTimeout
+from .._errors import InvalidSignal, WaitTimeout
 from .._text import quote, shorten
 from ..v1 import worker_pb2 as pb
 from . import pages
@@ -198,7 +198,7 @@ def _check_signals(name: str, signals: Sequence[str]) -> None:
         check_name(signal, "signal")
     if not 0 < len(signals) <= _MOST_SIGNALS:
         message = f"the receive {quote(name)} has {len(signals)} signals: give 1 to {_MOST_SIGNALS}"
-        raise Fail(message, reason="INVALID_STEP")
+        raise _unfit.sdk_fail(message, reason="INVALID_STEP")
 
 
 def _signal(message: pb.Signal) -> Signal:

@@ -5,7 +5,7 @@ import re
 import threading
 from collections.abc import Iterable, Sequence
 
-from .._errors import Fail
+from .. import _unfit
 from .._text import quote
 from ..v1 import worker_pb2 as pb
 from .call import Call
@@ -46,10 +46,10 @@ class Names:
                 self._check(name, kind)
                 if name in self._used and kind != "checkpoint":
                     message = f"the name {quote(name)} is used twice: in a loop, add a number to it"
-                    raise Fail(message, reason="STEP_NAME_REUSED")
+                    raise _unfit.sdk_fail(message, reason="STEP_NAME_REUSED")
             room = MAX_NAMES - len(self._kinds)
             if len(names) > room and sum(name not in self._kinds for name in names) > room:
-                raise Fail(
+                raise _unfit.sdk_fail(
                     f"with {quote(names[-1])}, the task would have more than {MAX_NAMES} names: "
                     "call begin_again, or start a detached child to continue",
                     reason="TOO_MANY_STEPS",
@@ -92,13 +92,13 @@ class Names:
         check_name(name)
         if (known := self._kinds.get(name, kind)) != kind:
             message = f"the name {quote(name)} is that of a {known}: give the {kind} another"
-            raise Fail(message, reason="STEP_NAME_REUSED")
+            raise _unfit.sdk_fail(message, reason="STEP_NAME_REUSED")
 
 
 def check_name(name: object, what: str = "name") -> None:
     if not (isinstance(name, str) and _NAME.fullmatch(name) and len(name.encode()) <= _NAME_BYTES):
         message = f"invalid {what} {quote(name)}: give 1 to 128 bytes without control characters"
-        raise Fail(message, reason="INVALID_STEP")
+        raise _unfit.sdk_fail(message, reason="INVALID_STEP")
 
 
 def derived(name: str, suffix: str) -> str:

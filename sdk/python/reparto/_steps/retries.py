@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Container
 from typing import TypedDict
 
-from .. import _keywords
+from .. import _keywords, _unfit
 from .._backoff import Backoff
 from .._errors import Fail, Retry, Snooze, StepTimeout
 from .._raised import attribute, is_a, text_of, type_of
@@ -59,7 +59,9 @@ class Retries:
             self.first = Try(name, _timeout(options.get("timeout")), policy)
             self.decision = is_on("decision", options.get("decision"))
         except (TypeError, ValueError) as error:
-            raise Fail(f"in the step {quote(name)}: {error}", reason="INVALID_STEP") from None
+            raise _unfit.sdk_fail(
+                f"in the step {quote(name)}: {error}", reason="INVALID_STEP"
+            ) from None
 
     def after(
         self, call: Call, error: Exception, journal: Journal, slept: Container[str]

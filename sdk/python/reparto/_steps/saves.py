@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import TypeAlias
 
+from .. import _unfit
 from .._errors import Fail, Retry
 from .._text import quote
 from .._transport.stream import Alone
@@ -43,7 +44,7 @@ def refusal(what: str, error: Error) -> Fail | Retry:
     message = f"{what}: {error.message}"
     if error.retry_after_ms:
         return Retry(message, reason=error.reason, after=error.retry_after_ms / 1000)
-    return Fail(message, reason=error.reason)
+    return _unfit.logged(Fail(message, reason=error.reason), what)
 
 
 def too_old_for(what: str, feature: str) -> Error:

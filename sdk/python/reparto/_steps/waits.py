@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable, Sequence
 
-from .._errors import Fail
+from .. import _unfit
 from .._time import Duration, milliseconds, seconds_left
 from .._worker.inputs import Input
 from ..v1 import worker_pb2 as pb
@@ -29,7 +29,7 @@ def timeout_ms(timeout: Duration | None) -> int | None:
     try:
         return None if timeout is None else milliseconds(seconds_left("timeout", timeout))
     except ValueError as error:
-        raise Fail(str(error), reason="INVALID_STEP") from None
+        raise _unfit.sdk_fail(str(error), reason="INVALID_STEP") from None
 
 
 class Waits:

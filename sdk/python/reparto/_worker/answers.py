@@ -60,7 +60,7 @@ class Answers:
         """Send an answer now, or in the next session."""
         if self._send:
             if len(frame) > self.max_result:
-                frame = self._fit(frame)
+                frame, _ = self.fit(frame)
             self._send(frame)
         if self._keep:
             self._frames[token] = frame
@@ -93,8 +93,8 @@ class Answers:
                 task_id=task.task_id, attempt=task.attempt, token=token, finished=True
             )
 
-    def _fit(self, frame: bytes) -> bytes:
-        """Replace a result that is too large for this balancer with a failure."""
+    def fit(self, frame: bytes) -> tuple[bytes, Failure | None]:
+        """Replace a result that is too large for this balancer with a failure. Also return that."""
         answer = pb.WorkRequest.FromString(frame).task_results[0]
         if len(frame) > self.max_message:  # these are only for people to see
             del answer.failed_steps[:], answer.repeated_steps[:]
@@ -102,6 +102,6 @@ class Answers:
         size = len(answer.result)
         most = max(0, min(self.max_result, self.max_message - (len(frame) - size)))
         if size <= most:
-            return frame
+            return frame, None
         failure = Failure(reason="RESULT_TOO_LARGE", message=too_large(size, most))
-        return encode(answer, failure, output_items=answer.output_items)
+        return encode(answer, failure, output_items=answer.output_items), failure

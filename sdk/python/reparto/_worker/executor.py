@@ -10,8 +10,9 @@ import time
 from pathlib import Path
 from typing import Any, Awaitable, Callable, Mapping
 
+from .. import _unfit
 from .._codecs import Content
-from .._errors import Code, Fail, NoVerdict, Retry
+from .._errors import Code, NoVerdict, Retry
 from .._threads import Threads
 from .._time import ConnectTimeout
 from .._transport.blobs import Blobs
@@ -119,11 +120,11 @@ class Executor:
                     )
                     return await self._blobs.upload(source, request)
                 if source.size > (most := self._limits.max_result):
-                    raise Fail(too_large(source.size, most), reason="RESULT_TOO_LARGE")
+                    raise _unfit.sdk_fail(too_large(source.size, most), reason="RESULT_TOO_LARGE")
                 return await self._blobs.read(source)
         except NoVerdict as error:
             if error.code == Code.INVALID_ARGUMENT:
-                raise Fail(error.message, reason="RESULT_TOO_LARGE") from None
+                raise _unfit.sdk_fail(error.message, reason="RESULT_TOO_LARGE") from None
             raise _transfer_failed("result", error) from None
         finally:
             self.storing.discard(ctx)
@@ -140,7 +141,7 @@ class Executor:
             if isinstance(stored, str):
                 ctx._uploaded = result, stored
         elif len(result) > (most := self._limits.max_result):
-            raise Fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
+            raise _unfit.sdk_fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
 
     def _least_upload(self, ctx: Context) -> int:
         """Return the size from which a result is uploaded; 0 if none is."""
@@ -157,7 +158,7 @@ class Executor:
 
     def _check_size(self, size: int) -> None:
         if 0 < (most := self._settings.max_payload) < size:
-            raise Fail(
+            raise _unfit.sdk_fail(
                 f"the payload has {size} bytes, and the worker accepts {most}: "
                 "update the balancer, which is too old for the option max_payload",
                 reason="PAYLOAD_TOO_LARGE_FOR_WORKER",
@@ -178,7 +179,7 @@ class Executor:
                 return await self._blobs.download_file(blob)
             if blob.size_bytes > most:
                 message = f"the payload has {blob.size_bytes} bytes; {handler.name} accepts {most}"
-                raise Fail(message, reason="PAYLOAD_TOO_LARGE_FOR_WORKER")
+                raise _unfit.sdk_fail(message, reason="PAYLOAD_TOO_LARGE_FOR_WORKER")
             return handler.decode(await self._blobs.download_bytes(blob))
         except NoVerdict as error:
             raise _transfer_failed("payload", error) from None

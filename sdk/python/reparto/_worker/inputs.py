@@ -8,7 +8,6 @@ from typing import Any, TypeVar, overload
 from .. import _codecs, _unfit
 from .._client.info import State
 from .._codecs import Codec
-from .._errors import Fail
 from .._function import Function, result_type
 from ..v1 import task_pb2 as pb
 
@@ -68,7 +67,7 @@ class Input:
         returns = result_type(returns, bytes)
         if self.state is not State.SUCCEEDED:
             message = f"the input {self.id} has no result: it is {self.state.name}: {self.reason}"
-            raise Fail(message, reason="DEPENDENCY_FAILED")
+            raise _unfit.sdk_fail(message, reason="DEPENDENCY_FAILED")
         try:
             return self._decode(returns)
         except Exception as error:

@@ -9,7 +9,8 @@ import time
 from collections import OrderedDict
 from typing import ClassVar, Iterable, Iterator, Mapping, Sequence
 
-from .._errors import Fail, ProcessDied
+from .. import _unfit
+from .._errors import ProcessDied
 from .._processes.pool import Processes
 from .._raised import is_a
 from .._threads import Threads, resolve
@@ -17,12 +18,14 @@ from .._transport.standing import Standing
 from .._transport.wire import result_frame
 from ..v1 import worker_pb2 as pb
 from . import answers as _answers
+from . import failure_log
 from . import capture as _capture
 from . import exits as _exits
 from .context import Context, current, needs_revision
 from .executor import Executor, current_executor
 from .exits import from_signal
-from .failure import FAILED, STOPPING, cancellation, failure_of, is_snooze, log_error
+from .failure import STOPPING, cancellation, failure_of, is_snooze, log_error
+from .failure_log import FAILED
 from .handler import Handler
 from .handler_clients import HandlerClients
 from .handover import Handover
@@ -303,7 +306,7 @@ class Pool:
                     ctx.raise_if_cancelled()
                 if handler is None:
                     message = f"the worker does not offer {task.function}"
-                    raise Fail(message, reason="UNKNOWN_FUNCTION")
+                    raise _unfit.sdk_fail(message, reason="UNKNOWN_FUNCTION")
                 if unready:
                     await ctx._prepare()
                 usual = handler.is_async and direct and not task.inputs
@@ -336,7 +339,10 @@ class Pool:
                     frame = await self.processes.run(handler, ctx)
                 else:
                     frame = _answers.frame_for(ctx, await self._executor.run(handler, ctx))
-                answers.add(token, self.outputs.finish(token, frame) if with_output else frame)
+                frame = self.outputs.finish(token, frame) if with_output else frame
+                if len(frame) > answers.max_result:
+                    self._log_excess(handler, ctx, frame)
+                answers.add(token, frame)
                 if ctx._reason:
                     self._stops.note_end(ctx, None)
             except BaseException as error:
@@ -352,6 +358,11 @@ class Pool:
                     resolve(self._idle, None)
             if not reusable or not reusable():
                 break
+
+    def _log_excess(self, handler: Handler, ctx: Context, frame: bytes) -> None:
+        _, failure = self.answers.fit(frame)
+        if failure:
+            failure_log.write(ctx, handler, failure.reason, failure.message, final=True)
 
     async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
         ended = ctx._will_resume() or self._loop.is_closed()

@@ -13,7 +13,7 @@ from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, NoRet
 import grpc
 from google.protobuf.message import DecodeError
 
-from .._errors import Fail
+from .. import _unfit
 from .._proto.status_pb2 import Status
 from .._text import clip
 from .context import Context
@@ -238,4 +238,4 @@ def _encode(prefix: str, metadata: Metadata) -> Iterator[tuple[str, str]]:
 def _check_size(what: str, size: int) -> None:
     if size > _MAX_BYTES:
         message = f"the {what} has {size} bytes; at most {_MAX_BYTES} are allowed"
-        raise Fail(message, reason="METADATA_TOO_LARGE")
+        raise _unfit.sdk_fail(message, reason="METADATA_TOO_LARGE")

@@ -1,0 +1,90 @@
+"""Warns of calls that succeed, but will not do what they appear to."""
+
+import asyncio
+import contextlib
+import logging
+from collections import deque
+from collections.abc import AsyncIterator
+
+from .._errors import NoVerdict
+from .._function import Target
+from .._log_limit import LogLimit
+from .._wait_for import wait_for
+from ..v1 import task_pb2 as pb
+
+log = logging.getLogger("reparto")
+
+#: The states of a task that has ended without success.
+ENDINGS: dict[int, str] = {
+    pb.TASK_STATE_FAILED: "has failed",
+    pb.TASK_STATE_CANCELLED: "was cancelled",
+    pb.TASK_STATE_EXPIRED: "has expired",
+}
+_UNFINISHED = pb.TASK_STATE_SCHEDULED, pb.TASK_STATE_QUEUED, pb.TASK_STATE_RUNNING
+_SEARCH_SECONDS = 5
+
+_limit = LogLimit()
+# The IDs of this process's last tasks, newest first. A job without a result also has its name.
+_recent: deque[tuple[str, str]] = deque(maxlen=1000)
+
+
+def check_existing(task: pb.EnqueueTask, state: int) -> None:
+    """Warn if the task that already had this one's ID has ended without success."""
+    if state in ENDINGS:
+        _warn(
+            ("ended", task.function),
+            f"task {task.task_id} of {task.function} will not run, since the task with this ID "
+            f"{ENDINGS[state]}: use a new ID, delete that task first, or retry it",
+        )
+
+
+def check_pipe(target: Target, task: pb.EnqueueTask) -> None:
+    """Note a new task, and warn if its payload is the result of a recent job that has none."""
+    if task.HasField("after") and task.after.pipe and target.takes_payload:
+        sources = list(task.after.task_ids)
+        job = next((name for id, name in _recent.copy() if id in sources), "")
+        if job:
+            _warn(
+                ("pipe", job, task.function),
+                f"task {task.task_id} of {task.function} will get an empty payload, since the job "
+                f"{job} before it has no result: declare that job's result, or give this task a "
+                "payload of its own",
+            )
+    lacks_result = target.is_job and target.returns is type(None)
+    _recent.appendleft((task.task_id, target.name if lacks_result else ""))
+
+
+async def check_empty_delete(
+    filter: pb.TaskFilter, listing: AsyncIterator[pb.ListTasksResponse]
+) -> None:
+    """Warn if a filter that has found nothing to delete selects unfinished tasks."""
+    if filter.state in _UNFINISHED or filter.waiting:
+        _warn_of_delete(filter.function, filter.function and f" of {filter.function}")
+    elif not filter.state:
+        # The delete has succeeded, also if the caller may not list tasks.
+        with contextlib.suppress(NoVerdict, asyncio.TimeoutError):
+            task = await wait_for(_first(listing), _SEARCH_SECONDS)
+            if task and task.state in _UNFINISHED:
+                _warn_of_delete(task.function, f", such as {task.task_id} of {task.function}")
+
+
+async def _first(listing: AsyncIterator[pb.ListTasksResponse]) -> pb.Task | None:
+    async for page in listing:
+        if page.tasks:
+            task: pb.Task = page.tasks[0]
+            return task
+    return None
+
+
+def _warn_of_delete(function: str, which: str) -> None:
+    _warn(
+        ("delete", function),
+        f"delete_tasks has deleted nothing, since it selects only unfinished tasks{which}: "
+        "stop them with cancel_tasks",
+    )
+
+
+def _warn(kind: tuple[str, ...], message: str) -> None:
+    count = _limit.admit(kind)
+    if count is not None:
+        log.warning("%s%s", message, count)

@@ -102,7 +102,9 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       expect(await all(c.list({ parentId: payloads }))).toHaveLength(2);
     }
     for (const payloads of ["xy", "bb", "aba"]) await c.run("main", payloads);
-    expect(warnings).toEqual([expect.stringContaining('"item/0" was started with another')]);
+    const others = warnings.filter((line) => !line.includes("with CHILDREN_REORDERED"));
+    expect(others).toEqual([expect.stringContaining('"item/0" was started with another')]);
+    expect(warnings).toHaveLength(4);
   });
 
   test("a loop may give its children the date of each pass", async () => {

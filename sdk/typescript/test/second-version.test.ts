@@ -133,7 +133,7 @@ describe("a saved value that the schema rejects", () => {
     const { log } = await redeploy(({ step }) => step("pay", pay, { schema }), "order");
     expect(log).toEqual([
       `order can't read what task a has saved as "pay": ${reason}: ` +
-        "roll back, or make the schema read the old value; then retry the task",
+        "roll back, or make the schema read the old value; then retry the task, which has failed with STEP_VALUE_INVALID",
     ]);
   });
 

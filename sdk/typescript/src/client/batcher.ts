@@ -7,6 +7,7 @@ import { Queue } from "../queue.js";
 import { answerMs, isTemporary, type Caller, type Policy } from "./caller.js";
 import { sizeOf } from "./convert.js";
 import { missingFeature, needsFeatures } from "./features.js";
+import { checkExisting } from "./mistakes.js";
 
 const MAX_TASKS = 1000;
 const MAX_BYTES = 1 << 20;
@@ -114,10 +115,11 @@ export class Batcher {
       const { results } = response;
       if (results.length !== batch.length)
         throw new Error(`${results.length} answers for ${batch.length} tasks`);
-      results.forEach(({ error, taskId, sendApart }, i) => {
+      results.forEach(({ error, taskId, sendApart, existed, state }, i) => {
         if (sendApart && shared) return this.#sendApart(batch[i]!);
         const { task, resolve, reject } = batch[i]!;
         task.freshId = false; // a repeat may find it stored
+        if (existed && !error) checkExisting(task, state, this.caller.settings.logger);
         if (error) reject(fromFrame(error, taskId));
         else resolve();
       });

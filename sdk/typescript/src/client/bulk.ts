@@ -6,6 +6,7 @@ import type { Reason } from "../errors.js";
 import { flag } from "../flag.js";
 import type { Caller } from "./caller.js";
 import { filterOf, requireFilterFeatures } from "./filter.js";
+import { checkEmptyDelete } from "./mistakes.js";
 import { checkNames } from "./names.js";
 import type { BulkOptions, CallOptions, Filter } from "./options.js";
 
@@ -99,6 +100,9 @@ export async function changeAll(
     }
     request.pageToken = page.nextPageToken;
   } while (request.pageToken);
+  const foundNothing = !Object.values(total).some(Boolean);
+  const deletes = method === "deleteTasks" && !request.dryRun;
+  if (deletes && foundNothing) await checkEmptyDelete(caller, filter, options.signal);
   return total;
 }
 

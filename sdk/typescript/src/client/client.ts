@@ -188,7 +188,7 @@ export class Client {
     options: CallOptions = {},
   ): Promise<string[]> {
     checkNames.all(options);
-    const all = independent(tasks);
+    const all = independent(tasks, this.#logger);
     return this.#sending(all, () => this.#enqueuer.all(all, options.signal));
   }
 
@@ -204,7 +204,7 @@ export class Client {
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
-    const graph = chain(steps, options.id);
+    const graph = chain(steps, options.id, this.#logger);
     return this.#sending(graph, () => this.#enqueuer.graph(graph, options.signal));
   }
 

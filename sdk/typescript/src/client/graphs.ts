@@ -4,6 +4,7 @@ import { v7 as newId } from "uuid";
 import { quote } from "../check.js";
 import { EMPTY, type Data, type TypedFunction } from "../content.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import type { Logger } from "../log.js";
 import { afterOf, enqueueTask, MAX_DEPENDENCIES, payloadOf } from "./convert.js";
 import { checkNames } from "./names.js";
 import type { After, EnqueueOptions } from "./options.js";
@@ -22,7 +23,7 @@ export type Step<Read = Data, In = Read> = Fn<Read, In> | StepOptions<Read, In>;
 /** Tasks with their payloads, each after its dependencies. */
 export type Graph = { task: EnqueueTask; payload: Uint8Array | Blob }[];
 
-export function chain(given: readonly Step<unknown>[], id?: string): Graph {
+export function chain(given: readonly Step<unknown>[], id?: string, logger?: Logger): Graph {
   if (!Array.isArray(given) || given.length === 0)
     throw new TypeError(`invalid steps ${quote(given)}: pass an array with at least one`);
   const steps = given.map(optionsOf);
@@ -33,7 +34,9 @@ export function chain(given: readonly Step<unknown>[], id?: string): Graph {
     if (before && step.after !== undefined)
       throw new TypeError(`step ${i + 1} has an after: leave it out, or use enqueue`);
     const after = before ? { ids: [before], pipe: step.input === undefined } : step.after;
-    graph.push(node({ ...step, after, id: i === steps.length - 1 ? last : step.id || `${last}.${i + 1}` }));
+    graph.push(
+      node({ ...step, after, id: i === steps.length - 1 ? last : step.id || `${last}.${i + 1}` }, logger),
+    );
   }
   return graph;
 }
@@ -65,10 +68,10 @@ export function mapJoin(
 }
 
 /** Returns the tasks of `enqueueAll`. */
-export function independent(steps: Iterable<Step<unknown>>): Graph {
+export function independent(steps: Iterable<Step<unknown>>, logger: Logger): Graph {
   if (typeof steps !== "object" || !steps?.[Symbol.iterator])
     throw new TypeError(`invalid tasks ${quote(steps)}: pass an array such as [{ function, input }]`);
-  return Array.from(steps, (step) => node(optionsOf(step)));
+  return Array.from(steps, (step) => node(optionsOf(step), logger));
 }
 
 export function optionsOf(step: Step<unknown>): StepOptions<unknown> {
@@ -83,6 +86,9 @@ function lastId(last: StepOptions<unknown>, id: string | undefined): string {
   return id || last.id || newId();
 }
 
-function node({ function: fn, input, ...options }: StepOptions<unknown>): Graph[number] {
-  return { task: enqueueTask(fn, options), payload: input === undefined ? EMPTY : payloadOf(fn, input) };
+function node({ function: fn, input, ...options }: StepOptions<unknown>, logger?: Logger): Graph[number] {
+  return {
+    task: enqueueTask(fn, options, logger),
+    payload: input === undefined ? EMPTY : payloadOf(fn, input),
+  };
 }

@@ -84,7 +84,8 @@ export class TaskCalls {
   #enqueued(task: EnqueueTask) {
     const { taskId } = task;
     try {
-      return { taskId, state: this.#enqueue(task).task.state };
+      const existed = this.ledger.entries.has(taskId);
+      return { taskId, existed, state: this.#enqueue(task).task.state };
     } catch (error) {
       return { taskId, error: frameErrorOf(error) };
     }

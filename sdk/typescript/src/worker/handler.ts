@@ -3,6 +3,7 @@ import { Content, type Data, type Source, type Returning } from "../content.js";
 import { messageOf } from "../causes.js";
 import { type Reason } from "../errors.js";
 import { Fail } from "./fail.js";
+import { ofSdk } from "./failure-log.js";
 import { childId, type Input } from "./inputs.js";
 
 export { Fail, Retry, Snooze, type RetryOptions } from "./fail.js";
@@ -93,7 +94,7 @@ export class Task<T = unknown> extends Content<T> {
     try {
       return super.text();
     } catch (cause) {
-      throw new Fail("INVALID_PAYLOAD", messageOf(cause), { cause });
+      throw ofSdk(new Fail("INVALID_PAYLOAD", messageOf(cause), { cause }));
     }
   }
 
@@ -101,7 +102,7 @@ export class Task<T = unknown> extends Content<T> {
     try {
       return super.json();
     } catch (cause) {
-      throw new Fail("INVALID_PAYLOAD", messageOf(cause), { cause });
+      throw ofSdk(new Fail("INVALID_PAYLOAD", messageOf(cause), { cause }));
     }
   }
 }

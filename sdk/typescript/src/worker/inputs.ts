@@ -5,6 +5,7 @@ import type { Reason } from "../errors.js";
 import { TaskState as State } from "../gen/reparto/v1/task_pb.js";
 import { schemaOf, valueOf } from "../schema.js";
 import { Fail } from "./fail.js";
+import { ofSdk } from "./failure-log.js";
 
 /**
  * The outcome of a task that the handler's task has waited for. Reading an input that has a `failure` throws a
@@ -70,7 +71,7 @@ export class Input<T = unknown> extends Content<T> {
 
   #unfit(cause: unknown): Fail {
     if (cause instanceof Fail) return cause;
-    return new Fail("INVALID_PAYLOAD", `the input ${this.id}: ${messageOf(cause)}`, { cause });
+    return ofSdk(new Fail("INVALID_PAYLOAD", `the input ${this.id}: ${messageOf(cause)}`, { cause }));
   }
 
   #requireResult(): void {

@@ -16,6 +16,7 @@ import { protectBuffer } from "../grpc/shared-buffer.js";
 import type { Logger } from "../log.js";
 import { Queue } from "../queue.js";
 import { Table } from "../table.js";
+import { logEnd } from "./failure-log.js";
 import { failureOf, isSnooze, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
@@ -330,7 +331,7 @@ export class Pool implements Host {
         job.state = "flushing";
         continue;
       }
-      const answer = this.#withinLimits(job.answer!);
+      const answer = this.#withinLimits(job);
       const size = overhead(answer) + answer.result.length;
       if (taskResults.length === this.limits.frameTasks) break;
       for (const { children } of answer.suspend) names += children.length || 1;
@@ -373,9 +374,11 @@ export class Pool implements Host {
   }
 
   /** Checked on sending, because the limit may change with the balancer. */
-  #withinLimits(answer: TaskResult): TaskResult {
+  #withinLimits(job: Job): TaskResult {
+    const answer = job.answer!;
     const limit = Math.min(this.limits.payload, this.limits.message - overhead(answer));
     if (answer.failure || answer.result.length <= limit) return answer;
+    logEnd(this.size.logger, job.assigned, "RESULT_TOO_LARGE");
     return Object.assign(answer, {
       result: EMPTY,
       failure: failureOf(tooLarge(answer.result.length, limit)),

@@ -3,9 +3,11 @@
 import { isError, isInstance } from "../causes.js";
 import { quote, shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { warnSparingly } from "../log-limit.js";
 import { describeMisfit } from "../misfit.js";
 import { countedAttempt, isLastAttempt } from "./attempts.js";
 import { cut } from "./cut.js";
+import { isOfSdk, logEnd, nextStep } from "./failure-log.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
 import type { Cancelled, Task } from "./handler.js";
 import type { Job } from "./job.js";
@@ -21,8 +23,6 @@ const MISFITS = new Map([
   ["INVALID_PAYLOAD", "its payload"],
   ["STEP_VALUE_INVALID", "the value of a step, a child or a signal"],
 ]);
-/** The SDK's other reasons for a fault in the handler's code, which a deploy may bring. */
-const FAULTS = ["PANIC", "STEP_NAME_REUSED", "STEP_OUTCOME_CHANGED"];
 
 /** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
@@ -42,14 +42,14 @@ export function reportFailure(
   { job, task }: { job: Job; task: Task },
   failure: Failure,
 ): void {
-  if (isUnexpected(error)) logFailure(settings, error, job);
+  if (isUnexpected(error)) logFailure(settings, error, job, failure);
   else if (isInstance(error, Unreadable)) logUnreadable(settings, error, job, failure);
   else if (failure.retry) logIfUsedUp(settings, error, job, failure);
-  else if (MISFITS.has(failure.reason)) logMisfit(settings, error, job, failure);
-  else if (FAULTS.includes(failure.reason)) logFailure(settings, error, job);
+  else if (isOfSdk(error, failure.reason))
+    logEnd(settings.logger, job.assigned, failure.reason, detailOf(error, failure));
   if (settings.onError && !isSnooze(failureOf(error)))
     callOnError(settings, error, task, {
-      willRetry: failure.retry && !isLastAttempt(job),
+      willRetry: willRetry(job, failure),
       ...(failure.step && { step: failure.step }),
     });
 }
@@ -71,34 +71,45 @@ export function reportCancelled(settings: Settings, job: Job, task: Task): void 
 /** Logs the error of a last attempt, which would otherwise have been retried. */
 export function logIfUsedUp(settings: Settings, error: unknown, job: Job, failure: Failure): void {
   if (failure.retry && failure.reason !== "CANCELLED" && isLastAttempt(job))
-    logFailure(settings, error, job, ", and has no attempts left");
+    logFailure(settings, error, job, failure, ", and has no attempts left");
 }
 
 function logUnreadable({ logger }: Settings, error: Unreadable, job: Job, failure: Failure): void {
   const { function: name, taskId } = job.assigned;
-  const willRetry = failure.retry && !isLastAttempt(job);
-  logger.warn(
+  const outlook = willRetry(job, failure)
+    ? "the task is retried"
+    : `then retry the task, which has failed with ${failure.reason}`;
+  warnSparingly(
+    logger,
+    `unreadable ${name} ${outlook}`,
     `${name} can't read what task ${taskId} has saved as ${quote(error.valueName)}: ${describeMisfit(error.cause)}: ` +
-      `roll back, or make the schema read the old value; ${willRetry ? "the task is retried" : "then retry the task"}`,
+      `roll back, or make the schema read the old value; ${outlook}`,
   );
 }
 
-function logMisfit({ logger }: Settings, error: unknown, { assigned }: Job, { reason }: Failure): void {
-  if (!assigned.takesSaves) return; // the caller of a submitted task gets the error
-  logger.warn(
-    `${assigned.function} has failed for task ${assigned.taskId} with ${reason}, since ${MISFITS.get(reason)} ` +
-      `does not fit: ${describeMisfit(error)}: see "reparto get ${assigned.taskId}"`,
-  );
+function detailOf(error: unknown, { reason, step }: Failure): string {
+  if (reason === "INVALID_STEP") return ""; // an invalid name may be a value
+  const place = step && ` in ${quote(step)}`;
+  const value = MISFITS.get(reason);
+  return value ? `${place}, since ${value} does not fit: ${describeMisfit(error)}` : place;
 }
 
-function logFailure({ logger }: Settings, error: unknown, { assigned }: Job, outlook = ""): void {
+function logFailure({ logger }: Settings, error: unknown, job: Job, failure: Failure, outlook = ""): void {
+  const { function: name, taskId, attempt, takesSaves } = job.assigned;
+  const { reason } = failure;
   // The message may quote a payload, which must neither control a terminal nor pass for a line of the log.
   const stack = stackOf(error)
     .replace(/[^\P{Cc}\n\t]/gu, "\ufffd")
     .replaceAll("\n", "\n  ");
-  logger.warn(
-    `${assigned.function} has failed for task ${assigned.taskId}, attempt ${assigned.attempt}${outlook}: ${stack}`,
-  );
+  const line = `${name} has failed for task ${taskId}, attempt ${attempt}${outlook}: ${stack}`;
+  const endsStoredTask = takesSaves && !willRetry(job, failure);
+  if (endsStoredTask && !job.crash && isOfSdk(error, reason))
+    warnSparingly(logger, `${reason} ${name}`, `${line}\n  ${reason}: ${nextStep(reason, taskId)}`);
+  else logger.warn(line);
+}
+
+function willRetry(job: Job, failure: Failure): boolean {
+  return failure.retry && !isLastAttempt(job);
 }
 
 /** Calls `onError`. If that returns a promise, the process waits for it before it ends. */

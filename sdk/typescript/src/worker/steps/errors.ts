@@ -4,6 +4,7 @@ import { nameOfState } from "../../client/info.js";
 import type { Reason } from "../../errors.js";
 import type { Error as Refusal, Input } from "../../gen/reparto/v1/task_pb.js";
 import { Fail, Retry } from "../fail.js";
+import { ofSdk } from "../failure-log.js";
 
 /** Unwinds a handler whose task waits. It is no failure, and a `catch` should throw it again. */
 export class Suspended extends Error {
@@ -77,9 +78,9 @@ export class Unreadable extends Fail {
 
 export function refused(name: string, { reason, message, retryAfterMs }: Refusal): Fail {
   const text = `${quote(name)} was refused: ${message || reason}`;
-  return retryAfterMs > 0n
-    ? new Retry(text, { reason, after: Number(retryAfterMs) })
-    : new Fail(reason, text);
+  const error =
+    retryAfterMs > 0n ? new Retry(text, { reason, after: Number(retryAfterMs) }) : new Fail(reason, text);
+  return ofSdk(error);
 }
 
 export function invalidValue(name: string, cause: unknown): Fail {

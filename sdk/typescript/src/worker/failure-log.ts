@@ -1,0 +1,61 @@
+// Logs the failures that the SDK itself gives to stored tasks, for which nobody may be waiting. A failure's message
+// may quote a value, so a line has the reason and its remedy instead.
+
+import { unwrap } from "../causes.js";
+import type { AssignTask } from "../gen/reparto/v1/worker_pb.js";
+import { warnSparingly } from "../log-limit.js";
+import type { Logger } from "../log.js";
+
+export const REMEDIES: ReadonlyMap<string, string> = new Map([
+  ["ATTEMPT_TIMEOUT", "raise attemptTimeout, or divide the work"],
+  ["BLOB_MISSING", "check the blob store, and enqueue the task again"],
+  ["CHILDREN_REORDERED", "compute the list of children inside a step, or sort it"],
+  ["DEPENDENCY_FAILED", "repair the child or the input that has failed, or catch its error"],
+  ["FEATURE_MISSING", "update the balancer"],
+  ["INVALID_PAYLOAD", "make the schema read the value, then retry the task"],
+  ["INVALID_STEP", "correct the name or the options of the call"],
+  ["MEMORY_EXCEEDED", "use less memory, or raise the limit of the processes"],
+  ["NOTES_TOO_LARGE", "store large values elsewhere, and save their keys"],
+  ["PANIC", "return a value that JSON can encode, and throw errors"],
+  ["PAYLOAD_TOO_LARGE", "store the data elsewhere, and pass its key"],
+  ["PAYLOAD_TOO_LARGE_FOR_WORKER", "raise maxPayload, or update the balancer"],
+  ["PROCESS_DIED", "remove the cause of the crash"],
+  ["RESULT_TOO_LARGE", "return less, or give the balancer a blob store"],
+  ["STEP_NAME_REUSED", "give each call its own name"],
+  ["STEP_OUTCOME_CHANGED", "check what both branches have done, then retry the task"],
+  ["STEP_TIMEOUT", "raise the step's timeout, or catch StepTimeout"],
+  ["STEP_VALUE_INVALID", "correct the value or its schema"],
+  ["TOO_MANY_STEPS", "call beginAgain earlier, or divide the work among children"],
+  ["UNKNOWN_FUNCTION", "deploy a worker with this function, then retry the task"],
+  ["WAIT_TIMEOUT", "raise the wait's timeout, or catch WaitTimeout"],
+]);
+
+const marked = new WeakSet<object>();
+
+/** Marks an error of the SDK whose reason does not show that: a refusal of the balancer, or INVALID_PAYLOAD. */
+export function ofSdk<E extends Error>(error: E): E {
+  marked.add(error);
+  return error;
+}
+
+/** Reports whether the SDK has made a failure. It never throws. */
+export function isOfSdk(thrown: unknown, reason: string): boolean {
+  if (REMEDIES.has(reason) && reason !== "INVALID_PAYLOAD") return true; // handlers check payloads too
+  try {
+    return [...unwrap(thrown)].some((error) => marked.has(error as object));
+  } catch {
+    return false; // a getter or a proxy has thrown
+  }
+}
+
+/** Logs the end of a task, unless it was submitted. `detail` follows the reason, and must quote no value. */
+export function logEnd(logger: Logger, assigned: AssignTask, reason: string, detail = ""): void {
+  if (!assigned.takesSaves) return;
+  const { function: name, taskId } = assigned;
+  const line = `${name} has failed for task ${taskId} with ${reason}${detail}: ${nextStep(reason, taskId)}`;
+  warnSparingly(logger, `${reason} ${name}`, line);
+}
+
+export function nextStep(reason: string, taskId: string): string {
+  return `${REMEDIES.get(reason) ?? "correct the call"}; see "reparto get ${taskId}"`;
+}

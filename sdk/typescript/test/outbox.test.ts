@@ -9,7 +9,7 @@ test("a value that the job's schema rejects gets its row, and one warning", asyn
   const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const Mail = z.object({ to: z.email() });
-  const job = (name: string) => defineJob(name, { input: Mail });
+  const job = (name: string) => defineJob(name, { input: Mail, output: true });
   const [good, bad] = [{ to: "ada@example.com" }, { to: "secret" }];
 
   outboxRow(job("good"), good);

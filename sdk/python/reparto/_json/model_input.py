@@ -23,7 +23,7 @@ def readable(outline: Outline, value: Any, *, only_keys: bool = False) -> Any:
 
 
 def with_quoted_strings(outline: Outline, dumped: Any) -> Any:
-    """Encode each string in a `Json` field, which a receiver would take for the field's JSON."""
+    """Encode the strings in `Json` fields that a receiver would take for the field's JSON."""
     return _Walk(outline, writing=True).convert(outline.root, dumped, {})
 
 
@@ -65,7 +65,7 @@ class _Walk:
         return fits
 
     def _json(self, content: Schema, value: Any, config: Schema) -> Any:
-        if isinstance(value, str):
+        if isinstance(value, str) and _is_json(value):
             return json.dumps(value) if self.writing else value
         converted = self.convert(content, value, config)
         return converted if self.writing or self.only_keys else json.dumps(converted)
@@ -159,6 +159,14 @@ class _Branch(dict[Any, Any]):
         for index, item in items.items():
             array[index] = item
         return array
+
+
+def _is_json(text: str) -> bool:
+    try:
+        json.loads(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _configured(field: Field, config: Schema) -> Field:

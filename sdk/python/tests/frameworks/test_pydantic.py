@@ -66,6 +66,7 @@ VALUES = [
     Document(pages="[1]", anything='{"a":1}', cover='{"side":2}'),
     Document(pages="[]", anything="null", days=['"2027-01-02"']),
     Document(pages="[]", anything='"12"'),
+    Document(pages="[]", anything='"hello"'),
     Event(user={"id": 7}),
     Event(user={}),
     Player(name="Ada", nickname="A", scores=[[1, 2]]),
@@ -75,6 +76,10 @@ VALUES = [
 
 def sent(value: object) -> Any:
     return json.loads(outbox_row("f", value).args[1])
+
+
+def test_plain_text_in_a_json_field_is_sent_as_the_model_writes_it() -> None:
+    assert sent(Document(pages="[]", anything='"hello"'))["anything"] == "hello"
 
 
 @pytest.mark.parametrize("value", VALUES)

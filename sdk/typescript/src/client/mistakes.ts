@@ -1,13 +1,10 @@
 // Warns of calls that succeed, but will not do what they appear to.
 
 import { handlerScope } from "../doubts.js";
-import { TaskState, type EnqueueTask, type Task } from "../gen/reparto/v1/task_pb.js";
+import { TaskState, type EnqueueTask, type Task, type TaskFilter } from "../gen/reparto/v1/task_pb.js";
 import { warnSparingly } from "../log-limit.js";
 import { defaultLogger, type Logger } from "../log.js";
 import type { Caller } from "./caller.js";
-import type { filterOf } from "./filter.js";
-
-type Filter = ReturnType<typeof filterOf>;
 
 const ENDINGS = new Map([
   [TaskState.FAILED, "has failed"],
@@ -49,7 +46,11 @@ export function checkPipe(task: EnqueueTask, lacksResult: boolean, logger?: Logg
 }
 
 /** Warns if a filter that has found nothing to delete selects unfinished tasks. */
-export async function checkEmptyDelete(caller: Caller, filter: Filter, signal?: AbortSignal): Promise<void> {
+export async function checkEmptyDelete(
+  caller: Caller,
+  filter: TaskFilter,
+  signal?: AbortSignal,
+): Promise<void> {
   const warn = (name: string, which: string): void =>
     warnSparingly(
       caller.settings.logger,
@@ -65,7 +66,11 @@ export async function checkEmptyDelete(caller: Caller, filter: Filter, signal?: 
     warn(task.function, `, such as ${task.taskId} of ${task.function}`);
 }
 
-async function firstTask(caller: Caller, filter: Filter, signal?: AbortSignal): Promise<Task | undefined> {
+async function firstTask(
+  caller: Caller,
+  filter: TaskFilter,
+  signal?: AbortSignal,
+): Promise<Task | undefined> {
   const request = { filter, pageSize: 1, pageToken: "" };
   const deadline = performance.now() + SEARCH_MS;
   for (let timeoutMs = SEARCH_MS; timeoutMs > 0; timeoutMs = Math.floor(deadline - performance.now())) {

@@ -116,9 +116,26 @@ func (r *Registration) mayHaveRun(e *entry, p *pastAttempt) bool {
 func (s *State) LateResult(now time.Time, worker *Registration, r *Result) (durable bool) {
 	e := s.tasks.byID[r.TaskID]
 	durable = e.isUnsettled()
-	s.answerLate(now, worker, e, r)
+	if e.isCurrentSuccess(worker, r) {
+		attempt := int(e.current.attempt)
+		e.ended(s.Clock.At(now), r.Token, nil)
+		s.succeed(now, cmp.Or(r.WorkerID, worker.WorkerID), e, attempt, r)
+	} else {
+		s.answerLate(now, worker, e, r)
+	}
 	s.assignReopened(now)
 	return durable
+}
+
+// isCurrentSuccess reports whether r is the success of the attempt that still counts as running. A worker may notice a
+// broken connection, and reach another balancer, before this one notices anything. e may be nil.
+func (e *entry) isCurrentSuccess(worker *Registration, r *Result) bool {
+	if e == nil || e.current == nil || r.Failure != nil {
+		return false
+	}
+	a := e.current
+	isThatAttempt := a.token == r.Token && !e.ofEarlierLife(int(a.attempt))
+	return isThatAttempt && worker.mayHaveRun(e, a.asPast())
 }
 
 // answerLate handles the answer of a past attempt.

@@ -62,6 +62,33 @@ func TestLateResults_AnswerFromAnotherProcess_IsJudgedAsALateAnswer(t *testing.T
 	}
 }
 
+func TestLateResults_OldSessionStillSeemsAlive_CountsOnlyItsOwnSuccess(t *testing.T) {
+	for name, change := range map[string]func(*LateResult){
+		"own success":       func(*LateResult) {},
+		"another token":     func(r *LateResult) { r.Token++ },
+		"another principal": func(r *LateResult) { r.Principal = "other" },
+		"failure":           func(r *LateResult) { r.Failure = &task.Failure{Reason: "NO"} },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := openOn(t, newStore())
+			defer d.Close()
+			mustEnqueue(t, d, durableTask("t", "x"))
+			a := assigned(t, attach(t, d, "w", 1, "f"))
+			r := LateResult{Result: Result{TaskID: "t", Attempt: 1, Token: a.Token}, WorkerID: "w", Functions: []string{"f"}}
+			change(&r)
+			d.LateResults(t.Context(), []LateResult{r})
+			want := task.Running
+			if name == "own success" {
+				want = task.Succeeded
+			}
+			if got, err := d.Task(t.Context(), "t"); err != nil || got.State != want {
+				t.Errorf("%s: got %+v, %v", name, got, err)
+			}
+			checkInvariants(t, d)
+		})
+	}
+}
+
 func TestLateResults_StoreFails_MustBeBroughtAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()

@@ -121,8 +121,8 @@ func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err e
 
 // writePart writes changes to the store, within the time limit.
 func (c *committer) writePart(changes []task.Change) ([]task.Verdict, error) {
-	ctx, cancel := c.limit.start(c.ctx)
-	defer cancel()
+	ctx, timer := c.limit.start(c.ctx)
+	defer timer.stop()
 	verdicts, err := c.store.Write(ctx, changes)
 	if err == nil && verdicts != nil && len(verdicts) != len(changes) {
 		err = fmt.Errorf("the store has %d verdicts on %d changes", len(verdicts), len(changes))
@@ -136,7 +136,7 @@ func (c *committer) checkIdle(inspect func(context.Context) error) error {
 		_, err := c.writePart(nil)
 		return err
 	}
-	ctx, cancel := c.limit.start(c.ctx)
-	defer cancel()
+	ctx, timer := c.limit.start(c.ctx)
+	defer timer.stop()
 	return inspect(ctx)
 }

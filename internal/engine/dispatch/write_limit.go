@@ -14,29 +14,50 @@ type writeLimit struct {
 }
 
 // start returns the context of a write. When the limit has passed, it ends with the cause context.DeadlineExceeded.
-func (l writeLimit) start(ctx context.Context) (context.Context, context.CancelFunc) {
+// Call stop after the write.
+func (l writeLimit) start(ctx context.Context) (context.Context, *writeTimer) {
+	w := &writeTimer{limit: l}
 	if l.progress == nil {
-		return context.WithTimeout(ctx, l.span)
+		ctx, w.cancelFixed = context.WithTimeout(ctx, l.span)
+		return ctx, w
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var mu sync.Mutex // guards timer
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(l.span, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		left := time.Until(l.progress().Add(l.span))
-		if left > 0 && ctx.Err() == nil {
-			timer.Reset(left)
-		} else {
-			cancel(context.DeadlineExceeded)
-		}
-	})
-	return ctx, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		cancel(nil)
+	ctx, w.cancel = context.WithCancelCause(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(l.span, w.check)
+	return ctx, w
+}
+
+// writeTimer applies a writeLimit to one write.
+type writeTimer struct {
+	limit writeLimit
+	// cancelFixed is set for a store that reports no progress, and the other fields for one that does.
+	cancelFixed context.CancelFunc
+	cancel      context.CancelCauseFunc
+
+	mu    sync.Mutex
+	timer *time.Timer // nil after stop
+}
+
+func (w *writeTimer) check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	left := time.Until(w.limit.progress().Add(w.limit.span))
+	if left > 0 && w.timer != nil {
+		w.timer.Reset(left)
+	} else {
+		w.cancel(context.DeadlineExceeded)
 	}
+}
+
+func (w *writeTimer) stop() {
+	if w.cancelFixed != nil {
+		w.cancelFixed()
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer.Stop()
+	w.timer = nil
+	w.cancel(nil)
 }

@@ -88,7 +88,7 @@ func (w *writer) commit() error {
 	g.writer.Add(g.last.Key(), b.Repr())
 	maps.Copy(g.all, w.usage)
 	clear(w.usage)
-	defer w.in.applying.Store(nil) // after noteProgress, so that Progress does not fall back
+	defer w.in.applying.set(time.Time{}) // after noteProgress, so that Progress does not fall back
 	if err := w.blocking(func() error { return w.in.commit(b) }); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (in *instance) commit(b *pebble.Batch) error {
 	})
 	in.syncLog()
 	close(synced)
-	in.applying.Store(new(time.Now()))
+	in.applying.set(time.Now())
 	if err := in.await(applied); err != nil || g.writer.Size() < in.segmentSize() {
 		return err
 	}

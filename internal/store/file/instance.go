@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -44,8 +43,8 @@ type instance struct {
 	columns atomic.Pointer[[][]byte]
 	commits runner
 	ended   chan struct{} // closed when closed is set
-	// applying is when the present commit was synced, until the database has it too; else nil.
-	applying atomic.Pointer[time.Time]
+	// applying is when the present commit was synced, until the database has it too; else zero.
+	applying sharedTime
 
 	died  chan struct{}
 	once  sync.Once

@@ -21,12 +21,8 @@ const (
 // or builds tables to make room for that, unless the database fails or waits for the disk.
 func (s *Store) Progress() time.Time {
 	in := s.current.Load()
-	applying := in.applying.Load()
-	var last time.Time
-	if at := s.progress.Load(); at != nil {
-		last = *at
-	}
-	if applying == nil || time.Since(*applying) > maxApplying {
+	applying, last := in.applying.get(), s.progress.get()
+	if applying.IsZero() || time.Since(applying) > maxApplying {
 		return last
 	}
 	idle := in.gate.operations.lastIdle()
@@ -37,7 +33,25 @@ func (s *Store) Progress() time.Time {
 	return idle
 }
 
-func (s *Store) noteProgress() { s.progress.Store(new(time.Now())) }
+func (s *Store) noteProgress() { s.progress.set(time.Now()) }
+
+// sharedTime is a time that any goroutine may use. Unlike an atomic pointer, it costs a write no allocation.
+type sharedTime struct {
+	mu sync.Mutex
+	at time.Time
+}
+
+func (t *sharedTime) set(at time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.at = at
+}
+
+func (t *sharedTime) get() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.at
+}
 
 func hasError(result *atomic.Pointer[error]) bool {
 	err := result.Load()

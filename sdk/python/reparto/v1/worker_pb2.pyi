@@ -426,7 +426,7 @@ class TaskResult(_message.Message):
     suspend: _containers.RepeatedCompositeFieldContainer[Suspend]
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., steps_overlapped: bool = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., steps_overlapped: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
     __slots__ = ["drain", "heartbeat", "output", "progress", "register", "running_steps", "saves", "task_results"]

@@ -120,6 +120,29 @@ function describeCalls(path, overloads, input, outer) {
       .length;
   });
   for (let i = 0; !input && i < Math.min(...counts); i++) facts.add(`! ${path} needs argument ${i}`);
+  if (!input) dropDemandsOfVariants(path, overloads);
+}
+
+/**
+ * An overload may be a variant of another one, which the caller selects with an extra option. The function does not
+ * need that option, since the other overload takes the calls without it.
+ * @param {string} path
+ * @param {readonly ts.Signature[]} overloads
+ */
+function dropDemandsOfVariants(path, overloads) {
+  const all = overloads.map(({ parameters }) => parameters.map((p) => checker.getTypeOfSymbol(p)));
+  /** @param {ts.Type} type */
+  const namesOf = (type) => checker.getPropertiesOfType(type.getNonNullableType()).map(({ name }) => name);
+  for (const variant of all) {
+    const last = variant.length - 1;
+    for (const other of all.filter((each) => each !== variant && each.length === variant.length)) {
+      const [options, plain] = [variant[last], other[last]];
+      const differsBefore = other.slice(0, last).some((type, i) => type !== variant[i]);
+      if (!options || !plain || differsBefore) continue;
+      const extra = namesOf(options).filter((name) => !namesOf(plain).includes(name));
+      if (extra.length === 1) facts.delete(`! ${path}(${last}) needs ${extra[0]}`);
+    }
+  }
 }
 
 for (const { name, file } of entries) {

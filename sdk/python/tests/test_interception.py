@@ -135,4 +135,14 @@ def test_a_client_that_a_test_has_closed_works_in_the_next(default):
 
 async def test_a_fake_does_not_wait_for_a_row_that_nothing_relays(client):
     with testing.FakeClient().intercept(), pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
-        await client.wait_for_arrival("missing", timeout="1h")
+        await asyncio.wait_for(client.wait_for_arrival("missing"), 20)  # the usual default is 30 s
+
+
+async def test_a_fake_waits_for_a_row_as_long_as_the_caller_says(client):
+    with testing.FakeClient().intercept():
+        patient = asyncio.create_task(client.wait_for_arrival("late", timeout=30))
+        for _ in range(2):  # each lasts as long as the fake's default
+            with pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
+                await client.wait_for_arrival("late")
+        await client.enqueue("f", id="late")
+        assert (await patient).id == "late"

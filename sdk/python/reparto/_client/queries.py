@@ -35,6 +35,13 @@ _PAGE = 1000
 _FAKE_ARRIVAL = 0.25  # seconds, for a test that relays in another task or thread
 
 
+class _Default(int):
+    """Tells a default from the same number that a caller has given."""
+
+
+DEFAULT_ARRIVAL = _Default(30)
+
+
 class _Queries(_Base):
     @_keywords.checked
     async def get(self, id: str, *, payload: bool = False, steps: bool = False) -> TaskInfo:
@@ -56,18 +63,18 @@ class _Queries(_Base):
         return dataclasses.replace(info_of(task), payload=content)
 
     @_keywords.checked
-    async def wait_for_arrival(self, id: str, *, timeout: Duration = 30) -> TaskInfo:
+    async def wait_for_arrival(self, id: str, *, timeout: Duration = DEFAULT_ARRIVAL) -> TaskInfo:
         """Like `get`, for a task that may still be on its way, as from the outbox.
 
-        After it, all calls find the task. A fake waits only for a moment, since it gets the rows of
-        an outbox only from the test's call of `relay`.
+        After it, all calls find the task. Without `timeout`, a fake waits only for a moment, since
+        it gets the rows of an outbox only from the test's call of `relay`.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FOUND after `timeout`. The task may still arrive later.
         """
         now, limit = asyncio.get_running_loop().time, seconds_left("timeout", timeout)
-        if self._stand_in:
-            limit = min(limit, _FAKE_ARRIVAL)
+        if self._stand_in and timeout is DEFAULT_ARRIVAL:
+            limit = _FAKE_ARRIVAL
         began = now()
         while True:
             try:

@@ -186,7 +186,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 				c.notef("included: %s that must run first", display.Count(int(r.Dependencies), "dependency", "dependencies"))
 			}
 			if r.Needed > 0 {
-				c.notef("left out: %s that dependents still need, or a parent or a clean-up; reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
+				c.notef("left out: %s that dependents still need, or a parent or a clean-up; "+
+					"reparto list --after ID shows the dependents", display.Count(int(r.Needed), "task", "tasks"))
 			}
 			if r.CleanUps > 0 {
 				c.notef("left out: %s of clean-ups, which undo the work of runs; "+

@@ -1,5 +1,5 @@
-// Package endlog writes the lines of the log about stored tasks that have ended without success. Nobody may be waiting
-// for such a task, so the log is where people learn of its end.
+// Package endlog writes the lines of the log about stored tasks that have ended without success. Such a task often has
+// no waiting caller, so the log is where people learn of its end.
 //
 //	ends := endlog.New(log)
 //	running.Go(func() { ends.Run(stop) })

@@ -10,8 +10,8 @@ import (
 // A knownFault is a way in which the product breaks promises. It fails no seed that it explains, and
 // docs/start/promises.md names it. Delete its entry with its fix.
 //
-// A finding belongs here if it is rarer than one seed in 1,000, or lies in the paging of cold tasks,
-// and if it neither loses nor repeats a task.
+// A finding belongs here if it neither loses nor repeats a task. It must also be rarer than one seed in 1,000, or
+// lie in the paging of cold tasks or the rotation of keys.
 type knownFault struct {
 	what     string
 	seed     uint64 // that has shown it, at some commit; 0 if none is known

@@ -24,11 +24,11 @@ const (
 var errLongRound = errors.New("the relay has waited for the database or the balancer for over " + longRound.String())
 
 // storeOutage measures how long the balancer's store has been failing, as the relay sees it. An outage is a series of
-// enqueue requests that fail because of the store, without storing any task. A request that the balancer only postpones
-// says nothing about the store, so it neither extends nor ends an outage. That happens when a limit is reached, or when
-// a task waits for another balancer.
+// enqueue requests that fail because of the store, without storing any task. The balancer may also postpone a request,
+// because a limit is reached or a task waits for another balancer. A postponed request says nothing about the store, so
+// it neither extends nor ends an outage.
 type storeOutage struct {
-	began, seen time.Time // the start of the first request, and the end of the last
+	began, seen time.Time // when the outage's first failed request began, and when its latest one ended
 	last        holdReason
 }
 

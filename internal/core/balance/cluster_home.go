@@ -66,7 +66,8 @@ func (s *State) NumberCallback(now time.Time, stored *task.Record) bool {
 	return true
 }
 
-// Busy reports whether any task of the function is running, or still counts as running for its concurrency limits.
+// Busy reports whether any task of the function is running. That includes an earlier attempt that may still run on its
+// worker, for as long as the attempt counts against the function's concurrency limits.
 func (s *State) Busy(name string) bool {
 	f := s.functions[name]
 	return f != nil && (f.running > 0 || f.queue.gate.Running() > 0)

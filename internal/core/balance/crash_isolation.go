@@ -26,13 +26,14 @@ import (
 //     attempt. A has then passed its trial: it runs on, and its count of losses falls from 5 to 3. B follows, then C.
 //  4. C crashes the process during each of its trials, so its count never falls. C fails when the count reaches 10.
 
-// briefIsolation limits the delay for suspects: tasks that may have crashed their process. Suspects start one at a
-// time, to find the culprit. The limit applies to a suspect that has used up less than half of its allowed crashes.
-// That suspect waits at most this long, counted from when the balancer noticed the last crash.
+// briefIsolation is the longest wait for a suspect (a task that may have crashed its process) that has used up less
+// than half of its allowed crashes. Suspects wait because they start one at a time, to find the culprit. The wait
+// counts from when the balancer noticed the last crash.
 //
-// Once that suspect runs, it also keeps the other suspects waiting for at most this long. A longer wait would delay the
-// culprit, so innocent tasks would run longer before the next crash. That would slow the search down: to prove itself
-// harmless, a task must run longer than it did before the last crash.
+// briefIsolation also limits the trial of such a suspect: the time for which it runs while the other suspects wait.
+// With longer trials, the culprit would start later, and innocent tasks would run longer before the next crash. That
+// would slow the search down, because a task proves itself harmless only by running longer than it did before the last
+// crash.
 const briefIsolation = 20 * time.Second
 
 // isolationEnd returns when a queued task that is suspected of crashes may start like an ordinary task. It returns zero
@@ -54,8 +55,8 @@ func (e *entry) isolationIsOver(now time.Time) bool {
 // endIsolation stops suspecting a queued task of causing crashes, so that it may start like an ordinary task. The task
 // keeps its position in the queue, and its count of crashes (e.lost).
 func (pr *Process) endIsolation(now time.Time, e *entry) {
-	// Tasks that are suspected of causing crashes have separate queues. So take the task out of its queue first, before
-	// the next line clears the suspicion.
+	// Suspected tasks wait in separate queues. So waitFor must take the task out of its queue while the task is still
+	// suspected. Lowering lossesSinceFailure then ends the suspicion.
 	pr.core.waitFor(e, task.WaitBackoff, now)
 	e.lossesSinceFailure, e.keepsPlace = lossesOfASuspect-1, true
 }

@@ -13,7 +13,7 @@ import (
 // crash_suspects.go does the same for crashes of separate workers. The differences here are:
 //
 //   - A balancer's crash counts against the tasks that its workers ran, unless the workers were shutting down.
-//   - The balancer's memory is lost too, so only the task's stored record has the count of crashes. Every crash counts,
+//   - The balancer's memory is lost too, so only the task's stored record has the count of crashes. A crash adds one,
 //     and a trial without a crash subtracts two. See also crash_lifetime.go.
 //   - The whole process has one trial at a time, whichever worker runs the task and whichever balancer owns it.
 //   - Processes are killed more often than workers. So it takes more crashes to make a suspect, and at first a suspect
@@ -25,8 +25,8 @@ const (
 	// crashesOfASuspect is how many balancer processes must die while running a task before the task is suspected of
 	// crashing them.
 	crashesOfASuspect = 3
-	// peerTrialMargin is extra time for which a task that is suspected of causing crashes is watched, if it runs in a
-	// different balancer's process. This balancer needs that time to notice a crash of the other process.
+	// peerTrialMargin is how much longer a suspect (a task that may have caused crashes) must run to count as harmless,
+	// if it runs in a different balancer's process. This balancer needs the time to notice a crash of that process.
 	peerTrialMargin = 30 * time.Second
 	// refusedSuspectPause is how long this balancer keeps a task out of its queue, if the task is suspected of causing
 	// crashes and a different balancer has refused to run it. Without the pause, the task would block the tasks behind
@@ -122,8 +122,8 @@ func (pr *Process) trialsChanged() {
 	}
 }
 
-// takesSuspects reports whether the worker may start a task that is suspected of causing crashes. It may not while it,
-// or any worker inside the same balancer process, is already testing such a task.
+// takesSuspects reports whether the worker may start a suspect: a task that may have caused crashes. A worker tests one
+// suspect at a time. The workers inside one balancer's process share that limit of one.
 func (ses *Session) takesSuspects() bool {
 	return ses.trial == nil && (ses.process == nil || !ses.process.OnTrial())
 }
@@ -171,8 +171,8 @@ func (ses *Session) isSharedPeer() bool { return ses.SharedFate && ses.remote() 
 
 // mayHaveEndedPeer reports whether this attempt may have crashed the peer (another balancer) to which it was sent. A
 // suspect (a task that may have caused earlier crashes) is blamed only if the peer has confirmed the task's start.
-// Otherwise the suspect is assumed never to have run: the peer was dead already, or refused the task because a process
-// tests only one suspect at a time.
+// Without that confirmation, the suspect probably never ran: the peer was dead already, or refused the task because it
+// was testing a different suspect.
 func (a *assignment) mayHaveEndedPeer() bool {
 	confirmed := a.extra != nil && a.extra.progress.WorkerID != ""
 	return a.session.isSharedPeer() && !a.session.peerDraining && (!a.trial || confirmed)

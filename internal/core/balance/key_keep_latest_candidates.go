@@ -21,10 +21,10 @@ func (e *entry) ownedKey() ownedKey { return ownedKey{e.task.Owner, e.task.Key} 
 type candidateSet struct {
 	lists   [replacementClasses]struct{ oldest, newest *candidate } // linked lists, sorted by sequence number
 	blocked []*candidate                                            // the tasks that must wait for an older task
-	// markedSince keeps the key's cutoff time from moving backwards. When a task starts, the balancer may store a
-	// cutoff (task.OvertakingMark), which cancels the older tasks on disk that have the same key. markedSince is the
-	// latest known cutoff. It must be remembered, because a cutoff may be the time of an operator's retry, and the
-	// task's record lacks that time.
+	// markedSince is the latest known cutoff time of this key. When a task starts, the balancer may store a cutoff
+	// (task.OvertakingMark), which cancels the key's older tasks on disk. Each cutoff overwrites the previous one, so
+	// the balancer raises it to at least markedSince. The previous cutoff can't be computed from the tasks' records: it
+	// may be the time of an operator's retry, which a record lacks.
 	//
 	// Callbacks and manual tasks (which wait for an answer instead of a worker) store their cutoffs without reading or
 	// changing markedSince.
@@ -77,9 +77,9 @@ func (r *candidate) precedes(other *candidate) bool {
 		return false
 	}
 	sameJournal := a.d != nil && b.d != nil && a.d.journal.ID == b.d.journal.ID
-	// Sequence numbers are reliable only between tasks that the same balancer has accepted. The journal ID identifies
-	// that balancer, unless it is 0, as it is for every task of a store without such IDs. Then only two groups can be
-	// told apart: the tasks that this balancer has accepted, and those that it has taken over (adopted).
+	// Sequence numbers are comparable only if the same balancer has accepted both tasks. Equal journal IDs normally
+	// show that. But in a store without journal IDs, every task has the ID 0. In that case, trust the numbers if this
+	// balancer has accepted both tasks itself, or has taken both over (adopted them).
 	if sameJournal && a.d.journal.ID == 0 {
 		sameJournal = r.adopted == other.adopted
 	}
@@ -186,8 +186,8 @@ func (r *candidate) replacement() *candidate {
 	return nil
 }
 
-// precedesSubmitted reports whether a newer task with the same key came from Submit, so that a caller is waiting for
-// its result. r may be nil.
+// precedesSubmitted reports whether r is older than some task with the same key that came from Submit (the call that
+// waits for the task's result). It returns false if r is nil.
 func (r *candidate) precedesSubmitted() bool {
 	if r == nil {
 		return false

@@ -42,7 +42,8 @@ func (r *coldRig) adoptPinned(count int) {
 	r.adoptTasks(0, tasks...)
 }
 
-// adoptBacklog adds two tasks for each tenant, and returns the ID of the last.
+// adoptBacklog adds two queued tasks with this priority for each of the test's keys (one key per tenant). It returns
+// the ID of the last task.
 func (r *coldRig) adoptBacklog(priority int) string {
 	var tasks []*task.Task
 	for n := range 2 * tenants {
@@ -64,9 +65,10 @@ func TestOverflow_AdoptionFillsTheMemory_HigherPriorityGoesFirst(t *testing.T) {
 				for _, priority := range arrival {
 					last[priority] = r.adoptBacklog(priority)
 				}
-				// Compute how many tasks may start ahead of a task with a higher priority. When there are too many keys
-				// for memory, their tasks wait on disk in backlogs called overflows, which the balancer reads a page at
-				// a time. The allowance is one page for each overflow, plus all tasks outside the overflows.
+				// The test tolerates that some tasks start ahead of a task with a higher priority, because the balancer
+				// can only choose among the tasks in memory. When there are too many keys for memory, their tasks wait
+				// on disk in backlogs called overflows, which are read a page at a time. So tolerate one page for each
+				// overflow, plus all tasks outside the overflows.
 				allowed := len(arrival) * (2*tenants + r.s.Pager.overflowPage())
 				for _, sh := range r.s.Pager.overflows {
 					allowed -= sh.tasks

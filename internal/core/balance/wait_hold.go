@@ -12,15 +12,15 @@ import (
 // cancelled: when the task ahead of it ends, or when it is loaded from disk. A hold expires, in case the cancellation
 // never comes.
 
-// HoldForCancel keeps a task that is about to be cancelled from starting before the given time. It applies to a task
-// that is queued, or waits behind other tasks with the same key. A second call can extend the time.
+// HoldForCancel delays the start of a task until the given time, so that a bulk cancel can cancel the task first. It
+// applies to a task that is queued, or waits behind other tasks with the same key. A second call can extend the delay.
 func (s *State) HoldForCancel(now time.Time, ref Ref, until time.Time) {
 	e := s.tasks.get(ref)
 	if e == nil || !e.unassigned() {
 		return
 	}
-	// This method does not hold a task that waits for its dependencies, its children, an answer or a signal. It is up
-	// to the caller to keep such a task from starting.
+	// HoldForCancel skips a task that waits for its dependencies, its children or a signal, and a manual task that
+	// waits to be answered. It is up to the caller to keep such a task from starting.
 	const ownEnd = task.WaitDependencies | task.WaitChildren | task.WaitAnswer
 	awaitsItsTime := e.waitsFor.Has(task.TimedWaits) && e.due.After(now)
 	switch {
@@ -37,8 +37,8 @@ func (s *State) HoldForCancel(now time.Time, ref Ref, until time.Time) {
 	}
 }
 
-// HoldStored keeps a task that is about to be cancelled from starting before the given time. It is for a task that is
-// only on disk, and waits behind earlier tasks with the same key. The delay is applied when the task is loaded.
+// HoldStored is like HoldForCancel, for a task that is only on disk and waits behind earlier tasks with the same key.
+// It marks the task as about to be cancelled. If the task is then loaded, its start is delayed until the given time.
 func (pg *Pager) HoldStored(r *task.Record, until time.Time) {
 	f := pg.core.functions[r.Function]
 	if f == nil || r.State != task.Scheduled || f.lineShelf(r.Owner, r.Key) == nil {
@@ -73,8 +73,8 @@ func holdGroupOf(f *function, r *task.Record) (_ holdGroup, bit uint64) {
 	return holdGroup{f.name, r.Journal.ID, r.Seq &^ 63}, 1 << (r.Seq & 63)
 }
 
-// passHold is called when the task e has been loaded from disk. If the task was marked as about to be cancelled while
-// it was on disk, passHold removes that mark, and keeps the loaded task from starting instead.
+// passHold keeps the task e, which was just loaded from disk, from starting if it is about to be cancelled. HoldStored
+// has marked such a task in pg.holds. passHold clears that mark, and delays the task in memory instead.
 func (pg *Pager) passHold(now time.Time, e *entry, r *task.Record) {
 	group, bit := holdGroupOf(e.fn, r)
 	held := pg.holds[group]
@@ -88,7 +88,8 @@ func (pg *Pager) passHold(now time.Time, e *entry, r *task.Record) {
 	}
 }
 
-// dropEndedHolds frees the bitmaps that keep tasks on disk from starting, once they are empty or have expired.
+// dropEndedHolds frees the empty and the expired bitmaps in pg.holds, which marks the tasks on disk that are about to
+// be cancelled.
 func (pg *Pager) dropEndedHolds(now time.Time) {
 	maps.DeleteFunc(pg.holds, func(_ holdGroup, held heldTasks) bool { return held.bits == 0 || !held.until.After(now) })
 	if len(pg.holds) == 0 {

@@ -27,8 +27,8 @@ func Command(name string, arguments []string, flags ...string) string {
 	return `"reparto ` + name + " " + strings.Join(words, " ") + `"`
 }
 
-// Word quotes a text if a shell would change it. The result has only printable characters, and no two spaces in a
-// row, which a browser would show as one.
+// Word returns the text as one shell argument, with quotes if it needs them. So that users can copy the result, it has
+// only printable characters. It also never has two spaces in a row, because a browser would show them as one.
 func Word(text string) string {
 	if plainWord.MatchString(text) {
 		return text

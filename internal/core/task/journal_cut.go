@@ -14,9 +14,10 @@ import (
 // read the run journal. So the balancer assigns the task to a worker once just for the cut, without running the
 // handler; see JOURNAL in worker.proto.
 //
-// That assignment lists the names of the calls that stay saved, except for child tasks that must start again. The
-// worker keeps a failure only if the list names the call that began next. That name is the failure's anchor. To keep a
-// failure whose anchor would be missing, the balancer adds the name to this one assignment.
+// That assignment lists the names of the calls that stay saved, except for child tasks that must start again. For each
+// failure in the run journal, the worker looks up the first call that began after the failure. The name of that call is
+// the failure's anchor. The worker keeps the failure only if the anchor is in the list. So the balancer adds any
+// missing anchor of a failure that must stay, for this one assignment.
 //
 // For example:
 //
@@ -31,13 +32,13 @@ import (
 //  5. The following assignment lists only "reserve". The handler gets the saved error of "bank", and makes the calls
 //     "undo", "invoice" and "ship" again.
 
-// maxAnchors limits how many extra step names the balancer sends to a worker after a retry, to make the worker keep
-// recorded step failures; see Anchors. A failure that would need a name beyond the limit is dropped, so its step runs
-// again. RetryPlan.ForgottenFailures lists such steps.
+// maxAnchors limits the number of names in Anchors. After a retry, a worker keeps a recorded step failure only if it
+// gets the name of the following step. If Anchors has no room for that name, the failure is dropped, and the failed
+// step runs again. RetryPlan.ForgottenFailures lists such steps.
 const maxAnchors = 100
 
-// mostParallel is the most saved steps that are examined to find the first step that began after a step failure. The
-// step that was saved next is not always that one: it may have begun earlier, in parallel with the failed step.
+// mostParallel limits the search for the first step that began after a step failure, to this many saved steps. A search
+// is needed because a step that was saved after the failure may have begun before it, in parallel with the failed step.
 const mostParallel = 100
 
 // Anchors makes recorded step failures survive a retry of a workflow. After the retry, a worker gets the names of the
@@ -52,8 +53,8 @@ type Anchors struct {
 }
 
 // PendingCut reports whether a retry has removed saved steps, so that the next worker must shorten the workflow's log
-// of step failures to match. It also returns the step names that tell the worker which extra failures to keep; see
-// Anchors.
+// of step failures to match. It also returns the names in r.Anchors, to be sent to that worker. The worker keeps the
+// failures that came directly before the named steps.
 func (r Run) PendingCut() (anchors []string, pending bool) {
 	if r.Anchors.Names == "" || r.Anchors.Attempt != r.Journal.Attempt {
 		return nil, r.Journal.Outdated
@@ -87,9 +88,10 @@ func (h *History) cutJournal(o Retry, keep int) journalCut {
 		return c
 	}
 	order := orderOf(steps[:keep])
-	// A worker keeps a recorded failure only if it gets the name of the step that followed. needsNext means that the
-	// worker must get the name of a removed step for that purpose. Assume so if the user wants to keep all failures,
-	// and the balancer's own list of them is incomplete.
+	// A worker keeps a recorded failure only if it gets the name of the step that followed. needsNext is true if the
+	// retry removes that step for a failure that must stay, so the name must be added to c.anchors. The loop below
+	// looks for such a failure, but it sees only those in the balancer's own list. If that list is incomplete and the
+	// user wants to keep all failures, assume that there is such a failure.
 	needsNext := o.KeepFailures && !h.Run().ListsAllFailures()
 	firstForgotten := ""
 	for _, f := range kept {
@@ -248,10 +250,11 @@ func (c *journalCut) applyTo(run *Run, o Retry) []Note {
 		if len(c.anchors) > 0 {
 			run.Anchors = Anchors{strings.Join(slices.Sorted(maps.Keys(c.anchors)), "\n"), run.Journal.Attempt}
 		}
-		// Setting either Outdated or run.Anchors makes the next worker drop recorded step failures; see PendingCut. The
-		// anchors protect the failures that must stay. But a balancer of an older release may take the task over, and
-		// it obeys Outdated and ignores the anchors. So leave Outdated off if the user has asked to keep failures and
-		// there are anchors. The older balancer then keeps all failures.
+		// The next worker is told to drop recorded step failures if Outdated or run.Anchors is set; see PendingCut. The
+		// anchors protect the failures that must stay. But a balancer of an older release, which may take the task
+		// over, ignores the anchors. With Outdated set, its worker would drop the protected failures too. So leave
+		// Outdated off if the user has asked to keep failures and there are anchors. Under the older balancer, all
+		// failures then stay.
 		run.Journal.Outdated = !o.KeepFailures || len(c.anchors) == 0
 	}
 	forgotten := slices.DeleteFunc(slices.Sorted(maps.Keys(c.forgets)), func(name string) bool { return !c.forgets[name] })

@@ -8,8 +8,8 @@ type Retry struct {
 	// From names the step, child task or wait at which the workflow starts again. The retry discards its saved result
 	// and everything saved after it, so the handler runs those parts again; see Rewind.
 	From string
-	// KeepFailures concerns the steps before `From` that have failed, and whose errors the handler has caught. If it is
-	// set, they all stay failed. Otherwise such a step runs again if the handler saved nothing between it and `From`.
+	// KeepFailures prevents the retry from repeating failed steps before `From` whose errors the handler has caught. By
+	// default, such a step runs again if it came directly before `From`, with nothing saved in between.
 	KeepFailures bool
 	// DropSignal applies if the retry starts at a step that has received a signal. It deletes that signal, so that the
 	// step does not receive it again.
@@ -69,8 +69,9 @@ type RetryPlan struct {
 	cut  journalCut
 	// overlap means that steps have run in parallel or inside each other, so the plan may miss effects of the retry.
 	overlap bool
-	// blocked is the first descendant task that the retry can't resume, because it has compensating tasks. blockedAt is
-	// the index in Saves.Steps of the direct child that is, or leads to, that descendant.
+	// blocked is the first descendant task that the retry can't resume: the descendant has finished, and its
+	// compensating tasks may have undone its steps. blockedAt is an index into Saves.Steps. The child task at that
+	// index is either `blocked` itself or an ancestor of `blocked`.
 	blocked   *History
 	blockedAt int
 }
@@ -143,9 +144,9 @@ func (h *History) effects(o Retry) *RetryPlan {
 	return p
 }
 
-// stepsOverlapped reports whether the handler has run steps in parallel, or one inside another. Workers of older
-// releases and interrupted attempts don't report an overlap. So stepsOverlapped also looks for a saved step that was
-// running when another step failed.
+// stepsOverlapped reports whether the handler has run steps in parallel, or one inside another. Normally the worker
+// tells the balancer so (Run.StepsOverlapped). That report is missing if the worker is of an older release, or the
+// attempt was interrupted. So stepsOverlapped also looks for a saved step that was running when another step failed.
 func (h *History) stepsOverlapped() bool {
 	steps := h.Saves.Steps
 	ranDuring := func(f FailedStep) bool {
@@ -233,8 +234,9 @@ func (p *RetryPlan) forgetNames(h *History, first int, path string) {
 	}
 }
 
-// replaceChild adds to the plan the work that is repeated if a new child replaces the child c. c is nil if the child
-// was deleted or has succeeded. If the child's steps are not known, the whole child counts as repeated.
+// replaceChild adds to the plan the work that is repeated if the retry discards the child task c, so that the handler
+// starts a new one. c is nil if the child was deleted or has succeeded. If the child's steps are not known, the whole
+// child counts as repeated.
 func (p *RetryPlan) replaceChild(c *History, name string) {
 	if c == nil || c.Saves == nil || c.Run().Life.Number > 0 {
 		p.Repeated = append(p.Repeated, name)
@@ -279,8 +281,8 @@ func (p *RetryPlan) addFailuresAndKeys(h *History, o Retry) {
 		}
 	}
 	add(h.FailedIn(), rewinds)
-	// A step that was waiting for its next try when the task ended may get a new idempotency key too. The SDK saved
-	// that wait as a sleep, whose name contains the step's name.
+	// A retry with From also gives a new idempotency key to a step that was waiting for its next try when the task
+	// ended. Find such a step through its backoff, which the SDK has saved as a sleep named after the step.
 	for _, step := range h.Saves.Steps {
 		if step.Kind == Sleep {
 			add(BackoffStep(step.Name), rewinds)

@@ -22,7 +22,7 @@ const (
 	// claimCheck is how often this balancer checks whether it has taken over the tasks of a reconnecting worker from
 	// the worker's previous balancer.
 	claimCheck = 25 * time.Millisecond
-	// claimPage is the batch size for reading from the store the tasks that a reconnecting worker says it still has.
+	// claimPage is how many task records are read from the store at once, to look up a reconnecting worker's tasks.
 	claimPage = 1000
 )
 
@@ -139,9 +139,9 @@ func (w *claimWait) isWorthIt(holder *load) bool {
 	if holder.keepsItsTasks() {
 		return false
 	}
-	// The previous balancer may take long to shut down while it has running tasks. A worker that only has results to
-	// deliver should not wait for that, because the worker may be about to exit. This balancer can forward the
-	// successful results instead.
+	// The previous balancer may take long to shut down while it has running tasks. A worker that has finished its tasks
+	// should not wait that long, because it may exit before it has delivered the results. Let it register now: this
+	// balancer can forward the successful results to the previous balancer.
 	drainLasts := holder.Totals.Running > 0
 	return !drainLasts || slices.ContainsFunc(w.absent, isRunning)
 }
@@ -153,7 +153,7 @@ func (w *claimWait) mayGoOn(claimWindow time.Duration) bool {
 	journal := w.c.holder(w.journal)
 	givenBack := journal.ID != 0 && journal.Holder == ""
 	switch {
-	case w.holderStops: // needs no time limit here: the other balancer's shutdown has its own timeout
+	case w.holderStops: // the worker may keep waiting: a timeout already limits the previous balancer's shutdown
 		return true
 	case adopted, givenBack, w.c.replacesAnother():
 		return w.c.slowAdoptions.age(w.c, w.journal) < claimWindow

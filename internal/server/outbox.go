@@ -54,8 +54,8 @@ func (o *Options) checkOutbox() error {
 	return nil
 }
 
-// relay moves the rows of the outbox to this Server. It borrows a database connection from the store, and calls the
-// balancer within the process.
+// relay enqueues the rows of the outbox table as tasks at this Server, by direct calls within the process. To read the
+// rows, it borrows a database connection from the store.
 type relay struct {
 	*outbox.Relay
 	close func()
@@ -72,8 +72,9 @@ func (s *Server) openRelay(ctx context.Context) error {
 			"value", s.o.Outbox.Principal, "do", "give --outbox=false to turn the relay off, or plain --outbox to keep it")
 	}
 	err := s.postgres.Lend(ctx, s.o.prepareOutbox)
-	// An unusable outbox is fatal only at the first start. If the balancer has restarted within the same process, it
-	// keeps serving, and the relay reports the error later.
+	// An unusable outbox is fatal only at the first start. Server.Run can restart the balancer within the process, for
+	// example after the database was restored to an earlier state. Such a restart continues despite the error, which
+	// the relay reports later.
 	if err != nil && !s.restarted {
 		return fmt.Errorf("%w: prepare the outbox: %w", ErrStore, err)
 	}
@@ -93,7 +94,7 @@ func (s *Server) openRelay(ctx context.Context) error {
 	return nil
 }
 
-// prepareOutbox installs or checks the outbox.
+// prepareOutbox creates or upgrades the outbox's tables. With Cluster.KeepTables, it only checks their version.
 func (o *Options) prepareOutbox(ctx context.Context, conn *pgx.Conn) error {
 	if o.Cluster.KeepTables {
 		return outbox.CheckVersion(ctx, conn)

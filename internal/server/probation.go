@@ -12,10 +12,9 @@ const (
 	// probationStep is how often a newly started balancer checks whether it can declare itself stable, that is, not in
 	// a crash loop. The first check also comes after this time.
 	probationStep = time.Second
-	// probationOfRepeats is how much longer a restarted balancer must stay up to count as stable if some of its tasks
-	// have to run again. After a restart, the balancer waits a limited time for the workers of its running tasks to
-	// reconnect. If a worker stays away, its tasks have to run again. probationOfRepeats counts from the end of that
-	// wait.
+	// probationOfRepeats is extra time for which a restarted balancer must stay up to count as stable. After a restart,
+	// the balancer waits a limited time for the workers of its running tasks to reconnect. If a worker stays away, its
+	// tasks have to run again. The extra time applies only in that case, and begins when the wait for the workers ends.
 	probationOfRepeats = time.Minute
 )
 
@@ -28,16 +27,17 @@ var restartStall = stall.Stall{
 // if ctx ends. A balancer that is not yet stable is on probation. If it crashes on probation and restarts, it assumes
 // that it is in a crash loop, and leaves its stored tasks to any balancer that has been up for longer.
 //
-// The probation ends as soon as the workers of all running tasks have reconnected and reclaimed their tasks. From then
-// on, it is safer for this balancer to keep the tasks, even if it crashes again: they have just survived its restart,
-// whereas a different balancer that took them over might run them twice.
+// The probation ends as soon as the workers of all running tasks have reconnected and reclaimed their tasks. The
+// workers have then shown that they return to this balancer after a restart. So this balancer should keep the tasks
+// even if it crashes again. If a different balancer took the tasks over, the workers might never connect there, and
+// that balancer would run the tasks a second time.
 //
 // For example, a balancer restarts, loads the running tasks t1 and t2, and gives their workers a window of 20 s to
 // reconnect. Every second it checks Unclaimed, the number of these tasks that no worker has reclaimed.
 //
 //  1. At 0.5 s, the worker of t1 reconnects and reclaims t1. The check at 1 s finds Unclaimed = 1, and waits.
 //  2. If the worker of t2 reclaims t2 at 2.5 s, the check at 3 s finds Unclaimed = 0, and ends the probation.
-//  3. If that worker has died instead, the balancer gives its attempt up at 20 s, and can run t2 again. Unclaimed stays
+//  3. If that worker has died instead, the balancer stops waiting for it at 20 s, and can run t2 again. Unclaimed stays
 //     1, so the probation ends at 80 s: the window plus probationOfRepeats.
 //
 // A balancer that starts after a crash on probation also warns operators that it keeps restarting. The warning lasts

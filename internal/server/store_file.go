@@ -35,9 +35,9 @@ func (s *Server) openFile(ctx context.Context, dir string, o *dispatch.Options) 
 		o.WorkerWait = min(o.WorkerWait, firstWorkerWait)
 	}
 	f, err := file.Open(ctx, dir, disk)
-	// Another process has locked the data directory. The usual error advises choosing a different directory, which
-	// would mislead the user of an embedded balancer. That user probably wants to enqueue jobs for the other process,
-	// and its workers see only the jobs in this directory. So explain how to connect to that process.
+	// ErrInUse means that another process has locked the data directory. The usual message advises choosing a different
+	// directory. But the user of an embedded balancer probably wants the other process to run the jobs, and that
+	// process would never see jobs in a different directory. So explain how to connect to that process instead.
 	if errors.Is(err, file.ErrInUse) && s.o.embedded() {
 		return nil, fmt.Errorf("%w: the data directory %s is %w: stop that one first; or, to enqueue beside it, "+
 			"set its Options.Listen, and call typed.Connect with that address in place of Start",

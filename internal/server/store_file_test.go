@@ -87,9 +87,9 @@ func TestEmbedded_NothingIsDue_DiskRestsAndCanBeCopied(t *testing.T) {
 		names, err := fs.List("data")
 		a.noError(err)
 		a.noError(copied.MkdirAll("data", 0o700))
-		// Copy the files slowly and in the riskiest order: first the write-ahead log, then the file in which the store
-		// counts its writes. If the idle balancer wrote anything in between, the copied count would include a write
-		// that the copied log lacks.
+		// Check that a slow copy of an idle balancer's files is a valid backup. Sorting gives the riskiest order: first
+		// the write-ahead log, then the file in which the store counts its writes. If the balancer wrote anything in
+		// between, the copied count would be ahead of the copied log, and opening the copy would report lost writes.
 		slices.Sort(names)
 		for _, name := range names {
 			a.noError(vfs.CopyAcrossFS(fs, "data/"+name, copied, "data/"+name))

@@ -25,8 +25,8 @@ const (
 )
 
 // stranded warns if tasks wait at this balancer while their workers are connected only to other balancers, and
-// forwarding between balancers (--link) is off. That can happen even if no client connects to this balancer, since
-// every balancer may take tasks from the outbox table.
+// forwarding between balancers (--link) is off. For example, all clients and workers connect to balancer A. Balancer B
+// still gets tasks from the shared outbox table, and has no worker to run them.
 type stranded struct {
 	log              *slog.Logger
 	interval         time.Duration // the time between two checks

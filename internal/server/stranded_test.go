@@ -15,7 +15,7 @@ import (
 func TestStranded_AQuarterOfAnHour_WarnsOnlyOfLastingWaitsThatALinkWouldEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		here      dispatch.FunctionInfo
-		lasts     time.Duration // for how much of each minute the balancer reports the status in `here`
+		lasts     time.Duration // how long in each minute the function's status at this balancer equals `here`
 		elsewhere int           // the number of workers at other balancers
 		warnings  int
 	}{

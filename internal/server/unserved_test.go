@@ -17,7 +17,7 @@ func TestUnserved_AQuarterOfAnHour_WarnsOnlyOfLastingWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		here      dispatch.FunctionInfo
 		functions int
-		lasts     time.Duration // for how much of each minute the balancer reports the status in `here`
+		lasts     time.Duration // how long in each minute the functions' status at this balancer equals `here`
 		linked    map[string]int
 		warnings  int
 	}{

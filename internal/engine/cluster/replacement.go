@@ -19,8 +19,9 @@ var proposeReplacement = mail.NewTopic[*linkpb.ProposeReplacement, *linkpb.Repla
 // none. The cluster must have exactly one other balancer. That balancer qualifies if it can take over this balancer's
 // tasks and has no workers.
 //
-// With a replacement, the shutdown should not wait for running tasks. No new task could start during that wait, since
-// all workers are here. And the workers can continue their tasks once they reconnect to the replacement (ADR 69).
+// With a replacement, the shutdown should not wait for running tasks. That wait would hold up all queued tasks: a
+// stopping balancer starts none, and the replacement has no workers yet. The wait is also needless, since the workers
+// can continue their running tasks once they reconnect to the replacement (ADR 69).
 //
 // Call FindReplacement before this balancer drains. The drain sends idle workers to the other balancer, which would
 // then have workers and no longer qualify.
@@ -52,8 +53,9 @@ func (c *Cluster) decideReplacement(_ context.Context, m *linkpb.ProposeReplacem
 	case info.StoreError != nil:
 		obstacle = "it can't write to the store"
 	case info.Sessions > 0:
-		// Refuse to replace the stopping balancer, because a worker may be connected to both balancers. Such a worker
-		// would not reconnect, and so would never report here the tasks that it runs for the stopping balancer.
+		// Refuse to replace the stopping balancer, because a worker may be connected to both balancers. A worker lists
+		// its running tasks only when it connects. One that is already connected here would never list the tasks that
+		// it got from the stopping balancer, so this balancer would run them again.
 		obstacle = "it has workers"
 	case missing > 0:
 		obstacle = fmt.Sprintf("it lacks %s of memory for the tasks", mebibytes(missing))

@@ -7,7 +7,8 @@ import "reparto/internal/engine/stall"
 //
 // For example, a process is killed three times while it runs six long tasks of the function "resize". After the third
 // restart, one task starts, and five wait although slots are free. The next periodic check of the workers raises the
-// warning for "resize". After 20 s the five tasks start too, and the following check clears the warning.
+// warning for "resize". A task with only three crashes waits at most 20 s for its turn. So after 20 s the five tasks
+// start too, and the following check clears the warning.
 func isolationStalls(functions []string) (stalls []stall.Stall) {
 	for _, function := range functions {
 		stalls = append(stalls, stall.Stall{

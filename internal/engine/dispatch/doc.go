@@ -24,7 +24,7 @@
 //   - dispatch: the Dispatcher itself: its options, its clock, the delivery of effects, and the drain.
 //   - key: rules for the tasks of one key: strict order, keep-latest and unique tasks.
 //   - limits: reading and changing the limits of the balancer and of functions.
-//   - memory: counting memory, and reading the attempts that were dropped from memory.
+//   - memory: counting the memory in use, and reading a task's attempts from the store if memory has only some of them.
 //   - pager: bringing back the waiting tasks that are only in the store.
 //   - run: workflows: steps, children, sleeps and signals.
 //   - session: connected workers and their send queues.

@@ -23,8 +23,9 @@ var errOriginalUnsure = errors.New("a write has failed while the unique value wa
 // originals up in the store. If an equal task is stored after that lookup, the store itself refuses the new task.
 type duplicates struct{ d *Dispatcher }
 
-// uniqueGroup is shared by the unique tasks of one batch that are duplicates of one another. It records which task is
-// kept in their place: either a task that was already stored, or the first that is accepted from the batch.
+// uniqueGroup is shared by the equal tasks of one batch. It records their original: the one task that is kept, while
+// its duplicates are dropped. The original is either a task that was already stored, or the first task of the group
+// that the balancer accepts.
 //
 // A task that was found in the store can still be rolled back. To notice that risk, the balancer compares readAt with
 // its current counts of failed writes and deletions; see retractions.
@@ -34,9 +35,10 @@ type uniqueGroup struct {
 	accepted task.Original // the group's task that the balancer has accepted, if any; later ones are dropped
 }
 
-// retractions counts two events that can make a newly stored task disappear: a write that fails, and the deletion of a
-// task whose enqueue was refused after the task was written. If the counts have changed since a read from the store, a
-// task that the read has found may be gone.
+// retractions lets the balancer notice that a task which it has read from the store may be gone. It counts two events
+// that can make a newly stored task disappear. First, a write can be reported as failed after readers have seen its
+// tasks. Second, the balancer can refuse a task that is already written, and then deletes it; see balance.Leftovers. If
+// either count has changed since a read, the result of that read may be stale.
 type retractions struct {
 	writeFailures int
 	deletions     uint64
@@ -121,10 +123,12 @@ func (c duplicates) original(b *Enqueuing, group *uniqueGroup) (_ task.Original,
 	return balance.Originals{Of: c.d.state}.Find(&b.Task)
 }
 
-// mayPassOriginal reports whether accepting b could let a duplicate run. The risk arises when the lookup in the store
-// has found an equal task, but that result may be stale. Normally b can be accepted anyway, since the store refuses a
-// duplicate. But with UniqueUntilStart, deduplication ends when the task starts. If b started before it was written,
-// the store would skip its check for duplicates. The caller holds d.mu.
+// mayPassOriginal reports whether accepting b could let b run although it is a duplicate. The caller holds d.mu.
+//
+// The risk arises when the lookup in the store has found an equal task, but that task may have been rolled back since.
+// Normally the balancer can accept b, since the store checks for duplicates again when b is written. But a task can
+// start before it is written, and a task with UniqueUntilStart stops being unique when it starts. The store would then
+// write b without that check.
 func (c duplicates) mayPassOriginal(b *Enqueuing, group *uniqueGroup) bool {
 	isRepeat := group.stored.ID == b.Task.ID || c.d.state.Knows(b.Task.ID)
 	outdated := group.stored.ID != "" && group.readAt != c.retractions()
@@ -183,9 +187,9 @@ func (c duplicates) storedKey(t *task.Task) string {
 
 func (b *Enqueuing) isDuplicate() bool { return b.Task.Unique() != "" && b.First() != nil }
 
-// mayEnqueueAgain reports whether Enqueue should start over for b after the store has reported a conflict. Enqueue
-// starts over only for unique tasks. The exception is a task that a schedule has created (Swap is set): after a
-// conflict, the schedule skips that task.
+// mayEnqueueAgain reports whether Enqueue should start over for b after the store has reported a conflict with an
+// existing task. b must be a unique task, and must come from a source other than a schedule. A schedule, whose tasks
+// have Swap set, handles a conflict itself by skipping the task.
 func (b *Enqueuing) mayEnqueueAgain() bool { return b.Task.Unique() != "" && b.Swap == nil }
 
 // enqueueAgain repeats the enqueue for `losers`, and sets their results. A loser is a unique task of the batch that

@@ -9,10 +9,10 @@ func (s *session) Probe(number uint64) {
 	s.answerProbe(s.d.now())
 }
 
-// answerProbe answers the worker's pending probe, if there is one. A worker sends a probe to ask whether the tasks
-// assigned to it are still its own. Any answer means yes, and makes the worker start them. So answerProbe holds the
-// answer back while another balancer may have reassigned these tasks, for example after this balancer's process was
-// paused. The caller holds d.mu.
+// answerProbe answers the worker's pending probe, if there is one. A worker sends a probe to ask whether the tasks that
+// it has received are still assigned to it. Any answer means yes, and makes the worker start them. So answerProbe
+// delays the answer for as long as this balancer is unsure. For example, if this balancer's process was paused, another
+// balancer may have given the tasks to a different worker. The caller holds d.mu.
 func (s *session) answerProbe(now time.Time) {
 	d := s.d
 	if s.heldProbe == 0 || d.shared() && d.opt.Peers.OutOfContact() {

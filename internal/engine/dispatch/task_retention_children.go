@@ -8,13 +8,13 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A finished task is normally deleted after its retention period. But a child task that has not succeeded stays as long
-// as its parent, so that a retry of the parent can resume the child; see task.Record.KeepsChild. The same rule may keep
-// the parent, and so on upwards. So what keeps the child in the end is its retaining ancestor: the nearest ancestor
+// A finished task is normally deleted after its retention period. But an unsuccessful child task stays while its parent
+// may still be retried, so that the retry can resume the child; see task.Record.KeepsChild. The parent may in turn stay
+// for a retry of the grandparent, and so on. This chain ends at the child's retaining ancestor: the nearest ancestor
 // that is unfinished or within its own retention period.
 
-// retainingAncestors takes tasks whose own retention has passed. For each task that must stay in the store for the
-// retry of an ancestor, it returns that ancestor, by the task's ID.
+// retainingAncestors finds the tasks in `lapsed` that must stay in the store because a retry of an ancestor would need
+// them. The result maps the ID of each such task to that ancestor. All given tasks must be past their own retention.
 func (r retained) retainingAncestors(ctx context.Context, lapsed ...*task.Record) (map[string]*task.Record, error) {
 	found := map[string]*task.Record{}
 	reached := map[string]*task.Record{} // for each task's ID, how far the walk up its chain of parents has got

@@ -30,7 +30,7 @@ func (d *Dispatcher) History(ctx context.Context, r *task.Record, limits task.Re
 	return h, err
 }
 
-// historyReader reads a run and its descendants, breadth first.
+// historyReader reads the saved steps of a workflow run and of its descendant tasks, breadth first.
 type historyReader struct {
 	holder
 	// queue lists the descendants whose saved steps must be read to plan the retry. `names` counts the steps, signals

@@ -16,8 +16,9 @@ import (
 // dependencies before it stores the new task, and copies them to that task right afterwards. If a dependency is already
 // gone at the read, Enqueue refuses the new task.
 //
-// The waits.Tracker reads the remaining outcomes later. These include those of failed dependencies, since they may be
-// retried meanwhile. They also include results that are too large or too many to copy, or that can't be read now.
+// Enqueue leaves all other dependencies to the waits.Tracker, which reads their outcomes after the new task is stored.
+// A failed dependency is left to the Tracker because a retry may change its outcome meanwhile. A successful one is left
+// to the Tracker if the read of its result fails, or if the batch exceeds the limits on the size or number of copies.
 
 // resultReads limits how many results Enqueue reads from the store at a time, to pass them to dependent tasks. All
 // callers share the limit. It is a count, because the size of a result is not known before the read.
@@ -90,8 +91,8 @@ func (s *successes) read(
 // must have succeeded, and must belong to the same user as t.
 //
 // Enqueue copies nothing to a clean-up task: a child that depends on its parent workflow, and runs only if that
-// workflow does not succeed. For such a child, the balancer must also know whether the workflow has begun again (looped
-// back to its start). A copied outcome does not show that, so the waits.Tracker looks the workflow up later.
+// workflow does not succeed. For such a child, the workflow also counts as successful once it has begun again (looped
+// back to its start). The waits.Tracker applies that rule, so Enqueue leaves clean-up tasks to the Tracker.
 func (s *successes) has(t *task.Task, id string) bool {
 	found := s.found[id]
 	return found.success != nil && found.owner == t.Owner && !t.IsCleanUp()

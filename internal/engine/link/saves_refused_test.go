@@ -33,9 +33,10 @@ func (r *refusalRig) send(s dispatch.Save, request string) {
 	r.worker.Saves([]dispatch.Save{s})
 }
 
-// A worker numbers the messages in which it saves a workflow's progress. If such a message is refused on its way
-// through a second balancer, the balancer that owns the task must still store the message's number. Otherwise the owner
-// would see a gap at the next message, conclude that progress was lost, and end the attempt.
+// A worker saves a workflow's progress in messages that have sequence numbers. Here the worker's balancer forwards them
+// to the owner, the balancer that stores the task. Even if a message is refused, the owner must store its sequence
+// number. Otherwise the owner would see a gap at the next message, conclude that progress was lost, and end the
+// attempt.
 func TestSaves_RefusedOnTheWay_OwnerStoresOnlyTheNumberFirst(t *testing.T) {
 	for name, save := range map[string]func(*testing.T, *refusalRig){
 		"no memory":  func(_ *testing.T, r *refusalRig) { r.saveWithoutMemory() },

@@ -157,8 +157,9 @@ func TestStart_SurprisingDirectory_WarnsWithItsPath(t *testing.T) {
 }
 
 // A job from the outbox table may be enqueued twice within milliseconds, at different replicas. The second enqueue must
-// succeed as a repeat, even if its replica is at a limit and refuses new tasks. So that replica must look the ID up in
-// the store, however recently the ID was generated.
+// find the stored task and succeed, even if its replica is at a limit and refuses new tasks. The job's ID is a UUIDv7,
+// whose timestamp shows that it was just generated. The replica must not conclude from that timestamp that the job is
+// new, and must still look the ID up in the store.
 func TestEnqueue_NewIDIsRepeatedAtAFullReplica_FindsItsTask(t *testing.T) {
 	o := reparto.Options{Store: servers.SharedPostgres(t).Database(t)}
 	first, full := start(t, o).Client(), start(t, o).Client()

@@ -25,8 +25,8 @@ func TestWrite_CallerLeavesAtAnyRead_KeepsTheDatabaseOpen(t *testing.T) {
 	}
 }
 
-// leaveDeletion starts a Write that deletes a task, and cancels its context during the disk read with the given number.
-// It returns false if the Write makes fewer reads.
+// leaveDeletion checks that the database stays open after a cancelled Write. It starts a Write that deletes a task, and
+// cancels that Write during its nth disk read, where n is `read`. It returns false if the Write makes fewer reads.
 func leaveDeletion(t *testing.T, read int64) bool {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()

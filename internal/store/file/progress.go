@@ -19,10 +19,9 @@ const (
 // Progress returns when a Write was last known to advance, or zero if none has. With that time, a caller can tell a
 // slow processor from a disk that hangs. Progress does not block.
 //
-// A Write advances after every progressStep changes, and with each commit. It also counts as advancing while Pebble
-// works on a commit that is already synced: Pebble applies the commit, or flushes and compacts to make room for it.
-// Time in which Pebble waits for the disk does not count. Neither does Pebble's work while its flushes or compactions
-// fail.
+// A Write advances after every progressStep changes, and with each commit. After a commit is synced to disk, Pebble
+// still has to apply it in memory, and may first flush and compact to make room. That work counts as progress too, with
+// two exceptions: while Pebble waits for the disk, and while its latest flush or compaction has failed.
 func (s *Store) Progress() time.Time {
 	in := s.current.Load()
 	applying, last := in.applying.get(), s.progress.get()

@@ -45,7 +45,8 @@ var (
 
 // versionOfEmpty derives the schema's version from PostgreSQL's catalog, for a database whose reparto.meta has no row.
 // It returns an error if the tables match no version, or if replication is filling them. It also returns an error if
-// the database has tasks, outcomes, settings or node journals, since it is then an incomplete copy.
+// the table task, outcome, setting or journal has rows. Such a database is an incomplete copy, since a complete one
+// would have the row of reparto.meta too.
 func versionOfEmpty(ctx context.Context, db querier) (int, error) {
 	var shape string
 	if err := db.QueryRow(ctx, selectShape).Scan(&shape); err != nil {

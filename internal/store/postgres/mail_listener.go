@@ -14,7 +14,7 @@ import (
 )
 
 // mailPoll is how often a MailListener checks for messages from other balancers if no NOTIFY arrives. A NOTIFY can be
-// late, since its connection also carries the large tasks that balancers forward to each other.
+// late, since it may wait behind large tasks that other balancers forward over the same database connection.
 const mailPoll = time.Second
 
 // MailListener receives the messages that other balancers leave in the database, for a Store that must use few

@@ -16,7 +16,8 @@ type RetryPlan struct {
 	// MaybeUndone names the steps and children that the retry skips as done, although a clean-up (a compensating task,
 	// such as a refund) may have undone them.
 	MaybeUndone []string `json:"maybe_undone,omitempty"`
-	// KeptFailures names the steps that stay failed, and KeptChildren the children.
+	// KeptFailures names the failed steps that the retry will not run again, so they stay failed. KeptChildren names
+	// the child tasks that stay failed.
 	KeptFailures []string `json:"kept_failures,omitempty"`
 	KeptChildren []string `json:"kept_children,omitempty"`
 	// BlockedChildren names the child tasks that this retry can't resume, because their clean-ups (compensating tasks)

@@ -16,8 +16,9 @@ func init() {
 // they could use.
 var outboxWarnings warn.Log
 
-// warnOfEmptyPipes warns if one of the tasks takes its payload from the result of an earlier task in the list
-// (After.Pipe), although that earlier task's job is defined without a result.
+// warnOfEmptyPipes warns about tasks that would get an empty payload through After.Pipe. That option makes the result
+// of an earlier task the payload of a later one. The payload is empty if the earlier task's function is defined without
+// a result.
 func warnOfEmptyPipes(log *warn.Log, tasks []DurableTask) {
 	if !slices.ContainsFunc(tasks, func(t DurableTask) bool { return t.After.Pipe }) {
 		return
@@ -28,8 +29,8 @@ func warnOfEmptyPipes(log *warn.Log, tasks []DurableTask) {
 		if t.After.Pipe && len(t.After.IDs) == 1 {
 			log.Piped(warn.Pipe{From: functions[t.After.IDs[0]], To: t.Function, ID: t.ID})
 		}
-		// The warning is for a task whose input is the result of a function that returns none. Leave out manual
-		// tasks: they get their result from an API call, whatever their function's handler returns.
+		// Remember t's function, in case a later task takes t's result as its payload. Skip a manual task: an API call
+		// supplies its result, so it can have one even if its function is defined without a result.
 		if !t.Manual {
 			functions[t.ID] = t.Function
 		}

@@ -10,8 +10,9 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// An idle relay only runs a cheap poll, and starts a full transaction when the poll finds work. These tests insert no
-// unrelated rows, which would start such a transaction and so hide a fault of the idle relay.
+// These tests cover the outbox relay while it is idle. An idle relay only polls with one cheap query, and starts a
+// transaction to move rows when the poll finds work. Each test inserts only the rows that it checks. An extra row would
+// make the relay start a transaction, which could also move a row that the idle relay has overlooked.
 
 // awaitIdle waits until the outbox relay is idle: its latest SQL statement is the query that polls for new rows.
 func (s *shop) awaitIdle() {

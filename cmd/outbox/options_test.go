@@ -16,8 +16,9 @@ import (
 	"reparto/worker/typed"
 )
 
-// optionValues returns JSON values for each option of the SQL function enqueue. The first value is a typical one. The
-// others are edge cases, on which enqueue's quick check of the options must agree with its full validation.
+// optionValues returns JSON values for each option of the SQL function enqueue: first a typical value, then edge cases.
+// enqueue skips its slow, full validation if the options pass a quick check against patterns. The edge cases test that
+// this shortcut never changes the result.
 func optionValues() map[string][]string {
 	durations := []string{`"60s"`, `"0s"`, `"01s"`, `"0.5s"`, `"999999999s"`, `"99999999999s"`, `"1m"`, `60`, `"1s\"\"1s"`}
 	backoff := func(rest string) string { return `{"initial":"1s","maximum":"3600s"` + rest + `}` }

@@ -8,9 +8,10 @@ import (
 
 // removable chooses the tasks that one bulk cancel or bulk delete removes, and counts the tasks that it skips.
 //
-// A cancelled workflow run needs its clean-ups (compensating tasks, such as refunds) to undo its steps, so a bulk
-// cancel must leave them alone. But a clean-up has the same Key, Owner and ID prefix as its run, so most filters select
-// both. A bulk call therefore removes a pending clean-up only if the filter names the clean-up's own function.
+// A cancelled workflow needs its clean-ups (compensating tasks, such as refunds) to undo its steps. But a clean-up has
+// the same Key, Owner and ID prefix as its workflow, so most filters that select the workflow also select the clean-up.
+// A bulk request therefore skips pending clean-ups. To remove them on purpose, a caller must filter by their function,
+// such as "refund".
 type removable struct {
 	rights   *changeRights
 	function string // the function name by which the bulk request filters tasks, or empty

@@ -35,17 +35,21 @@ func newChangeRights(backend TaskBackend) *changeRights {
 // check returns nil if the caller may make this kind of change to r. Every call that changes a stored task uses check.
 // An error is either a refusal, for which isForbidden reports true, or a failure of the store.
 //
-// An end user owns all tasks of their workflow, but may change only some of them. The reason is that the handler has
-// started the child tasks and the clean-ups (compensating tasks) with the handler's permissions, which the user may
-// lack. The table shows what an end user may do, with a column for each changeKind. "submit" and "answer" are
-// permissions for the task's function. A callback is a task that the balancer enqueues when another task ends.
+// An end user (a user of an app, who calls with a JWT) owns all tasks of their workflow, but may change only some of
+// them. The reason is that the workflow's handler starts child tasks and clean-ups (compensating tasks) with its own
+// permissions, which the user may lack.
+//
+// The table shows what an end user may do, with a column for each changeKind. "needs submit" means that the user must
+// have the permission "submit" for the task's function, and likewise for "answer". A callback is a task that the
+// balancer enqueues when another task ends.
 //
 //	                            removal         restart         reply
 //	a task that the user sent   yes             needs submit    needs answer
 //	a child or a callback       needs submit    needs submit    needs answer
 //	a clean-up, or its child    no              no              no
 //
-// For an owner who is not an end user, the first row applies to all tasks.
+// Owners other than end users follow the first row for all their tasks. So do end users whose principal has
+// "change_children: true" in the auth file.
 func (c *changeRights) check(ctx context.Context, r *task.Record, kind changeKind) error {
 	who := admission.From(ctx)
 	err := checkAsOwner(who, r, kind)

@@ -20,8 +20,8 @@ import (
 
 const branchLevels = 3
 
-// branches is a workflow of nested tasks. The task at each level starts a child "side", which sleeps, and then calls
-// the next level as another child. The task below the last level fails.
+// branches is a workflow of nested tasks. Each task starts a sleeping child, "side". The task then calls a second
+// child, "next", which does the same one level deeper. At the depth branchLevels, "next" fails instead.
 type branches struct {
 	ids sync.Map // the ID of each task, by its payload
 }

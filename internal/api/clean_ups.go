@@ -76,12 +76,12 @@ func (f *cleanUpFinder) spares(ctx context.Context, r *task.Record, named string
 	return owedStates.Has(cleanUp.state) || !r.State.Terminal(), nil
 }
 
-// unfinishedOf looks for a clean-up (a compensating task) that still needs the record of the workflow `run`. If the
-// workflow has ended without success and has an unfinished clean-up, it returns that clean-up. Otherwise it returns
-// nil.
+// unfinishedOf returns an unfinished clean-up (a compensating task) of the workflow `run`, if that workflow has ended
+// without success. In all other cases it returns nil.
 //
-// The caller must not delete a workflow that has such a clean-up. The clean-up waits until the workflow's handlers have
-// stopped, and that wait relies on the record. Without it, a refund could start before the payment that it should undo.
+// The caller must not delete a workflow that has such a clean-up. The balancer holds a clean-up back until the
+// workflow's handlers have stopped, and needs the workflow's record to do so. If the record were deleted, a refund
+// could start before the payment that it should undo.
 func (f *cleanUpFinder) unfinishedOf(ctx context.Context, run *task.Record) (*task.Record, error) {
 	if run.Run().CleanUps == 0 || !task.RetryableStates.Has(run.State) {
 		return nil, nil

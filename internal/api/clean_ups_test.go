@@ -18,8 +18,8 @@ import (
 	"reparto/worker"
 )
 
-// booking is a workflow that waits for its child "ticket". If it is cancelled, its clean-up (compensating task) "undo"
-// runs, and calls the child "release" with a delay of a minute.
+// booking is a workflow that waits for its child "ticket". If the workflow is cancelled, its clean-up (compensating
+// task) "undo" runs. "undo" calls a child of its own, "release", which starts a minute later.
 type booking struct {
 	*ownedRun
 	down     atomic.Bool

@@ -37,7 +37,7 @@ func TestEndUser_RandomCalls_BooksBalance(t *testing.T) {
 					time.Sleep(time.Duration(s.dice.Int64N(int64(time.Second))))
 					u.call()
 				}
-				// Ignore the error: one of the user's random requests may have deleted the task.
+				// Ignore the error: one of the user's random requests may have deleted the workflow.
 				_, _ = r.tasks.CancelTask(r.as("staff"), &pb.CancelTaskRequest{TaskId: "run"})
 				r.awaitRest(time.Second)
 				s.audit()

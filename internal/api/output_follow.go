@@ -52,8 +52,9 @@ func (o *outputStream) changedTask(ctx context.Context) (*task.Record, error) {
 	return o.rereadTask(ctx)
 }
 
-// rereadTask is like readTask, but converts an error to the one that the client gets. If the ID now belongs to a task
-// of another owner, the error is "not found".
+// rereadTask is like readTask, but returns errors in the form in which they are sent to the client. During the stream,
+// the task may have been deleted, and a different owner may have reused its ID. rereadTask then returns "not found", so
+// that the client can't see the other owner's task.
 func (o *outputStream) rereadTask(ctx context.Context) (*task.Record, error) {
 	r, err := o.readTask(ctx)
 	if err == nil && r.Owner != o.owner {

@@ -14,9 +14,10 @@ import (
 
 var errBank = errors.New("the bank does not answer")
 
-// handle is the Go handler that interprets the generated workflow. The payload tells it which task to play: "run PATH"
+// handle is the Go handler for all tasks of the generated workflow. The payload says what kind of task t is: "run PATH"
 // is an ordinary child, "undo PATH" a compensating task, and "refund PATH" the child of a compensating task. Any other
-// payload means the root task. PATH is the full name of the statement behind the task, such as "item > charge".
+// payload means the root task. PATH is the Path of the statement that has created the child or the compensating task,
+// such as "item > charge".
 func (s *shop) handle(ctx context.Context, t worker.Task) ([]byte, error) {
 	kind, path, _ := strings.Cut(string(t.Payload), " ")
 	switch {

@@ -7,8 +7,9 @@ import (
 	"reparto/internal/core/task"
 )
 
-// statement is a part of a generated workflow. Each SDK has an interpreter: plan_interpreter_test.go for Go, and the
-// files in testdata for the others.
+// statement is one instruction of a random workflow that the tests generate, such as "make a payment". Each task of the
+// workflow runs a program: a list of statements. For each SDK, a test handler interprets these programs. The one for Go
+// is in plan_interpreter_test.go, and the others are in testdata.
 type statement struct {
 	// Kind says what the handler does:
 	//   pay        runs a step that executes the statements in `First`, and then pays at the simulated bank
@@ -123,8 +124,8 @@ func (a *author) fallback() statement {
 	return s
 }
 
-// handling tells the test's model that the statement `call` is the workflow's reaction to a failure of the statements
-// in `failed`. It returns `call` unchanged.
+// handling records that `call` is the fallback for the statements in `failed`: the handler continues with `call` after
+// it has caught their failures. It returns `call` unchanged.
 func (a *author) handling(failed []statement, call statement) statement {
 	for _, each := range failed {
 		a.calls[call.Path].handles = append(a.calls[call.Path].handles, a.calls[each.Path])

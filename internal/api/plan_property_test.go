@@ -64,8 +64,9 @@ func (r *repairer) finishRun() {
 		case round == 100:
 			r.t.Fatalf("the advice does not finish the run: %v", run.GetFailure())
 		case round >= 30 && r.shop.overlaps && run.GetFailure().GetReason() == "DEPENDENCY_FAILED":
-			// Work around a known bug: a child task can replay a recorded step failure on every retry that the balancer
-			// advises, and so never succeed. Retry the parent in a way that replaces that child.
+			// Work around a known bug: the retries that the balancer suggests may never get a child task to succeed,
+			// because the child replays the saved failure of a step each time. So retry the parent from the call that
+			// started the child. That creates a new child, which has no saved failures.
 			r.shop.judged.add("needs a new child")
 			r.follow("run --keep-failures --from "+run.GetFailure().GetStep(), nil)
 		case round < 3 && len(run.GetSteps()) > 0 && r.shop.dice.IntN(2) == 0:
@@ -93,7 +94,7 @@ func (r *ownedRun) awaitRest(pause time.Duration) {
 }
 
 // settled waits until all tasks of the workflow have ended, and then returns the root task. It waits 4 s extra, so that
-// short retention periods of finished child tasks expire.
+// the balancer has time to delete finished child tasks that have a short retention.
 func (r *ownedRun) settled() *pb.Task { return r.settledAfter(4 * time.Second) }
 
 func (r *ownedRun) settledAfter(pause time.Duration) *pb.Task {

@@ -12,10 +12,10 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A shop is a generated workflow together with the test's model of that workflow. The workflow's steps pay through a
-// simulated bank that deduplicates by idempotency key. The model tracks each step and child independently of the
-// balancer. It fails the test if a retry differs from its retry plan: the balancer's prediction of what the retry will
-// do.
+// A shop is a randomly generated workflow, together with the test's own record of what each step and child task has
+// done. That record, the model, is independent of the balancer. The steps pay through a simulated bank that
+// deduplicates by idempotency key. Before a retry, the balancer predicts in a retry plan what the retry will do. The
+// shop fails the test if the retry does something else.
 type shop struct {
 	t *testing.T
 	shopKind
@@ -23,14 +23,15 @@ type shop struct {
 	// programs has the statements that each task runs. The key is the task's scope: the prefix of the full names of its
 	// steps, such as "item > ".
 	programs map[string][]statement
-	// overlapping is the set of tasks that have parallel or nested steps. The key is the task's path in the workflow.
+	// overlapping is the set of tasks that have parallel or nested steps. The key is the task's scope, as in
+	// `programs`.
 	overlapping map[string]bool
 
 	mu       sync.Mutex
 	calls    map[string]*shopCall    // the steps and child tasks, by their full names
 	cleanUps map[string]*shopCleanUp // the compensating tasks, by their full names
 	scopes   map[string]string       // maps a task's ID to the prefix of its steps' full names
-	// finished is the set of tasks whose handlers have succeeded. The key is the task's path in the workflow.
+	// finished is the set of tasks whose handlers have succeeded. The key is the task's scope, as in `programs`.
 	finished map[string]bool
 	judged   *tally
 }
@@ -43,8 +44,8 @@ type shopKind struct {
 	forEndUser bool
 }
 
-// tally counts how often each kind of case has occurred in all generated workflows of a test, so that the test can
-// check its own coverage.
+// tally counts how often each situation, such as "a refund", has occurred in the random workflows of a test. The test
+// fails if a situation that it is meant to cover has been too rare.
 type tally struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -204,9 +205,10 @@ func (s *shop) begins(c *shopCall, key string) {
 		if c.key != "" {
 			s.judged.add("follows a complete plan")
 		}
-		// A retry plan lists a failed step in ForgottenFailures if the handler had continued after the failure. With
-		// parallel steps, it is enough that a different branch had continued. The test does not track branches. So in a
-		// task with parallel or nested steps, accept each failure that the plan lists.
+		// Check the retry plan's list ForgottenFailures: the failed steps that run again, although the handler had
+		// continued after their failure. The balancer also counts the handler as having continued if only a parallel
+		// branch did. The test does not track branches, so it can't verify that. In a task with parallel or nested
+		// steps, it therefore accepts every entry of the list.
 		isKeptForSibling := s.overlapping[c.scope] && c.forgotten
 		isUsersOwn := s.forEndUser && c.userMaySubmit
 		if !isUsersOwn && (c.handled || !c.caught) {
@@ -226,9 +228,9 @@ func (s *shop) begins(c *shopCall, key string) {
 // that contradicts the retry plan. For example, the plan has predicted that a step runs again, but the step has only
 // returned its saved result.
 func (s *shop) returned(c *shopCall, succeeded bool) {
-	// If the retry plan predicts that this step runs again, check that it has. The test notices that a step runs only
-	// when the step pays at the bank. With nested steps, an inner step's error can end the outer step before its
-	// payment. So in a task that may nest steps, check only the successful ones.
+	// Fail if the retry plan has predicted that this step runs again, but the test has not seen it run. The test sees a
+	// step run only when the step pays at the bank. A step can run and yet fail before it pays, if a step nested in it
+	// fails. So skip this check for a failed step in a task that may nest steps.
 	if succeeded || !s.overlapping[c.scope] {
 		s.judge(c, "runs again", false, c.repeats || c.forgotten)
 	}

@@ -18,8 +18,8 @@ import (
 	"reparto/worker"
 )
 
-// withdrawal is a workflow that makes a payout and then waits. The payout is nested `levels` deep in child tasks, whose
-// retention after they finish is only a second.
+// withdrawal is a workflow that makes a payout and then waits. Both happen at the end of a chain of `levels` nested
+// child tasks, or in the root task if `levels` is 0. Each child has a retention of only a second.
 type withdrawal struct {
 	levels  int
 	payouts atomic.Int32
@@ -66,7 +66,7 @@ func TestRetry_EndUser_RepeatsNoPayout(t *testing.T) {
 		{"alice", "run --from payout", 0, time.Minute, codes.PermissionDenied, 1},
 		{"alice", "run --from payout --dry-run", 0, time.Minute, codes.PermissionDenied, 1},
 		{"alice", "run --from child", 1, time.Minute, codes.PermissionDenied, 1},
-		// At 3 s, the payout step is still running.
+		// These two cases cancel the workflow after 3 s, while its payout step is still running.
 		{"alice", "run --from cool-off", 0, 3 * time.Second, codes.PermissionDenied, 1},
 		{"alice", "run --from child", 1, 3 * time.Second, codes.PermissionDenied, 1},
 		{trustedUser, "run --from payout", 0, time.Minute, codes.OK, 2},

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// loneInterval is the mean time between two jobs, which makes 20 jobs a second.
+	// loneInterval is the mean time between two enqueues in the benchmark "lone", which measures the latency of single
+	// jobs on an otherwise idle queue. It gives 20 jobs a second.
 	loneInterval = 50 * time.Millisecond
 	// loneJobs is how many jobs have their latency measured in one run of the benchmark.
 	loneJobs = 200
@@ -22,7 +23,8 @@ const (
 
 // loneLoad tells a client to enqueue one job at a time.
 type loneLoad struct {
-	// Intervals has an entry for each job: the minimum time from the start of the previous enqueue to this job's.
+	// Intervals has an entry for each job. The client enqueues job i at least Intervals[i] after it began to enqueue
+	// the previous job.
 	Intervals []time.Duration
 	Size      int // the size of each job's payload, in bytes
 }

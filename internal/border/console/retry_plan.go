@@ -21,8 +21,8 @@ type retryFromData struct {
 	// names the failed steps and child tasks that the option would keep from running again.
 	KeepFailures bool
 	Spared       string
-	// Signal is set if the retry starts at a step that has received a signal, and is that signal's name. Ancestor is
-	// set if the task's parent is retried too, and is the ID of the topmost task that is retried.
+	// Signal is the name of the signal that the step From has received, if any. Ancestor is the ID of the topmost
+	// ancestor that is retried together with the task. It is empty if no ancestor is retried.
 	Signal, Ancestor string
 }
 

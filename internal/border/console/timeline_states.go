@@ -4,9 +4,9 @@ import "reparto/internal/wire/runs"
 
 // rowState returns the state that the timeline shows for a row: a task, or one of its steps or waits.
 //
-// A workflow's saved steps and waits all have the state runs.Succeeded once they are over. That includes the backoff
-// after a step has failed, and a wait that has timed out. A green tick would mislead users there, so such rows get a
-// state that says what has happened.
+// The row of a saved step or wait has the state runs.Succeeded as soon as it is over, even if something went wrong.
+// Examples are the wait between two tries of a failing step, and a wait that has timed out. The timeline draws
+// runs.Succeeded as a green tick, which would mislead users. So rowState gives such rows a different icon and label.
 func (lc locale) rowState(r *runs.Row) stateData {
 	retriedStep, _ := r.FailedTry()
 	switch {

@@ -20,8 +20,8 @@ var repairNames = names{
 }
 
 // checkRepair wraps a request validator of the route /repair, so that a user who wants a dry run never gets a real
-// retry. Only dry_run=true in the query makes a dry run. The returned validator rejects a request that asks for a dry
-// run only in some other way, such as in a header.
+// retry. The route makes a dry run only if the query has dry_run=true. If a request puts the option elsewhere instead,
+// such as in a header, the returned validator rejects the request.
 func checkRepair(check func(*http.Request) error) func(*http.Request) error {
 	return func(r *http.Request) error {
 		var dry bool

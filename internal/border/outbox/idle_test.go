@@ -16,10 +16,10 @@ import (
 	"reparto/repartotest"
 )
 
-// An idle relay only runs a cheap poll, and starts a full transaction when the poll finds work. The test checks that an
-// idle relay notices a delayed task, a signal, and a refused task that is retried. It offers them one at a time,
-// because a transaction for one row would also move a row that the poll has missed. Most tests of the relay are in
-// cmd/outbox.
+// An idle relay only polls with one cheap query, and starts a transaction to move rows when the poll finds work. The
+// test checks that an idle relay notices a delayed task, a signal, and a refused task that is retried. Only one of
+// these rows becomes ready at a time. Otherwise the transaction for one row could also move a row that the poll has
+// missed, and hide that fault. Most tests of the relay are in cmd/outbox.
 func TestRelay_Idle_FindsEachKindOfWork(t *testing.T) {
 	db, err := pgxpool.New(t.Context(), servers.SharedPostgres(t).Database(t))
 	if err != nil {
@@ -37,9 +37,9 @@ func TestRelay_Idle_FindsEachKindOfWork(t *testing.T) {
 		return db.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(ctx, conn.Conn()) })
 	}
 	awaitGone := func(rows string) {
-		// Fail if the rows are still there after 3000 polls. Even an idle relay starts a full transaction once a
-		// minute. In a longer wait, that transaction would move the rows, and the test would pass although polling is
-		// broken.
+		// Give up after 3000 polls, which normally take well under a minute. Once a minute, the relay starts a
+		// transaction whatever its poll finds. If the test waited that long, that transaction would move the rows, and
+		// the test would pass even with a broken poll.
 		tooLate := turns.Load() + 3000
 		testkit.Eventually(t, "no row is left in "+rows, func() bool {
 			if turns.Load() > tooLate {

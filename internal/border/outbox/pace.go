@@ -41,8 +41,8 @@ type pace struct {
 	longest time.Duration   // the longest pause, from Options.Poll
 	written <-chan struct{} // receives when a row is about to be committed; from Options.Written
 	pause   time.Duration   // the previous pause; 0 after a read that has found rows
-	// announced is when the application last notified the relay that it is about to commit an outbox row. It is reset
-	// to zero once the relay finds rows.
+	// announced is when the application last sent on `written`, to say that it is about to commit an outbox row. The
+	// field is reset to zero once the relay finds rows.
 	announced time.Time
 }
 

@@ -12,9 +12,9 @@ type work struct {
 	taken          bool // another relay has the outbox's lock, and is moving the rows
 }
 
-// selectWork asks whether task rows or signal rows wait in the outbox, and whether a different relay has the lock. It
-// uses ORDER BY with LIMIT 1, so that the server reads only the first entry of an index for each table. With EXISTS,
-// the server could choose to scan the table.
+// selectWork asks whether task rows or signal rows wait in the outbox. It also asks whether another relay holds the
+// advisory lock that lets only one relay move rows at a time. It uses ORDER BY with LIMIT 1, so that PostgreSQL reads
+// only the first entry of an index for each table. With EXISTS, PostgreSQL could choose to scan the table.
 const selectWork = `SELECT tasks, signals,
 	CASE WHEN tasks OR signals THEN NOT pg_try_advisory_xact_lock(` + lockKey + `) ELSE false END
 FROM (SELECT (SELECT seq FROM reparto_outbox.task WHERE refusal IS NULL ORDER BY function, seq LIMIT 1) IS NOT NULL,
@@ -34,16 +34,18 @@ func (r *Relay) poll(ctx context.Context, conn *pgx.Conn) (w work, err error) {
 	defer cancel()
 	err = conn.QueryRow(ctx, selectWork).Scan(&w.tasks, &w.signals, &w.taken)
 	answered := ctx.Err() == nil && !conn.IsClosed()
-	// If the database has rejected the poll, assume that rows wait. The relay then reads them in a transaction, which
-	// uses different settings and so may succeed. If that transaction fails too, the relay reports its error.
+	// If PostgreSQL has answered the poll with an error, assume that rows wait, so that the relay tries to read them in
+	// a transaction. That may still succeed, because the transaction overrides settings of the connection, such as
+	// statement_timeout. If the transaction fails too, the relay reports the transaction's error.
 	if err != nil && answered {
 		return everything, nil
 	}
 	return w, err
 }
 
-// checkDatabase checks the outbox's version, and reads the default isolation level. The relay calls it at its start,
-// and again after each failure of the database.
+// checkDatabase checks that the relay supports the installed version of the outbox. It also records whether the default
+// isolation level is serializable. At that level, poll skips its query, which could make the application's transactions
+// fail. The relay calls checkDatabase when it starts, and again after each failure of the database.
 func (r *Relay) checkDatabase(ctx context.Context, conn *pgx.Conn) error {
 	if err := CheckVersion(ctx, conn); err != nil {
 		return err

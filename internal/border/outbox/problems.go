@@ -27,9 +27,12 @@ const (
 
 func shorten(reason string) string { return fmt.Sprintf("%.*s", maxReason, reason) }
 
-// FindProblems describes why rows stay in the outbox: a database session locks the tables, or rows were refused, have
-// waited long, or are scheduled too far ahead. `whyLate` is the cause of a long wait, if the caller knows one. The
-// texts don't say how old a row is, so that all relays that see the same rows report identical texts.
+// FindProblems returns the outbox's problems, described for operators. It reports database sessions that lock the
+// tables, refused rows, rows that have waited long, and rows that are scheduled too far ahead. `whyLate` is the cause
+// of a long wait, if the caller knows one.
+//
+// The descriptions leave out a row's age, which changes by the moment. All relays that see a problem thus report the
+// same text, and the console can show it once.
 func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []stall.Stall, _ error) {
 	locks, err := findLocks(ctx, conn)
 	if err != nil || len(locks) > 0 { // stop here, since counting the rows would block on these locks

@@ -24,8 +24,8 @@ type NotificationQueue struct {
 const NotificationRemedy = "find the session that has run LISTEN and stays in a transaction or reads nothing, " +
 	"in any database of the server, and end it with SELECT pg_terminate_backend(PID)"
 
-// backedUpUsage is the fraction from which the NOTIFY queue counts as backed up: 80 MB at the default size. While all
-// listeners work, the queue is nearly empty.
+// backedUpUsage is how full the NOTIFY queue must be to count as backed up: 1%, or 80 MB at the default size. As long
+// as no listener is stuck, the queue is nearly empty.
 const backedUpUsage = 0.01
 
 // BackedUp reports whether a listener is far behind.

@@ -12,7 +12,7 @@ import (
 //
 // Each balancer's share of the stored tasks is called a node journal. A restarted balancer normally takes its journals
 // back before any other balancer may take them over. In a crash loop it would keep the tasks for ever, and finish none.
-// So if a process ends on probation, the next process leaves the journals to a balancer that has stayed up for longer.
+// So a balancer that restarts during its probation leaves its journals to a balancer that has stayed up for longer.
 //
 // For example, balancer A holds node journal 1, and balancer B has held node journal 2 since 09:00.
 //
@@ -43,9 +43,9 @@ var (
 	beatWithoutProbation = fmt.Sprintf("(beat %% %d)", probationBit)
 )
 
-// betterLeft reports whether a starting balancer should leave j, the stored tasks of a dead process, to the other
-// balancers. It should if that process died soon after its start, which suggests a crash loop, and some connected
-// balancer has been up since before that start.
+// betterLeft reports whether a starting balancer should leave the tasks in the node journal j to the other balancers.
+// Two conditions must hold. The journal's last holder has stopped while still on probation, which suggests a crash
+// loop. And some connected balancer has been up since before that holder started.
 func betterLeft(j task.JournalInfo, all []task.JournalInfo) bool {
 	outlived := func(other task.JournalInfo) bool { return other.Connected && other.Since.Before(j.Since) }
 	return onProbation(j) && slices.ContainsFunc(all, outlived)
@@ -61,9 +61,9 @@ func (s *Store) beginProbation(ctx context.Context) error {
 	return err
 }
 
-// EndProbation records in the database that this balancer has run long enough to count as stable. The record matters
-// after a crash. If the balancer was stable, its next process takes its stored tasks back. Otherwise the next process
-// suspects a crash loop, and may leave those tasks to another balancer (see betterLeft).
+// EndProbation records in the database that this balancer has proved to be stable. The record matters when the balancer
+// restarts after a crash. With the record, the balancer takes its stored tasks back. Without it, the balancer suspects
+// a crash loop, and may leave those tasks to another balancer (see betterLeft).
 func (s *Store) EndProbation(ctx context.Context) error {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {

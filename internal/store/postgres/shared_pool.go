@@ -23,7 +23,8 @@ const (
 	// writePatience is how long a Write waits for a connection of the shared pool before it opens an extra connection.
 	writePatience = 500 * time.Millisecond
 	// extraLifetime is the maximum age of the extra connection that a Write opens when the shared pool is busy. The
-	// limit makes the Store check regularly, by reconnecting, that the server can still spare a connection.
+	// Store checks that the server can spare this connection only when opening it (see checkRoom). The age limit makes
+	// the Store repeat that check regularly.
 	extraLifetime = 30 * time.Second
 	// sharedPoolIdle is how long a connection of the shared pool may be idle before its next use needs a ping. It is
 	// longer than the pause between two polls of the outbox, so those polls need no ping.
@@ -54,9 +55,11 @@ func (s *Store) checkRoom(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// acquireWriter returns a connection for a transaction of a Write, from s.writes or from the shared pool. A balancer
-// must stop writing once another balancer has taken over its tasks. Each transaction checks for such a takeover itself,
-// so it is safe on a connection of either pool.
+// acquireWriter returns a connection for a transaction of a Write. It normally uses the pool s.writes. With
+// Options.SharedPool, it prefers the shared pool, and turns to s.writes only when the shared pool is busy.
+//
+// A balancer must stop writing once another balancer has taken over its tasks. That rule holds with either pool,
+// because the check for a takeover is part of each transaction.
 func (s *Store) acquireWriter(ctx context.Context) (*pgxpool.Conn, error) {
 	if !s.o.SharedPool {
 		return s.writes.Acquire(ctx)

@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Every call of the Store returns, even if its context has no deadline, because each wait for the server is limited:
-// connecting by the URL's connect_timeout, a pool's ping by pingTimeout, and a statement by pgdial.Server.Guard. A call
-// that waits for a busy pool can't hang either, since those limits make the other calls release their connections. Run
-// statements through pgx.Conn, since Guard does not cover the methods of pgconn.
+// No method of the Store can hang for ever, even if its context has no deadline. The URL's connect_timeout limits the
+// wait for a new connection, pingTimeout limits a pool's ping, and pgdial.Server.Guard limits the wait for a statement.
+// The wait for a busy pool ends too, since those limits make the other callers release their connections. To keep this
+// guarantee, run statements through pgx.Conn: Guard does not cover the methods of pgconn.
 
 // closePatience is how long a failed connection may take to close.
 const closePatience = time.Second

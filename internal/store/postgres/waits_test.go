@@ -189,8 +189,8 @@ func TestSharedPool_CallerGivesUpOnAFullServer_KeepsItsConnections(t *testing.T)
 			return pgx.BeginFunc(ctx, s.reads, func(tx pgx.Tx) error { return errorOf(tx.Exec(ctx, "TABLE reparto.task")) })
 		},
 	} {
-		// pgx caches prepared statements. So the table lock blocks the first call while it prepares its statement, and
-		// the second while it executes the statement.
+		// Test a cancellation in both phases of a statement. In the first round, the table lock blocks the call while
+		// pgx prepares the statement. In the second, pgx has cached the statement, so the lock blocks its execution.
 		for range 2 {
 			unlock := lockTable(t, unlimited)
 			ctx, giveUp := context.WithCancel(t.Context())

@@ -12,8 +12,9 @@ import (
 // firstWithAnchors is the commit of 0.8.0, the first release that stores task.Anchors (field tags 95 and 96).
 //
 // Anchors let a recorded step failure survive a retry of a workflow. Say the step "bank" fails, and the step "fallback"
-// runs next. After a retry, the worker keeps the failure of "bank" only if its assignment lists the name "fallback",
-// the failure's anchor. If the retry discards the step "fallback", task.Anchors keeps the name for that list.
+// runs next. The name "fallback" is then the anchor of that failure. After a retry, the balancer sends the worker the
+// names of the saved steps, and the worker keeps the failure only if its anchor is among them. If the retry discards
+// the step "fallback", the balancer stores that name in task.Anchors, so that it can still send it.
 const firstWithAnchors = "e67047cd"
 
 // addRepaired adds a workflow run to the fixture, in the state just after a manual retry, before any worker has resumed
@@ -43,9 +44,10 @@ func storesAnchors(t *testing.T, commit string) bool {
 	return commit == "today" || slices.Index(all, commit) >= slices.Index(all, firstWithAnchors)
 }
 
-// wantAnchors checks that the store has preserved the pending retry of each given workflow run. The retry has discarded
-// the step "fallback", and the next worker must get that step's name and the flag JournalOutdated. Both come from the
-// stored task.Anchors, which no API call shows. So wantAnchors connects as a worker, and inspects the assignment.
+// wantAnchors checks that the store has preserved task.Anchors for the given workflow runs, which addRepaired created.
+// No API call shows that field, so wantAnchors connects as a worker, and inspects each run's assignment. It must name
+// the step "fallback", which the retry has discarded, and have the flag JournalOutdated, which tells the worker that
+// steps were discarded. The balancer derives both from task.Anchors.
 func (b *balancer) wantAnchors(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {

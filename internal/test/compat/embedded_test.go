@@ -27,7 +27,7 @@ var embeddedStores = []string{"file", "postgres"}
 // application is the path of the program "application" in testdata/halfdone, which embeds a balancer.
 type application string
 
-// buildApplication builds the application against the source of one version.
+// buildApplication builds the test application against the version of Reparto in the directory `source`.
 func buildApplication(t *testing.T, source string) application {
 	t.Helper()
 	path, program := filepath.Join(t.TempDir(), "application"), must(filepath.Abs("testdata/halfdone/application.go"))(t)

@@ -23,8 +23,10 @@ func (f *filler) addOverlapped() {
 	w.leave()
 }
 
-// wantOverlap checks that the store has preserved the flag that says that a workflow has run steps in parallel. The
-// check is indirect: a dry run of a retry reports its plan for this task as incomplete only if the flag is set.
+// wantOverlap checks that the store has preserved the flag that says that a workflow has run steps in parallel. It
+// reads the flag indirectly, through a dry run of a retry, which predicts the steps that would run again. Parallel
+// steps make that prediction uncertain, so the balancer marks it as incomplete. For this task, only the flag can cause
+// that mark.
 func (b *balancer) wantOverlap(commit, id string) {
 	b.t.Helper()
 	if slices.Contains(dormantWithoutOverlap, commit) {

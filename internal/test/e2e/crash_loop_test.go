@@ -12,11 +12,11 @@ import (
 
 // crasher is a balancer in a crash loop: the test keeps killing it and restarting it under the same name. A restarted
 // balancer waits for the workers of its running tasks to reconnect (--claim-window). The test always kills the balancer
-// before that wait times out.
+// before that wait times out, so this balancer never gets as far as reassigning the task of a dead worker.
 type crasher struct {
 	*balancer
 	url    string
-	taskID string // the ID of a long task, which runs on the worker below
+	taskID string // the ID of a long task, which runs on the worker process `runner`
 	runner *testkit.Process
 }
 
@@ -76,7 +76,8 @@ func TestCrashLoop_WorkerClaimsTheTask_BalancerKeepsIt(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
-	// With this long lease, the healthy balancer takes over no task, even if the crashing balancer restarts slowly.
+	// Keep the healthy balancer from taking over the task, even if the crashing balancer restarts slowly. A balancer
+	// with a longer lease waits longer before a takeover.
 	startNode(t, url, "healthy", "--lease", "10m")
 	c := startCrasher(t, url)
 	for range 2 {

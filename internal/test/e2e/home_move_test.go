@@ -57,8 +57,9 @@ var taskChanges = map[string]taskChange{
 // The test checks that an acknowledged change of a task survives the task's move to another balancer. With strict key
 // order, one balancer (the "home") holds all tasks of a function. When the home stops, it moves them to another one.
 //
-// The test needs a change to arrive during that move. The home begins the move right after a write to the store, which
-// is also when it acknowledges a change. So the test sends each change as soon as the previous one is acknowledged.
+// The test needs a change to arrive during that move. The end of a write to the store triggers two things: the home
+// acknowledges the changes in that write, and it may begin the move. So the test sends each change as soon as the
+// previous one is acknowledged.
 func TestHome_TasksAreChangedWhileItMoves_AcknowledgedChangesStay(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

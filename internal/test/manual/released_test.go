@@ -12,14 +12,15 @@ import (
 	"testing"
 )
 
-// oldPathsPage has the table of the pages that have moved. The site makes its redirects from the same table.
+// oldPathsPage has the table of the manual's pages that have moved. The documentation website builds its redirects from
+// that table.
 const oldPathsPage = "docs/reference/old-paths.md"
 
 // oldPathRow matches a row in oldPathsPage. Its groups are the old path, and the relative link to today's page.
 var oldPathRow = regexp.MustCompile("(?m)^\\| `(.+)` \\| \\[.+\\]\\((.+)\\) \\|$")
 
-// TestLinks_OfReleases_Resolve checks that the links to the manual in each past release, as in its error messages and
-// configuration files, still lead to a page.
+// TestLinks_OfReleases_Resolve checks that the links of past releases still lead to a page of today's manual. A release
+// shows such links in its error messages and configuration files, for example.
 func TestLinks_OfReleases_Resolve(t *testing.T) {
 	commits := regexp.MustCompile(`(?m)^\w+`).FindAllString(readFile(t, ".ci/releases"), -1)
 	if len(commits) == 0 {

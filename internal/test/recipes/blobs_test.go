@@ -53,7 +53,8 @@ func (s *shell) write(file, content string) {
 	s.run("cat > '" + file + "' <<'END'\n" + content + "\nEND")
 }
 
-// wantExpiry checks after how many days the server will delete an object. With 0, it must keep the object.
+// wantExpiry checks that the S3 server will delete an object in `want` days. If `want` is 0, the object must have no
+// expiry date.
 func (s *shell) wantExpiry(key string, want int) {
 	s.Helper()
 	header := s.run("aws s3api head-object --bucket tasks --query Expiration --output text --key " + key)

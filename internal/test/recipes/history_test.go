@@ -94,7 +94,8 @@ func TestBlobCollection_ThreeObjects_DeletesOnlyTheOldOneWithoutATask(t *testing
 	s.run(`head -c 400000 /dev/urandom > large
 		for id in kept deleted recent; do reparto enqueue --id $id --file large echo; done
 		reparto cancel deleted recent; reparto delete deleted recent`)
-	// Make the object look old: the middle of its name is the time of its upload, in hexadecimal seconds.
+	// Make the blob of the task "deleted" look old enough for garbage collection. The middle of a blob's file name is
+	// the time of its upload, in hexadecimal seconds.
 	s.run(`cd blobs/objects/*/deleted; name=$(ls); mv $name ${name/-*-/-60000000-}`)
 	const objects = "reparto blobs list --output json | jq -r .task_id | sort"
 	dryRun := s.recipe("operate/blob-store.md", "blobs gc")

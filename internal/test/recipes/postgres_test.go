@@ -131,7 +131,7 @@ func TestOutbox_RefusedRows_AreDiscardedOrRetriedByID(t *testing.T) {
 	s.run(install)
 	enqueue("receipt-7")
 	enqueue("receipt-8")
-	s.run(install) // a second install, as at an upgrade, must keep the rows
+	s.run(install) // installing the outbox again, as in an upgrade, must keep its two rows
 	s.start(strings.Replace(relay, "localhost:9090", "$REPARTO_BALANCER", 1))
 	refused := psql("shop", "SELECT id FROM reparto_outbox.task WHERE refusal <> '' ORDER BY 1")
 	s.await(refused, "receipt-7 receipt-8")

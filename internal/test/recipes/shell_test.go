@@ -44,7 +44,8 @@ func newShell(t *testing.T) *shell {
 
 func (s *shell) installToday() { s.install(filepath.Dir(binaries.Path(s.T, "balancer"))) }
 
-// install replaces the installed programs with those of a directory. Running programs continue.
+// install puts the Reparto programs from `dir` on the shell's PATH, in place of the previous ones. Processes that
+// already run are not affected.
 func (s *shell) install(dir string) {
 	for _, program := range binaries.Programs {
 		link := filepath.Join(s.bin, strings.TrimSuffix("reparto-"+program, "-client"))
@@ -90,7 +91,7 @@ func (s *shell) start(script string) *testkit.Process {
 	return testkit.Start(s.T, cmd)
 }
 
-// run returns the words that a script has printed, with one space between them. Each command must succeed.
+// run runs a script, and returns its output with one space between the words. It fails the test if a command fails.
 func (s *shell) run(script string) string {
 	s.Helper()
 	p := s.start(script)

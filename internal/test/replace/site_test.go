@@ -18,10 +18,10 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// longJobs is how many long jobs of each language run during a deploy.
+// longJobs is how many long jobs run during a deploy, per SDK language. A long job runs until the test lets it end.
 const longJobs = 3
 
-// A site is an application with its balancers.
+// A site is the system that one test runs: the balancers, and the clients and workers of the test application.
 type site struct {
 	testing.TB
 	languages    []*language
@@ -103,8 +103,8 @@ func (s *site) addBacklog(jobs int) {
 	}
 }
 
-// awaitEnqueues waits until each client has completed an enqueue that began after this call. It waits for three more
-// enqueues per client, because the first ones that the client prints may have been under way already.
+// awaitEnqueues waits until each client has completed an enqueue that began after this call. A client prints a line
+// after each enqueue. Its next two lines may still be about earlier enqueues, so awaitEnqueues waits for three.
 func (s *site) awaitEnqueues() {
 	s.Helper()
 	for _, l := range s.languages {
@@ -126,7 +126,8 @@ func (s *site) awaitShortJobs() {
 	}
 }
 
-// finishLongJobs waits until a balancer reports each long job as running, in any attempt, and then lets the jobs end.
+// finishLongJobs waits until a balancer reports each long job as running, and then lets the jobs end. A job that the
+// deploy has restarted counts as running too.
 func (s *site) finishLongJobs() {
 	s.Helper()
 	c := s.dial(s.front.Address)
@@ -145,8 +146,8 @@ func (s *site) finishLongJobs() {
 	}
 }
 
-// cost is how much a deploy has disturbed the application: the longest times without an enqueue and without a job
-// start, in any language, and the numbers of jobs that started again.
+// cost is how much a deploy has disturbed the application. The pauses are the longest gaps between two enqueues, and
+// between two starts of short jobs, in the SDK that fared worst. The counts are the jobs that started more than once.
 type cost struct {
 	enqueuePause, startPause      time.Duration
 	longRestarted, shortRestarted int

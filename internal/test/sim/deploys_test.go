@@ -73,8 +73,8 @@ func (w *world) deploy(b *balancer, overlap time.Duration) {
 	h.heal(down)
 }
 
-// besideDeploys reports whether a fault is unrelated to deploys. The history records the phases of each deploy as
-// faults too.
+// besideDeploys reports whether a fault is unrelated to deploys, as a crash is. The distinction is needed because the
+// simulation records each deploy as two faults: deployment.overlap and deployment.down.
 func (h *history) besideDeploys(o *fault) bool {
 	return !slices.ContainsFunc(h.deployments, func(d *deployment) bool { return o == d.overlap || o == d.down })
 }
@@ -84,8 +84,9 @@ var continuesAcrossDeploy = newCheck(deployRestartsNothing, "a healthy worker ke
 // checkDeploysRestartNothing checks that a running durable task continues across a deploy, and need not start again.
 //
 // A fault unrelated to the deploy, such as a crash, is a valid reason for a restart, so the check skips an attempt that
-// such a fault may have disturbed. Even a fault after the task's handler has returned can do that: the new balancer
-// waits up to ClaimWindow for the worker to reconnect, and only then records the attempt as lost.
+// such a fault may have disturbed. That includes a fault up to ClaimWindow after the task's handler has returned. The
+// new balancer waits that long for the worker to reconnect. If a fault keeps the worker away, the balancer rightly
+// records the attempt as lost.
 func (f *findings) checkDeploysRestartNothing(s *story) {
 	h := f.history
 	for _, a := range s.attempts {

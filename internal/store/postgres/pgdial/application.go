@@ -50,10 +50,10 @@ func configOfPool(ctx context.Context, pool *pgxpool.Config, defaults *pgx.ConnC
 
 var firstKeyword = regexp.MustCompile(`^\s*\w+\s*=`)
 
-// HasKeywords reports whether a location has the form "host=… dbname=…".
+// HasKeywords reports whether the connection string `location` has the form "host=… dbname=…".
 func HasKeywords(location string) bool { return firstKeyword.MatchString(location) }
 
-// parseKeywords is like parseURL, for a location of the form "host=… dbname=…".
+// parseKeywords is like parseURL, for a connection string of the form "host=… dbname=…".
 func parseKeywords(location string) (*pgxpool.Config, error) {
 	config, err := pgxpool.ParseConfig(location)
 	bad, ok := errors.AsType[*pgconn.ParseConfigError](err)

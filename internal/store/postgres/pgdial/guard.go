@@ -22,8 +22,9 @@ const cancelPause = 100 * time.Millisecond
 // Guard changes c so that no statement on its connection can hang for ever. Use each c for only one connection. Guard
 // covers Exec, Query and SendBatch of pgx.Conn, but neither Ping nor the methods of pgconn.
 //
-// A statement fails with ErrSilent if its connection seems dead: no data arrives, and the server is not found to be
-// working on the statement.
+// A statement fails with ErrSilent if its connection seems dead. When no data has moved for v.Patience, Guard asks the
+// server over a second connection whether the statement still runs. Without a confirmation, the first connection counts
+// as dead (see Long for an exception).
 //
 // If the context of a statement ends, the server is asked to cancel the statement. The call then returns the server's
 // answer, and the connection stays usable. If no answer comes within the grace period, the call fails with ErrSilent.
@@ -68,9 +69,9 @@ func (g *guard) install(c *pgx.ConnConfig) {
 	}
 }
 
-// failUnreplicatedCommit closes the connection if a commit was cancelled while it waited for a synchronous standby, so
-// that the commit returns an error. The server itself only sends a warning, and then reports success for a transaction
-// that a failover would lose.
+// failUnreplicatedCommit keeps a commit from reporting success when a failover could still lose it. If a commit is
+// cancelled while it waits for a synchronous standby, PostgreSQL only sends a warning, and then reports success. On
+// that warning, failUnreplicatedCommit closes the connection, so that the commit returns an error.
 func failUnreplicatedCommit(conn *pgconn.PgConn, n *pgconn.Notice) {
 	if n.Routine == "SyncRepWaitForLSN" {
 		// Close needs no deadline: it sends only five bytes, to a server that has just answered.
@@ -110,8 +111,8 @@ type statement struct {
 	socket *meteredSocket
 
 	end context.CancelFunc // tells the goroutines that monitor the statement that the statement has ended
-	// stopWatchers has the stop functions of time.AfterFunc and context.AfterFunc, with which guard.start schedules the
-	// goroutines that monitor the statement. A stop function returns true if it has kept its goroutine from starting.
+	// stopWatchers has one function for each monitoring goroutine that guard.start has scheduled, with time.AfterFunc
+	// or context.AfterFunc. The function cancels that goroutine's start, and returns true if it was in time.
 	stopWatchers []func() bool
 	watchers     sync.WaitGroup
 }

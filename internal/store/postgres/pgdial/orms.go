@@ -20,7 +20,8 @@ var (
 	beforeQuery = regexp.MustCompile(`^([^@/]*@)?[^?]*\??`)
 )
 
-// IsURL reports whether a location has a scheme of PostgreSQL, which may name a driver, as postgresql+asyncpg does.
+// IsURL reports whether the connection string `location` begins with postgres: or postgresql:. It also accepts a scheme
+// that names a driver, such as postgresql+asyncpg.
 func IsURL(location string) bool { return urlScheme.MatchString(location) }
 
 // These are the URL parameters of Prisma and of Python's drivers that libpq does not know. The function translate

@@ -90,15 +90,16 @@ func isUnreachable(err error) bool {
 	return !refused && (ofNetwork || hungUp)
 }
 
-// AsLoginRole makes the rest of a transaction act as the role that has logged in. A connection parameter may have
-// switched to another role, and that role could neither inspect nor end the sessions of the login role.
+// AsLoginRole is a statement that switches to the database role that has logged in, for the rest of the transaction.
+// Run it before inspecting or ending our own sessions. A connection parameter may have selected a different role, which
+// lacks the permission for that.
 const AsLoginRole = "SELECT set_config('role', 'none', true)"
 
 // selectWorking selects whether the session with the process ID $1 is busy, and not just waiting for its client.
 //
-// A pooler such as PgBouncer gives its clients invented process IDs, which makes $1 useless. To detect a pooler, the
-// query compares its real process ID with $2, the ID that its own client has received. If they differ, the query
-// instead looks for any session of the same user that has been busy for $3 seconds.
+// A pooler such as PgBouncer gives its clients invented process IDs, which makes $1 useless. $2 serves to detect a
+// pooler: it is the process ID that pgx was given for the connection that runs this query. If $2 differs from the real
+// pg_backend_pid(), the query ignores $1, and looks for any session of the same user that has been busy for $3 seconds.
 const selectWorking = `SELECT EXISTS (SELECT FROM pg_stat_activity
 WHERE datname = current_database() AND usename = session_user AND pid <> pg_backend_pid()
 AND wait_event_type IS DISTINCT FROM 'Client'

@@ -62,8 +62,8 @@ func (f *findings) lackOfRoom(s *story, within span) string {
 	return ""
 }
 
-// beforeRefusal returns the periods in which a workflow's request for a child task may rightly be unanswered. If the
-// quota or the memory is full, the balancer waits for about 3 s for room before it refuses the request.
+// beforeRefusal returns the periods in which a balancer is allowed to delay its answer after workflow s has asked to
+// start a child task. If the quota or the memory is full, the balancer waits about 3 s for room, and only then refuses.
 func (f *findings) beforeRefusal(s *story, asked moment) spans {
 	const patience = 3100 * time.Millisecond
 	full := slices.Concat(f.quotaMayBeFull(s.owner), f.memoryMayBeFull())
@@ -92,8 +92,8 @@ func (f *findings) memoryMayBeFull() spans {
 	return open.atLeast(max(1, (f.plan.MaxMemory-connectionBytes)/mostTaskBytes))
 }
 
-// whenStored returns, for each task, the periods in which its stored state may have satisfied the predicate `accept`.
-// The periods of one task don't overlap.
+// whenStored returns, for each task, the periods in which its state in the store satisfied the predicate `accept`. If
+// it is unknown whether a write took effect, both the old and the new state count. One task's periods don't overlap.
 func (h *history) whenStored(accept func(*storedTask, *version) bool) (all spans) {
 	for _, t := range h.storedInOrder {
 		all = append(all, t.mayBe(func(v *version) bool { return accept(t, v) }).merged()...)
@@ -114,8 +114,9 @@ func (h *history) noteShortages(stalls []stall.Stall) {
 	}
 }
 
-// dropUnprovedShortages keeps a balancer's false report of full memory from excusing a late task. It trims each report
-// to the periods in which enough tasks existed to fill the memory. Each kind of report also needs a possible cause:
+// dropUnprovedShortages verifies the balancers' reports of full memory, since a false report would excuse a late task.
+// It trims each report to the periods in which enough tasks existed to fill the memory. There are two kinds of report,
+// and each must meet one more condition:
 //   - "No memory to take over another balancer's tasks" counts only after some balancer has had a fault.
 //   - "No memory to start tasks of function F" counts only while a task of F was running with saved steps, since those
 //     steps take up memory.

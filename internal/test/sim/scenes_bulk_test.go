@@ -21,9 +21,9 @@ func TestCancelAll_TakesLongerThanAHold_NoSelectedTaskStarts(t *testing.T) {
 		s.options.Dispatch.Balance.MaxWarmTasks = tasks / 2
 		b := s.balancer(0)
 		s.check(admin.New(b.Client).SetFunctionLimits(s.Context(), "f", admin.FunctionLimits{KeyOrder: admin.StrictOrder}))
-		// The test checks that no task starts when a bulk cancel removes the task that blocks it. These tasks must run
-		// in order, and the delayed task "head" blocks the rest. A bulk cancel works from the highest ID down. So it
-		// cancels "head" first, and reaches the next task in line, "a00001", only at the very end.
+		// The test cancels all tasks in bulk, and checks that none starts meanwhile. The tasks must run in order, and
+		// the delayed task "head" blocks the rest. A bulk cancel works from the highest ID down, so it cancels "head"
+		// first. That unblocks the next task in line, "a00001", which is cancelled only at the very end.
 		line := make([]client.DurableTask, tasks)
 		for i := range line {
 			line[i] = client.DurableTask{ID: fmt.Sprintf("a%05d", i), Function: "f", Key: "k", Payload: []byte("0s")}

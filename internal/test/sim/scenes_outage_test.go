@@ -8,9 +8,9 @@ import (
 	"reparto/client"
 )
 
-// outage disconnects the balancers from the store for the given time. It also breaks the link, which is the channel
-// through which balancers use each other's workers. That imitates a link that sends its messages through the store. The
-// link recovers 8 s after the store does.
+// outage disconnects the balancers from the store for the given time. It also breaks the link, the channel through
+// which balancers use each other's workers, because a real link may send its messages through the store. The link
+// recovers 8 s after the store does.
 func (s *scene) outage(lasts time.Duration, all ...*member) {
 	mendLink := s.broker.Fail()
 	for _, m := range all {

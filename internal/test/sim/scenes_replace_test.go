@@ -147,9 +147,9 @@ func TestReplace_AdoptionOutlastsARegistration_TaskContinues(t *testing.T) {
 }
 
 // A balancer that shuts down may leave a running task to a new balancer only if the task's worker will connect to the
-// new balancer and report the task. In each case below, the worker might not do so, and the old balancer must wait for
-// the task to finish. In the first two cases, the new balancer has no workers, and so looks like a replacement that has
-// just started. The old balancer must wait all the same.
+// new balancer and report that it still runs the task. In each case below, the worker might not do so, and the old
+// balancer must wait for the task to finish. In the first two cases, the new balancer is ready to take over. But
+// --one-address is not set, so the old balancer can't assume that a worker which reconnects will reach the new one.
 func TestDrain_WorkerWouldNotClaimElsewhere_WaitsForItsTask(t *testing.T) {
 	onlyAt := func(s *scene, a, _ *member) { s.worker(a, "w", "f") }
 	for name, c := range map[string]struct {

@@ -41,8 +41,9 @@ func (c tracedConn) Write(p []byte) (int, error) {
 }
 
 func (c tracedConn) note(p []byte) {
-	// Hashing hides data races from the race detector: all connections update one atomic value, which synchronizes
-	// their goroutines. So hash the traffic only with the patched Go runtime that makes simulations reproducible.
+	// Hash the traffic only with the patched Go runtime, since only its simulations repeat exactly and can be compared.
+	// In other builds, hashing would just hide data races from the race detector: all connections update one atomic
+	// value, which synchronizes their goroutines.
 	if !isExact() {
 		return
 	}

@@ -38,8 +38,8 @@ func HasMode(file fs.FileInfo, mode fs.FileMode) bool {
 	return !IsUnix || file.Mode().Perm() == mode
 }
 
-// SocketDir is like t.TempDir, but returns a path that is short enough for Unix sockets. On macOS, a socket's path
-// may have 103 bytes, of which the temporary directory takes 48. On Windows, SocketDir skips the test.
+// SocketDir is like t.TempDir, but returns a path that is short enough for Unix sockets. macOS limits a socket's path
+// to 103 bytes, and the path of its default temporary directory already takes 48. On Windows, SocketDir skips the test.
 func SocketDir(t testing.TB) string {
 	t.Helper()
 	Unix(t, "its sockets")

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// packagePatterns has, for each package manager, a glob for the package files that a build with the flag -local writes.
+// packagePatterns has the globs that match the files written by `-local pip` and by `-local npm`.
 var packagePatterns = map[string]string{"pip": "reparto*.whl", "npm": "reparto-*.tgz"}
 
 // buildLocal builds packages for one package manager, pip or npm. They contain the SDK, and Reparto's binaries for this

@@ -21,12 +21,12 @@ const ReachWorkers = "start all balancers with --link store, or connect the work
 var inApplication atomic.Bool
 
 // InApplication declares that this process embeds the balancer, and so lacks the balancer's command-line flags. From
-// then on, Fit replaces those flags in error messages, such as --memory with Options.Memory.
+// then on, Fit replaces those flags in error messages. For example, --memory becomes Options.Memory.
 func InApplication() { inApplication.Store(true) }
 
-// Fit adapts an error message to an application that embeds the balancer: it replaces command-line flags, such as
-// --memory with Options.Memory. Unless InApplication was called, Fit returns the message unchanged. Pass only Reparto's
-// own messages, and no text from a user's handler.
+// Fit adapts an error message to an application that embeds the balancer, by replacing command-line flags. For example,
+// --memory becomes Options.Memory. Until InApplication is called, Fit returns the message unchanged. Pass only
+// Reparto's own messages, and no text from a user's handler.
 func Fit(message string) string {
 	if !inApplication.Load() {
 		return message

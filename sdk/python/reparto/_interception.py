@@ -34,7 +34,8 @@ def active() -> Iterator[None]:
 
 def undo_afterwards(undo: Callable[[], object]) -> None:
     """Call `undo` when the current test with a fake balancer ends. Outside one, do nothing."""
-    # Outside tests, avoid the lock: a fork may have copied it while it was held.
+    # Outside tests, return without taking the lock. If this process was forked while another thread
+    # held the lock, taking it would block forever.
     if not is_active():
         return
     with _lock:

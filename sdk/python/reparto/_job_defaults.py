@@ -1,4 +1,4 @@
-"""The options that a job's tasks get by default. All SDKs have the same."""
+"""The options that a job's tasks get by default. These defaults are the same in all SDKs."""
 
 from __future__ import annotations
 

@@ -5,13 +5,14 @@ import { placeOf } from "./pages";
 const OLD_PATHS = "docs/reference/old-paths.md";
 const ROW = /^\| `(.+)` \| \[.+\]\((.+)\) \|$/gm;
 
-/** Writes a redirect into the built site for each row in the manual's table of old paths. */
+/** Keeps links to the manual's moved pages working: writes a redirect page for each row of the table in OLD_PATHS. */
 export function writeRedirects(root: string, out: string): void {
   const fileOf = (source: string): string => path.join(out, placeOf(source).replace(/md$/, "html"));
   for (const [, oldPath, link] of readFileSync(path.join(root, OLD_PATHS), "utf8").matchAll(ROW)) {
     const file = fileOf(oldPath);
     const target = path.relative(path.dirname(file), fileOf(path.join(path.dirname(OLD_PATHS), link)));
-    // The script keeps the #heading of the old address. A browser without JavaScript opens the top of the page.
+    // Redirect with JavaScript, so that old.html#heading leads to new.html#heading. A browser without JavaScript
+    // follows the <meta> tag instead, and opens the top of the new page.
     const script = `<script>location.replace("${target}" + location.hash)</script>`;
     const refresh = `<noscript><meta http-equiv="refresh" content="0; url=${target}"></noscript>`;
     mkdirSync(path.dirname(file), { recursive: true });

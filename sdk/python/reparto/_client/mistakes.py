@@ -24,9 +24,9 @@ _UNFINISHED = pb.TASK_STATE_SCHEDULED, pb.TASK_STATE_QUEUED, pb.TASK_STATE_RUNNI
 _SEARCH_SECONDS = 5
 
 _limit = LogLimit()
-# Lets `check_pipe` warn if a task takes its payload from an earlier task that returns no result.
-# It lists the tasks that this process has created recently, newest first, as (task ID, name). For a
-# job without a result, the name is the job's. For all other tasks, the name is empty.
+# The tasks that this process has created recently, newest first. A task of a job that returns no
+# result is listed as (task ID, job name), and any other task as (task ID, ""). `check_pipe` uses
+# the list to warn if a new task takes its payload from a task that returns no result.
 _recent: deque[tuple[str, str]] = deque(maxlen=1000)
 
 

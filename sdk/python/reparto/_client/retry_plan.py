@@ -28,8 +28,8 @@ class RetryPlan:
             gets a new idempotency key too.
         incomplete: The retry may do more than the lists say, for example if steps have run in
             parallel or inside each other.
-        advice: The commands that an operator can use if a retry without options would leave some
-            steps or children failed. They let the workflow get past those failures.
+        advice: Suggested commands with which an operator can also retry the steps and children that
+            this retry leaves failed. Only a retry without options gets this advice.
         clean_ups: The clean-ups that have run. Each may have undone any step of the task that
             registered it.
     """

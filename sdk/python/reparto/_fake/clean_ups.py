@@ -1,4 +1,4 @@
-"""Protects clean-up tasks from bulk operations, such as a cancel, in the fake balancer for tests.
+"""Makes the fake balancer's bulk operations, such as a cancel by filter, skip clean-up tasks.
 
 A clean-up undoes the work of a failed workflow, as a refund does. Callers must hold `Tasks.lock`.
 """
@@ -12,8 +12,9 @@ _SETTLED = (pb.TASK_STATE_SUCCEEDED, pb.TASK_STATE_CANCELLED)
 def is_spared(record: Record, conditions: pb.TaskFilter) -> bool:
     """Report whether a bulk operation, such as a cancel or delete by filter, must skip a task.
 
-    A clean-up task undoes the work of a failed workflow, as a refund does. To let that happen, bulk
-    operations skip the clean-up and its descendants until the work is undone. A caller can include
+    A clean-up task, such as a refund, undoes the work of a failed workflow, and must not be lost by
+    accident. So bulk operations skip a clean-up and its descendants. Each of these tasks is skipped
+    until it has finished and the clean-up has succeeded or been cancelled. A caller can include
     these tasks by naming the clean-up's function in the filter.
     """
     clean_up: Record | None = record

@@ -17,14 +17,15 @@ class Plan:
     Attributes:
         effects: The plan as a real balancer reports it, but without the field `advice`.
         removed: The saved steps and children that the retry discards: `from_name` and later ones.
-        saved_seq: The sequence number of the workflow's last save of its progress. A child that
-            failed before that save stays failed, since the workflow has continued past it. A retry
-            that discards steps may lower the number to that of the last step which it keeps.
+        saved_seq: When the workflow last saved its progress, as a position in `Tasks.changes`. A
+            child that failed before then stays failed, since the workflow has continued past it. If
+            the retry discards steps, only the saves of the remaining steps count. With
+            `keep_failures`, all saves count.
         cuts_journal: Whether the worker must delete the discarded steps from the task's replay log.
-        anchors: Extra names that the balancer sends to the worker, so that failed steps stay
-            failed. Say that "pay" failed, and the step or child "notify" began next. When a retry
-            discards steps, the worker keeps the failure of "pay" only if it receives the name
-            "notify", either among the saved steps or in this set.
+        anchors: Names that the balancer must send to the worker besides those of the saved steps,
+            so that failed steps stay failed. A failure's anchor is the step or child that began
+            next. When a retry discards steps, the worker forgets each failure whose anchor it does
+            not receive.
     """
 
     def __init__(self, record: Record, request: pb.RepairTaskRequest) -> None:
@@ -111,10 +112,11 @@ class Plan:
     def _outlasts_cut(self, failed: str) -> bool:
         """Report whether a step whose failure the handler has caught stays failed after the retry.
 
-        Say that "pay" failed, and the step or child "notify" began next. When a retry discards
-        saved steps, the worker keeps the failure of "pay" only if the balancer sends it the name
-        "notify". If the failure should stay and the saved steps lack that name, this method adds
-        the name to `anchors`, which the balancer sends too.
+        This method may also add to `anchors`. Say that "pay" failed, and the step or child "notify"
+        began next. When a retry discards saved steps, the balancer sends the worker the names of
+        the remaining ones, plus `anchors`. The worker keeps the failure of "pay" only if "notify"
+        is among those names. So if "pay" must stay failed although "notify" is discarded, this
+        method adds "notify" to `anchors`.
         """
         start, keeps = self._request.retry.from_name, self._request.keep_failures
         if not self.cuts_journal:

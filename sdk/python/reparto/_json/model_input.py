@@ -4,8 +4,9 @@ The two can differ. A model writes a field with an `AliasPath` under the field's
 that path. It writes a `Json` field as a parsed value, and not as a string. And it writes computed
 fields, which it may forbid as input.
 
-The receiver converts, and not the sender, since other programs may rely on the written form. JSON
-that already has the accepted form stays as it is.
+The SDK converts the JSON when it reads a value. Converting it when writing could break other
+programs that rely on Pydantic's usual output. JSON that already has the accepted form stays as it
+is.
 """
 
 import json
@@ -17,8 +18,8 @@ from .outlines import ANY, Field, Outline, Path, Schema
 
 _ABSENT = object()
 _SCALARS = "str", "int", "float", "bool", "none", "bytes", "decimal", "uuid", "date", "datetime"
-# The penalty for a wrong type, in the score of how badly a value fits a schema. For comparison, an
-# unknown or missing key costs 1.
+# To choose the member of a union that fits a value best, `_Walk` gives each member penalty points.
+# A wrong type costs this many points, and an unknown or missing key costs 1.
 _WRONG_TYPE = 1000
 
 
@@ -27,16 +28,16 @@ def readable(outline: Outline, value: Any, *, only_keys: bool = False) -> Any:
 
     The conversion moves fields to their input aliases, encodes `Json` fields as strings, and drops
     computed fields if the model forbids them as input. With `only_keys`, it only moves the fields.
-    Use that if the model's own validators may do the other two conversions.
+    Set `only_keys` if the model's own validators might handle the `Json` and computed fields.
     """
     return _Walk(outline, only_keys=only_keys).convert(outline.root, value, {})
 
 
 def with_quoted_strings(outline: Outline, dumped: Any) -> Any:
-    """Keep the strings in Pydantic's `Json` fields from changing their type at the receiver.
+    """Make sure that a string in a Pydantic `Json` field is still a string when it is read back.
 
-    The receiver parses such a string if it is valid JSON, and so would read "1" as the number 1.
-    This function therefore encodes each of those strings as JSON once more.
+    The reader parses the string if it is valid JSON, and so would turn "1" into the number 1. This
+    function therefore encodes each string that is valid JSON once more: "1" becomes '"1"'.
     """
     return _Walk(outline, writing=True).convert(outline.root, dumped, {})
 

@@ -70,8 +70,8 @@ func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T)
 		for _, calls := range trial.doomedCalls {
 			most, total = max(most, calls), total+calls
 		}
-		// The failing step must run at least once per attempt of the workflow. Demand no more: a parallel branch
-		// may fail, and end the attempt before the step is retried.
+		// The lower bound is only one execution of the failing step per attempt of the workflow, since a parallel
+		// branch may fail, and end the attempt before the step is retried.
 		if most > allowed || total < doomedAttempts {
 			t.Errorf("seed %d: %d calls, and %d without progress; want %d to %d\n%v",
 				seed, total, most, doomedAttempts, allowed, trial.program)
@@ -79,9 +79,9 @@ func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T)
 	}
 }
 
-// A step that always fails must end its workflow, even if the balancer restarts in between. The step "charge" is
-// retried once after a backoff, during which the step "slow" keeps the handler running. So "charge" executes twice in
-// each of the workflow's three attempts.
+// A step that always fails must end its workflow, even if the balancer restarts between the workflow's attempts. The
+// step "charge" is retried once after a backoff. The step "slow" keeps the handler running during that backoff, so the
+// retry happens in the same attempt. "charge" thus executes twice in each of the workflow's three attempts.
 func TestStep_KeepsFailingAcrossARestart_EndsTheRunWithALogLine(t *testing.T) {
 	atSite(t, func(at *site) {
 		s := &shop{}

@@ -11,9 +11,9 @@ import (
 	"reparto/client/schedules"
 )
 
-// defaultIDs is used to warn when two schedules of one job overwrite each other. That happens if the caller gives them
-// no IDs, since both then get the job's default ID. It holds a hash of the last schedule that this process has stored
-// under each default ID.
+// defaultIDs lets the client warn when two schedules of one job overwrite each other. A schedule without an ID gets a
+// default ID from its job's name, so a second such schedule replaces the first. For each default ID, defaultIDs holds a
+// hash of the last schedule that this process has stored.
 var defaultIDs = scheduleIDs{last: map[string]fingerprint{}}
 
 // maxDefaultIDs limits how many schedules are remembered, in case a program keeps generating new job names.

@@ -10,11 +10,11 @@ _MOST_KINDS = 100
 
 
 class LogLimit:
-    """Decides which events are logged.
+    """Limits how often events of the same kind are logged.
 
-    In each minute, these are the first three events of a kind, then the 10th, the 100th and so on.
-    Any thread may use a LogLimit. It has no lock, because a fork could copy a lock while it is
-    held, and a race does no worse than miscount.
+    In each minute, it admits the first three events of a kind, then the 10th, the 100th and so on.
+    Any thread may use a LogLimit. It has no lock, because a forked process could inherit the lock
+    while it is held, and hang. At worst, a race makes a count wrong.
     """
 
     def __init__(self) -> None:

@@ -1,4 +1,7 @@
-"""A cancelled call raises CancelledError, in whichever event loop iteration it is cancelled."""
+"""Tests that a cancelled client call raises CancelledError, however far the call has got.
+
+The call is cancelled after one iteration of the event loop, then after two, and so on.
+"""
 
 import asyncio
 import itertools

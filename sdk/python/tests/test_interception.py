@@ -137,8 +137,8 @@ def test_a_client_that_a_test_has_closed_works_in_the_next(default):
 
 async def test_a_fake_does_not_wait_for_a_row_that_nothing_relays(client):
     with testing.FakeClient().intercept(), pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
-        # With a FakeClient, wait_for_arrival must give up early. Its usual timeout of 30 s would
-        # exceed these 20 s.
+        # A FakeClient gets outbox rows only when the test relays them, so wait_for_arrival must
+        # give up early. If it waited for its usual 30 s, the limit of 20 s would fail this test.
         await asyncio.wait_for(client.wait_for_arrival("missing"), 20)
 
 

@@ -36,7 +36,7 @@ export function after(ms: number, callback: () => void): () => void {
   return cancel;
 }
 
-/** Waits for `ms`, or until a signal aborts. Under a test's fake timers, real time still counts. */
+/** Waits until `ms` have passed, in real time or on a test's fake clock. It ends early if a signal aborts. */
 export function pause(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
   return pauseWith(after, ms, signals);
 }
@@ -48,8 +48,8 @@ export function immediately(callback: () => void): void {
 }
 
 /**
- * `process.nextTick` as it was at the import, before a test replaces it. This uses the global `process`,
- * since importing "node:process" makes standard input non-blocking.
+ * A copy of `process.nextTick`, taken when this file is imported, since a test may fake it later. This uses the
+ * global `process`, because importing "node:process" has the side effect of making standard input non-blocking.
  */
 const firstNextTick = process.nextTick;
 

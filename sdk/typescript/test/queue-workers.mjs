@@ -1,7 +1,7 @@
 // node queue-workers.mjs OPTIONS
-// Shows how many threads and SIGTERM listeners several workers need in one process. It runs a worker for each
-// of 12 queues, stops the first worker, and prints both counts. Each handler blocks until it reads a byte
-// from stdin.
+// Runs 12 workers in one process, each for its own queue, and stops the first worker. It then prints how many
+// threads the process has started, and how many SIGTERM listeners it has. Each handler blocks until it reads a
+// byte from stdin.
 
 import { readSync } from "node:fs";
 import { Worker } from "@reparto/sdk/node";

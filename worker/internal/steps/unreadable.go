@@ -46,9 +46,9 @@ func (r *Run) Unreadable(ctx context.Context, name, problem string) error {
 	return err
 }
 
-// spoilSteps keeps the steps that enclose the calling code from saving their results. Such a step might catch the
-// decoding error of a nested step and return a fallback value, which later attempts would then reuse. `outer` is the
-// step that the caller's context belongs to, or nil.
+// spoilSteps marks the steps inside which a decoding error has occurred, so that they don't save their results. Such a
+// step might catch the error of a nested step and return a fallback value, which later attempts would then reuse.
+// `outer` is the step that the caller's context belongs to, or nil.
 func (r *Run) spoilSteps(outer *call) {
 	for c := r.lineages.around(outer); c != nil; c = c.parent {
 		c.spoiled = true

@@ -1,6 +1,7 @@
-"""The structure of a Pydantic model's JSON, from its core schema.
+"""Reads the structure of a Pydantic model's JSON from the model's core schema.
 
-Unlike annotations, that schema has resolved type variables, type aliases and alias generators.
+The core schema is the dict from which Pydantic builds its validator. It is a better source than the
+annotations, since type variables, type aliases and alias generators are already resolved in it.
 """
 
 import functools
@@ -8,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 Schema = Mapping[str, Any]
-#: The keys and indexes that lead to a value, as in an `AliasPath`.
+#: The keys and indexes that lead to a value in nested JSON, as in Pydantic's `AliasPath`.
 Path = tuple[str | int, ...]
 
 ANY: Schema = {"type": "any"}

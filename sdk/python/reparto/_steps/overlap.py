@@ -1,6 +1,7 @@
 """Detects workflow steps that run in parallel or nested.
 
-After such steps, the balancer can't fully predict which steps a retry will repeat.
+The worker reports this to the balancer. When a user asks which steps a retry would repeat, the
+balancer can then warn that its answer may be incomplete.
 """
 
 import weakref

@@ -1,7 +1,7 @@
 """Decodes a task's saved values, and ends the attempt if a value no longer fits its type.
 
-The handler must not get the decoding error. It could conclude that a successful step has failed,
-and do the step's work again, for example by paying at a second bank.
+The decoding error is hidden from the handler. Otherwise the handler could conclude that a
+successful step has failed, and do the step's work again, for example by paying at a second bank.
 """
 
 from typing import Any, NoReturn

@@ -1,4 +1,4 @@
-"""Logs a durable task's failure if the SDK has raised it, and not the handler's own code.
+"""Logs the failures of durable tasks that come from the SDK rather than from a handler's own code.
 
 Often no client waits for a durable task, so the failure would go unnoticed. A failure's message may
 quote user data, so the log has the reason code and a remedy instead.
@@ -46,7 +46,8 @@ _without_handler = LogLimit()
 def admit(ctx: Context, handler: Handler | None, reason: str, *, final: bool = True) -> str | None:
     """Count a failure against the log's rate limit, and return the suffix for its log line.
 
-    Return None if the limit suppresses the line, and "" if the task is not durable.
+    The suffix has the reason code and a remedy. None means that the caller must skip the line.
+    Only durable tasks are rate-limited and get a suffix: for any other task, return "".
     """
     if not ctx._assignment.takes_saves:
         return ""

@@ -116,8 +116,8 @@ def test_worker_reports_what_it_survives(site, project, sync, flag):
     site.expect(disconnect, "FAILED HANDLER_ERROR", "FAILED 2 2", ["OperationalError"] * 2)
 
     [timeout] = site.start("'hang', attempt_timeout=2, max_attempts=1")
-    # The timeout may kill the handler's process, so wait until the worker can run tasks again. The
-    # outcome in the database proves that it can, since a follow-up task writes that outcome.
+    # The timeout may kill the handler's process, so wait until the worker can run tasks again. To
+    # do so, wait for the outcome in the `Job` row: the worker must run another task to write it.
     assert site.outcome(timeout)
     expiry, *cancelled = site.start("'hang', time_to_live=3", "'hang'", "'sleep'")
     for id in cancelled:

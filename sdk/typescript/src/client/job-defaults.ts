@@ -1,4 +1,4 @@
-// The defaults of jobs, which are the same in all SDKs.
+// The default options of jobs, such as the number of attempts. All SDKs use the same values.
 
 import type { JobOptions } from "../content.js";
 import { milliseconds } from "../time.js";

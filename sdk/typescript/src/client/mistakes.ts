@@ -17,7 +17,8 @@ const RECENT_TASKS = 1000;
 
 /**
  * The tasks that this process has created recently. `checkPipe` uses them to warn if a new task expects its
- * payload from a job that returns no result. `job` is the name of such a job, and "" for every other task.
+ * payload from a job that returns no result. If an entry's task is a job without a result, `job` is that
+ * job's name. Otherwise `job` is "".
  */
 const recent: { id: string; job: string }[] = [];
 
@@ -51,7 +52,10 @@ export function checkPipe(task: EnqueueTask, lacksResult: boolean, logger?: Logg
   recent.push({ id: task.taskId, job: lacksResult ? task.function : "" });
 }
 
-/** After a bulk delete has deleted nothing, warns if its filter matches unfinished tasks. */
+/**
+ * Tells the user why a bulk delete has deleted nothing: only finished tasks can be deleted. It logs this
+ * warning if the delete's filter matches unfinished tasks.
+ */
 export async function checkEmptyDelete(
   caller: Caller,
   filter: TaskFilter,

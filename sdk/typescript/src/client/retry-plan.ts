@@ -29,7 +29,10 @@ export interface RetryPlan {
    * have undone their steps. Retry each child separately, with `fromName` set to the first step to repeat.
    */
   blockedChildren: string[];
-  /** The children that had not succeeded, and were deleted. They start anew, and repeat all their steps. */
+  /**
+   * The child tasks that were deleted earlier, without having succeeded. The retry starts them anew, so they
+   * repeat all their steps.
+   */
   deletedChildren: string[];
   /**
    * Whether a cancellation, a time limit or a crash may have stopped a step midway. The retry gives that step
@@ -44,8 +47,9 @@ export interface RetryPlan {
    */
   advice: string[];
   /**
-   * The clean-ups (compensating tasks) that have run. Each may have undone any step of the task that
-   * registered it. Absent if there are none.
+   * The clean-ups (compensating tasks, such as a refund) that were started for the workflow or for its
+   * unsuccessful child tasks. A clean-up may have undone any step of the task that registered that clean-up.
+   * Absent if there are none.
    */
   cleanUps?: string[];
 }

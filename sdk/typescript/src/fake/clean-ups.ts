@@ -1,5 +1,5 @@
-// Protects clean-up tasks from bulk operations, such as a cancel, in the fake balancer for tests. A clean-up
-// undoes the work of a failed workflow, as a refund does.
+// A clean-up is a task that undoes the work of a failed workflow, for example by refunding a payment. This file
+// keeps the fake balancer's bulk operations, such as a cancel by filter, from disrupting clean-ups.
 
 import { TaskState, type TaskFilter } from "../gen/reparto/v1/task_pb.js";
 import type { Entry } from "./entry.js";
@@ -17,7 +17,7 @@ export function isSpared(entry: Entry, filter: TaskFilter | undefined): boolean 
   return !entry.finished || !isSettled;
 }
 
-/** Reports whether a finished workflow must be kept, since a clean-up task has yet to undo its work. */
+/** Reports whether a bulk delete must skip a finished workflow, because one of its clean-ups is unfinished. */
 export function isNeeded({ finished, cleanUps }: Entry): boolean {
   return finished && cleanUps.some((each) => !each.finished);
 }

@@ -21,9 +21,12 @@ export class Plan {
   /** The names of the saved steps and children that the retry discards: `fromName` and all later ones. */
   readonly removed: string[];
   /**
-   * The sequence number at which the workflow last saved its progress. A child task that failed before then
-   * stays failed in the retry, since the workflow has already continued past that failure. If the retry
-   * discards steps, this may instead be the sequence number of the last step that remains.
+   * When the workflow last saved its progress, as a value of `Ledger.seq`, the counter of all task changes. A
+   * child task that failed before then stays failed in the retry, since the workflow has continued past that
+   * failure.
+   *
+   * A retry that discards steps or children moves `savedAt` back to when the last remaining step was saved, so
+   * that children that failed later run again. With `keepFailures`, `savedAt` does not move.
    */
   readonly savedAt: bigint;
   /**
@@ -32,11 +35,12 @@ export class Plan {
    */
   readonly cutsJournal: boolean;
   /**
-   * Extra step or child names that the balancer sends to the worker, so that failed steps stay failed.
+   * The anchors that the balancer sends to the worker in addition to the saved steps. An anchor is the name of
+   * the step or child that began next after a step failed.
    *
-   * Say that "pay" failed, and "notify" began next: "notify" is the anchor of that failure. After a retry
-   * that discards steps, the worker looks for "notify" among the saved steps and in this set. If it finds the
-   * name, "pay" stays failed. Otherwise "pay" runs again.
+   * Say that "pay" failed, and the handler caught the error and began "notify". After a retry that discards
+   * steps, the worker looks for "notify" among the saved steps and in this set. If it finds the name, it
+   * concludes that the retry resumes after the failure, so "pay" stays failed. Otherwise "pay" runs again.
    */
   readonly anchors = new Set<string>();
   readonly #kept: string[];
@@ -130,10 +134,9 @@ export class Plan {
   /**
    * Reports whether a step whose failure the handler has caught stays failed after the retry.
    *
-   * Say that "pay" failed, and the step or child "notify" began next. When a retry discards saved steps, the
-   * worker keeps the failure of "pay" only if the balancer sends it the name "notify". If the failure should
-   * stay and the saved steps lack that name, this method adds the name to `anchors`, which the balancer sends
-   * too.
+   * It may also add a name to `anchors`. Say that "pay" failed, and the step or child "notify" began next. If the
+   * retry discards "notify", the worker would forget the failure too, and run "pay" again. So if "pay" must stay
+   * failed, this method adds "notify" to `anchors`, which makes the worker keep the failure.
    */
   #outlastsCut(failed: string): boolean {
     const { fromName } = this.request;

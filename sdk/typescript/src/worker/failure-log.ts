@@ -1,6 +1,6 @@
-// Logs a durable task's failure if the SDK has raised it, and not the handler's own code. Often no client
-// waits for a durable task, so the failure would go unnoticed. A failure's message may quote user data, so
-// the log has the reason code and a remedy instead.
+// Logs the failures of durable tasks that come from the SDK rather than from a handler's own code. Often no
+// client waits for a durable task, so the failure would go unnoticed. A failure's message may quote user data,
+// so the log has the reason code and a remedy instead.
 
 import { unwrap } from "../causes.js";
 import type { AssignTask } from "../gen/reparto/v1/worker_pb.js";
@@ -34,8 +34,9 @@ export const REMEDIES: ReadonlyMap<string, string> = new Map([
 const marked = new WeakSet<object>();
 
 /**
- * Marks an error as raised by the SDK, and not by a handler's own code, so that the worker logs it. Most SDK
- * errors are recognized by their reason code. Only INVALID_PAYLOAD and the balancer's refusals need the mark.
+ * Marks an error as raised by the SDK, so that the worker logs it. `isOfSdk` recognizes most SDK errors by
+ * their reason code. Only two kinds need the mark: INVALID_PAYLOAD, which a handler's own code may throw too,
+ * and the errors for requests that the balancer has refused, such as saving a step.
  */
 export function ofSdk<E extends Error>(error: E): E {
   marked.add(error);

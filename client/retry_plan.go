@@ -36,8 +36,8 @@ type RetryPlan struct {
 	// Advice is text for an operator, and is set only for a plain retry (one without a chosen step to resume at). If
 	// that retry would leave steps or children failed, Advice has the commands that get the task past those failures.
 	Advice []string `json:"advice,omitempty"`
-	// CleanUps names the clean-ups (compensating tasks) that have run. Each may have undone any step of the task that
-	// registered it, even a step from before the registration.
+	// CleanUps names the clean-ups (compensating tasks) that were started. Each may have undone any step of the task
+	// that registered it, even a step from before the registration.
 	CleanUps []string `json:"clean_ups,omitempty"`
 }
 

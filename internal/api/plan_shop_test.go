@@ -288,7 +288,8 @@ func (s *shop) announce(id string, plan *pb.RetryPlan) {
 }
 
 // judgeCleanUps checks `named`, a retry plan's list of the clean-ups (compensating tasks) that have run. Every clean-up
-// that has run since the previous plan must be listed, and every listed clean-up must have run at some time.
+// that has run since the previous plan must be listed, unless it is below a task that has succeeded. And every listed
+// clean-up must have run at some time.
 func (s *shop) judgeCleanUps(scope string, named []string) {
 	for path, u := range s.cleanUps {
 		name, isInside := strings.CutPrefix(path, scope)

@@ -177,6 +177,7 @@ func finish(ctx context.Context) {
 // interrupt asks the server to cancel the statement, and reports whether the statement has ended within the grace
 // period. It repeats the request, because the server ignores one that arrives between two statements of a batch. It
 // waits until the server has confirmed each request, because a late request could cancel the next statement.
+// For an essential statement (BEGIN, COMMIT or ROLLBACK), it only waits.
 func (s *statement) interrupt(running context.Context, grace time.Duration, essential bool) bool {
 	limited, cancel := context.WithTimeout(context.WithoutCancel(running), grace)
 	defer cancel()

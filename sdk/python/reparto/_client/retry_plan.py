@@ -30,7 +30,7 @@ class RetryPlan:
             parallel or inside each other.
         advice: Suggested commands with which an operator can also retry the steps and children that
             this retry leaves failed. Only a retry without options gets this advice.
-        clean_ups: The clean-ups that have run. Each may have undone any step of the task that
+        clean_ups: The clean-ups that were started. Each may have undone any step of the task that
             registered it.
     """
 

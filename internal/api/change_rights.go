@@ -77,8 +77,8 @@ func (c *changeRights) check(ctx context.Context, r *task.Record, kind changeKin
 	return nil
 }
 
-// checkAsOwner checks the permissions that any caller needs to change the task r. It leaves out the extra restrictions
-// for end users.
+// checkAsOwner checks the basic permissions for changing the task r, such as being its owner or an administrator. The
+// users of an app, who call with a JWT, must also pass stricter checks for child tasks, which are made separately.
 func checkAsOwner(who *admission.Caller, r *task.Record, kind changeKind) error {
 	if kind == reply {
 		return who.MayAnswer(r.Function, r.Owner)

@@ -92,10 +92,13 @@ type shopCall struct {
 	// handler has caught the step's error, but has not begun the fallback yet. If the task is cancelled in either
 	// state, the test can't know whether the balancer has stored the step's outcome.
 	undelivered, caught bool
-	// These flags record what the balancer's retry plan predicts for this step, and are cleared when the step runs
-	// again. The first four mean that the step is in the plan's list Repeated, NewKeys, ForgottenFailures or
-	// MaybeUndone, respectively. `unsure` means that the plan admits that it may be incomplete.
-	repeats, newKey, forgotten, trusted, unsure bool
+	// These flags record what the balancer's retry plan predicts for this step. They are cleared when the step runs
+	// again.
+	repeats   bool // the step has succeeded, but will run again
+	newKey    bool // the step will get a new idempotency key
+	forgotten bool // the step's saved failure is dropped, so the step will run again
+	trusted   bool // the step counts as done, although a compensating task may have undone it
+	unsure    bool // the plan says that its predictions may be incomplete
 }
 
 type shopCleanUp struct {

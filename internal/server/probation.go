@@ -12,9 +12,9 @@ const (
 	// probationStep is how often a newly started balancer checks whether it can declare itself stable, that is, not in
 	// a crash loop. The first check also comes after this time.
 	probationStep = time.Second
-	// probationOfRepeats is extra time for which a restarted balancer must stay up to count as stable. After a restart,
-	// the balancer waits a limited time for the workers of its running tasks to reconnect. If a worker stays away, its
-	// tasks have to run again. The extra time applies only in that case, and begins when the wait for the workers ends.
+	// probationOfRepeats is how long a restarted balancer must stay up to count as stable, after it has given up
+	// waiting for a worker. In that time it can run that worker's tasks again, which a balancer in a crash loop never
+	// gets to do.
 	probationOfRepeats = time.Minute
 )
 

@@ -19,7 +19,8 @@ var defaultIDs = scheduleIDs{last: map[string]fingerprint{}}
 // maxDefaultIDs limits how many schedules are remembered, in case a program keeps generating new job names.
 const maxDefaultIDs = 10_000
 
-// scheduleIDs detects a schedule that replaces another by mistake. Its methods may be called concurrently.
+// scheduleIDs notices when two different schedules get the same ID, so that the second overwrites the first. Its
+// methods may be called concurrently.
 type scheduleIDs struct {
 	mu   sync.Mutex
 	last map[string]fingerprint

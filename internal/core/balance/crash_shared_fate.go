@@ -72,9 +72,9 @@ func (pr *Process) SetPeerDraining(ses *Session, draining bool) {
 // process dies now, its tasks are not suspected of having crashed it.
 func (ses *Session) excusesTasks() bool { return ses.SharedFate && (ses.draining || ses.peerDraining) }
 
-// storeExcuses updates the stored records of the tasks that run on ses, to say whether their worker is shutting down.
-// Call it whenever that changes. If the worker's process dies during a shutdown, the balancer that loads the records
-// then knows that the tasks are not to blame; see entry.storedDue.
+// storeExcuses records in each task that runs on ses whether its worker is shutting down. Call it whenever that
+// changes. It applies to a worker inside a balancer's process, where a kill ends both. After a kill during a shutdown,
+// the next balancer reads the records, and does not count a crash against these tasks; see entry.storedDue.
 func (pr *Process) storeExcuses(ses *Session) {
 	if !ses.SharedFate {
 		return

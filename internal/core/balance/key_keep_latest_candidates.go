@@ -77,9 +77,9 @@ func (r *candidate) precedes(other *candidate) bool {
 		return false
 	}
 	sameJournal := a.d != nil && b.d != nil && a.d.journal.ID == b.d.journal.ID
-	// Sequence numbers are comparable only if the same balancer has accepted both tasks. Equal journal IDs normally
-	// show that. But in a store without journal IDs, every task has the ID 0. In that case, trust the numbers if this
-	// balancer has accepted both tasks itself, or has taken both over (adopted them).
+	// Each balancer numbers its own tasks, so sequence numbers are comparable only within one node journal (a
+	// balancer's share of the tasks). In a store without node journals, all tasks have the journal ID 0. There, treat
+	// the tasks that this balancer has accepted as one journal, and those that it has taken over as another.
 	if sameJournal && a.d.journal.ID == 0 {
 		sameJournal = r.adopted == other.adopted
 	}

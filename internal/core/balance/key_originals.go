@@ -6,9 +6,9 @@ import (
 	"reparto/internal/core/task"
 )
 
-// maxRecentCandidates limits how many tasks Originals.Find examines to tell whether a new task is a duplicate. Find
-// searches the unfinished tasks with the same key, and any number of those may be delayed. They are kept in separate
-// lists: enqueued tasks, callbacks and so on (candidateSet.lists). The limit applies to each list, newest task first.
+// maxRecentCandidates keeps the search for a duplicate quick, even if many delayed tasks have piled up under one key. A
+// key has a list of unfinished tasks for each kind: enqueued tasks, callbacks and so on (candidateSet.lists).
+// Originals.Find examines at most this many of the newest tasks in each list.
 const maxRecentCandidates = 1000
 
 // Originals detects duplicates in memory. For a new task with a unique value (a deduplication ID), it finds the

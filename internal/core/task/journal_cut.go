@@ -14,10 +14,11 @@ import (
 // read the run journal. So the balancer assigns the task to a worker once just for the cut, without running the
 // handler; see JOURNAL in worker.proto.
 //
-// That assignment lists the names of the calls that stay saved, except for child tasks that must start again. For each
-// failure in the run journal, the worker looks up the first call that began after the failure. The name of that call is
-// the failure's anchor. The worker keeps the failure only if the anchor is in the list. So the balancer adds any
-// missing anchor of a failure that must stay, for this one assignment.
+// That assignment does not say where the retry starts. It only lists the names of the calls that stay saved, except for
+// child tasks that must start again. So for each failure in the run journal, the worker looks up the first call that
+// began after the failure. The name of that call is the failure's anchor. If the list has the anchor, the retry starts
+// after the failure, and the worker keeps the failure. The balancer therefore adds any missing anchor of a failure that
+// must stay, for this one assignment.
 //
 // For example:
 //
@@ -41,11 +42,13 @@ const maxAnchors = 100
 // is needed because a step that was saved after the failure may have begun before it, in parallel with the failed step.
 const mostParallel = 100
 
-// Anchors makes recorded step failures survive a retry of a workflow. After the retry, a worker gets the names of the
-// steps that are still saved, and drops each recorded failure whose following step is not among them. Anchors has extra
-// names for that list, so that the worker keeps the failures before those steps too.
+// Anchors keeps a retry of a workflow from running a failed step again. Say that the step "bank" has failed, and the
+// handler has gone on to "invoice". A retry from "invoice" deletes that step. The worker then sees no saved step after
+// "bank", and would resume at "bank". To prevent that, the balancer stores the name "invoice" here, and sends it to the
+// worker as if the step were still saved.
 type Anchors struct {
-	// Names has the names of the workflow steps, separated by newlines.
+	// Names has the step names that the balancer sends to the worker in addition to those of the saved steps. They are
+	// separated by newlines.
 	Names string
 	// Attempt serves to detect that Names is stale. The retry sets it to the number of the last attempt that wrote to
 	// the run journal (the workflow's log of step failures). Names applies until a later attempt writes there.
@@ -53,8 +56,8 @@ type Anchors struct {
 }
 
 // PendingCut reports whether a retry has removed saved steps, so that the next worker must shorten the workflow's log
-// of step failures to match. It also returns the names in r.Anchors, to be sent to that worker. The worker keeps the
-// failures that came directly before the named steps.
+// of step failures to match. `anchors` names steps that the worker should treat as still saved meanwhile, so that it
+// does not drop too many failures; see Anchors.
 func (r Run) PendingCut() (anchors []string, pending bool) {
 	if r.Anchors.Names == "" || r.Anchors.Attempt != r.Journal.Attempt {
 		return nil, r.Journal.Outdated
@@ -65,7 +68,8 @@ func (r Run) PendingCut() (anchors []string, pending bool) {
 // journalCut describes how a retry from a chosen step changes the run journal, the log of a workflow's caught step
 // failures: which failures are dropped, and what the worker must be told so that it keeps the others.
 type journalCut struct {
-	// skipped means that the workflow's log of failures need not be shortened: it mentions no step that is removed.
+	// skipped is true if no worker needs to shorten the workflow's log of failures, since the retry deletes no saved
+	// step.
 	skipped bool
 	// repeats names the failed steps that the worker is explicitly told to run again.
 	repeats []string
@@ -132,10 +136,11 @@ func (c *journalCut) repeatLater(failed []FailedStep, keep, most int) {
 	}
 }
 
-// reveal makes the worker keep the step failure that came just before the saved step at this index. The worker keeps a
-// failure only if its assignment lists the next step. Most saved steps are listed anyway. The exception is a child or
-// compensating task that has not succeeded, which an assignment may omit after a retry (Step.Restart). reveal adds the
-// name of such a step to c.anchors, the extra names for the assignment.
+// reveal makes sure that the worker gets the name of the saved step at this index. The name tells the worker that the
+// workflow has got past the failure before that step, so that the failed step must not run again.
+//
+// The balancer sends most names anyway. But it may leave out a step that has started an unsuccessful child task, so
+// that the child starts again (Step.Restart). reveal adds such a name to c.anchors, the extra names to send.
 //
 // reveal returns false if c.anchors has no room for the name. It does nothing for an index of -1.
 func (c *journalCut) reveal(saves *Saves, index int) bool {

@@ -93,7 +93,8 @@ func (r retained) gone(ctx context.Context, tasks []*task.Record) (map[string]bo
 	return ids, err
 }
 
-// withoutGone removes from a page the tasks whose retention has passed, unless an ancestor keeps them in the store.
+// withoutGone removes from a page of a listing the tasks whose retention has passed. It leaves in a child task that a
+// retry of its parent, or of a higher ancestor, would still need.
 func (r retained) withoutGone(ctx context.Context, page []task.Record) ([]task.Record, error) {
 	gone, err := r.gone(ctx, pointersTo(page))
 	if err != nil {

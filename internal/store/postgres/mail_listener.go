@@ -27,7 +27,9 @@ type MailListener struct {
 	mu        sync.Mutex // guards the fields below; to hold both mutexes, lock Store.mu before this one
 	events    task.Inbox // notifications that Store.Receive has not returned yet
 	connected bool
-	relisten  func() // asks the owner of the connection to call Listen again; nil unless connected
+	// relisten is called when the set of NOTIFY channels has changed. It makes the caller of Listen subscribe again.
+	// It is nil unless connected.
+	relisten func()
 }
 
 // MailListener returns the Store's listener, or nil without Options.SharedPool.

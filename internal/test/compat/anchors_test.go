@@ -44,10 +44,12 @@ func storesAnchors(t *testing.T, commit string) bool {
 	return commit == "today" || slices.Index(all, commit) >= slices.Index(all, firstWithAnchors)
 }
 
-// wantAnchors checks that the store has preserved task.Anchors for the given workflow runs, which addRepaired created.
-// No API call shows that field, so wantAnchors connects as a worker, and inspects each run's assignment. It must name
-// the step "fallback", which the retry has discarded, and have the flag JournalOutdated, which tells the worker that
-// steps were discarded. The balancer derives both from task.Anchors.
+// wantAnchors checks that the store has preserved the field task.Anchors of the given workflow runs. addRepaired has
+// retried each run from the step "fallback". That retry has discarded the step, and has kept only its name in the
+// field.
+//
+// No API call shows the field, so wantAnchors connects as a worker. The assignment of each run must have the name
+// "fallback", and the flag JournalOutdated, which tells the worker that steps were discarded.
 func (b *balancer) wantAnchors(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {

@@ -104,7 +104,8 @@ func (s *site) addBacklog(jobs int) {
 }
 
 // awaitEnqueues waits until each client has completed an enqueue that began after this call. A client prints a line
-// after each enqueue. Its next two lines may still be about earlier enqueues, so awaitEnqueues waits for three.
+// after each enqueue. One line may be printed but not yet read, and one enqueue may be under way. So awaitEnqueues
+// waits for three more lines.
 func (s *site) awaitEnqueues() {
 	s.Helper()
 	for _, l := range s.languages {

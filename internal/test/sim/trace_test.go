@@ -55,7 +55,7 @@ func (c tracedConn) note(p []byte) {
 // recorded events. It picks one seed for each topology: a single balancer, a cluster, and a cluster whose balancers
 // share their workers.
 func compareTraces(t *testing.T, seeds []uint64, traces map[uint64]string) {
-	t.Setenv("GOGC", "150") // the result must not depend on when the garbage collector runs
+	t.Setenv("GOGC", "150") // collect garbage at other times than in the first run; the trace must stay the same
 	type shape struct{ several, linked bool }
 	compared := map[shape]bool{}
 	for _, seed := range seeds {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// These tests don't read the source of the installed Go, so they pass with any version of Go. The CI stage "seeds"
-// tests the real overlay.
+// This tool patches the source of Go's runtime. The tests here give it made-up source, so that they pass with any
+// version of Go. The CI stage "seeds" tests the patches on the installed Go.
 
 func TestChangedFiles_UnfitToolchain_IsRefusedWithTheReason(t *testing.T) {
 	root, cache := t.TempDir(), t.TempDir()

@@ -34,7 +34,8 @@ func (v Server) Guard(c *pgx.ConnConfig, grace time.Duration) {
 	g.install(c)
 }
 
-// guard implements Server.Guard for one connection. It is a pgx tracer, so it sees each statement start and end.
+// guard keeps the statements of one connection from hanging if the server stops answering; see Server.Guard. It is a
+// pgx tracer, so it sees each statement start and end.
 type guard struct {
 	server Server
 	grace  time.Duration

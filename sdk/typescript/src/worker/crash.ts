@@ -31,7 +31,7 @@ const LONG_WAIT_MS = 30_000;
  */
 const SHORT_WAIT_MS = 5000;
 /**
- * After an uncaught error in a task's last attempt, the worker waits for the handler for at most this
+ * After an uncaught error that will not be retried, the worker waits for the handler for at most this
  * fraction of the time until the deadline. Otherwise the task would time out, which would hide the real
  * error.
  */

@@ -19,7 +19,7 @@ const (
 	// fewHandlers keeps the balancer from wrongly blaming the handlers for a long scheduling delay. The balancer warns
 	// only if more than this many handlers are running. Up to this number, the delay must have a different cause.
 	fewHandlers = 16
-	// starvationPause is the least time between two warnings of a long scheduling delay.
+	// starvationPause is the least time between two warnings that the balancer gets too little processor time.
 	starvationPause = 10 * time.Minute
 )
 

@@ -21,8 +21,8 @@ type retryFromData struct {
 	// names the failed steps and child tasks that the option would keep from running again.
 	KeepFailures bool
 	Spared       string
-	// Signal is the name of the signal that the step From has received, if any. Ancestor is the ID of the topmost
-	// ancestor that is retried together with the task. It is empty if no ancestor is retried.
+	// Signal is set if the retry starts at a step that has received a signal, and names that signal. Ancestor is the ID
+	// of the topmost ancestor that is retried together with the task, if there is one.
 	Signal, Ancestor string
 }
 
@@ -52,9 +52,9 @@ func (p *page) askRetryFrom() (any, error) {
 			return err
 		}
 		// Show the steps before the chosen one as kept, and the rest as repeated. A step can land in the wrong list,
-		// because `names` is sorted by timestamps, which may differ from the order in which the steps ran. The
-		// balancer's dry run reveals such steps. Those in NewKeys will run again, so omit them from Kept. Those in
-		// MaybeUndone will be skipped as done, so omit them from Repeated.
+		// because `names` is sorted by timestamps, which may differ from the order in which the steps ran. So correct
+		// both lists with the balancer's answer: the retry runs the steps in NewKeys again, and keeps those in
+		// MaybeUndone.
 		d.Kept = p.someNames(except(names[:i], resp.GetNewKeys()))
 		d.Repeated = p.someNames(except(names[i:], resp.GetMaybeUndone()))
 		p.showPlan(d, resp)

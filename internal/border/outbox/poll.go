@@ -44,8 +44,9 @@ func (r *Relay) poll(ctx context.Context, conn *pgx.Conn) (w work, err error) {
 }
 
 // checkDatabase checks that the relay supports the installed version of the outbox. It also records whether the default
-// isolation level is serializable. At that level, poll skips its query, which could make the application's transactions
-// fail. The relay calls checkDatabase when it starts, and again after each failure of the database.
+// isolation level is serializable. A query at that level could make the application's transactions fail, so poll then
+// sends none, and assumes that rows wait. The relay calls checkDatabase when it starts, and after each failure of the
+// database.
 func (r *Relay) checkDatabase(ctx context.Context, conn *pgx.Conn) error {
 	if err := CheckVersion(ctx, conn); err != nil {
 		return err

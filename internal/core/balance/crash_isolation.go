@@ -61,8 +61,8 @@ func (pr *Process) endIsolation(now time.Time, e *entry) {
 	e.lossesSinceFailure, e.keepsPlace = lossesOfASuspect-1, true
 }
 
-// Isolated returns the sorted names of the functions whose tasks wait although a slot is free, because tasks that are
-// suspected of crashes start one at a time. It visits every session.
+// Isolated returns the sorted names of the functions that have an isolated task. Such a task waits beside a free slot,
+// because tasks that are suspected of crashes start one at a time. The call's cost grows with the number of workers.
 func (pr *Process) Isolated(now time.Time) []string {
 	var names []string
 	for _, ses := range pr.core.sessions.all {

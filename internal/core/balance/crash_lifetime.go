@@ -65,11 +65,11 @@ func (pr *Process) restoreAttempt(e *entry, r *task.Record, p *pastAttempt) {
 	}
 }
 
-// endOfRestored estimates when the attempt p ended, and returns the latest possible time. Use it for an attempt that
+// endOfRestored returns the latest time at which the attempt p can have ended. Use it for an attempt that
 // was loaded from the store, and whose worker has not reconnected.
 func (p *pastAttempt) endOfRestored(now time.Time) time.Time { return clock.Sooner(now, p.lossNoticed) }
 
-// endAtSilentPeer estimates when the attempt p ended, and returns the latest possible time. Use it for an attempt that
+// endAtSilentPeer returns the latest time at which the attempt p can have ended. Use it for an attempt that
 // ran in the process of a peer (another balancer), after that peer has stopped sending reports.
 func (p *pastAttempt) endAtSilentPeer() time.Time {
 	return clock.Sooner(p.lossNoticed, clock.Later(p.began, p.lastHeard).Add(lifetimeStep))

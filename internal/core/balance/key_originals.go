@@ -21,9 +21,9 @@ const maxRecentCandidates = 1000
 //  2. Another call enqueues B with revision 1, and C with revision 2. It finds neither value in the store.
 //  3. Find returns A as the original of B, so B is dropped. C replaces A, and revision 2 runs.
 //
-// Without Find, the store would refuse B as a duplicate of A. Meanwhile C would replace A, so no task would have
-// revision 1 any more. The dispatcher, finding no original for B, would enqueue B again. B would replace C, and the
-// outdated revision 1 would run.
+// Without Find, the store would refuse B as a duplicate of A. The dispatcher enqueues a refused task again if its
+// original has ended meanwhile. A has ended, since C has replaced it. So B would be enqueued again and replace C, and
+// the outdated revision 1 would run.
 type Originals struct{ Of *State }
 
 // Find returns the task in memory that has the same unique value as the new task t. The returned task may not be on

@@ -47,7 +47,7 @@ const mostParallel = 100
 // "bank", and would resume at "bank". To prevent that, the balancer stores the name "invoice" here, and sends it to the
 // worker as if the step were still saved.
 type Anchors struct {
-	// Names has the step names that the balancer sends to the worker in addition to those of the saved steps. They are
+	// Names has, for each failed step that the retry must not repeat, the name of the step that ran next. The names are
 	// separated by newlines.
 	Names string
 	// Attempt serves to detect that Names is stale. The retry sets it to the number of the last attempt that wrote to
@@ -154,10 +154,12 @@ func (c *journalCut) reveal(saves *Saves, index int) bool {
 	return c.anchors[name]
 }
 
-// anchorRemoved preserves the step failures just before the point from which a retry starts. A worker keeps a failure
-// only if it gets the name of the following step, so anchorRemoved adds the first removed step to the names to send
-// (c.anchors). Some SDKs don't count checkpoints or compensating tasks as steps. If the removed step is one of those,
-// anchorRemoved also adds the next regular step, and the unsuccessful compensating tasks in between.
+// anchorRemoved keeps a retry from repeating the failed steps just before its starting point. The retry deletes all
+// steps from that point on, so the worker could not tell that the workflow has got past those failures. anchorRemoved
+// therefore adds the first deleted step to the names that the worker gets (c.anchors).
+//
+// Some SDKs don't count checkpoints or compensating tasks as steps. If the first deleted step is one of those,
+// anchorRemoved also adds the names that these SDKs look for instead, up to the next regular step.
 func (c *journalCut) anchorRemoved(h *History, from string, keep int) {
 	c.anchors[callOf(from)] = true
 	steps, next := h.Saves.Steps, keep
@@ -255,11 +257,10 @@ func (c *journalCut) applyTo(run *Run, o Retry) []Note {
 		if len(c.anchors) > 0 {
 			run.Anchors = Anchors{strings.Join(slices.Sorted(maps.Keys(c.anchors)), "\n"), run.Journal.Attempt}
 		}
-		// The next worker is told to drop recorded step failures if Outdated or run.Anchors is set; see PendingCut. The
-		// anchors protect the failures that must stay. But a balancer of an older release, which may take the task
-		// over, ignores the anchors. With Outdated set, its worker would drop the protected failures too. So leave
-		// Outdated off if the user has asked to keep failures and there are anchors. Under the older balancer, all
-		// failures then stay.
+		// Outdated asks the next worker to shorten the run journal. Anchors asks for the same, but also says which
+		// failures must stay. A balancer of an older release may take the task over, and knows only Outdated, so its
+		// worker would drop those failures too. Therefore set only Anchors if the user has asked to keep failures. The
+		// older balancer then drops none.
 		run.Journal.Outdated = !o.KeepFailures || len(c.anchors) == 0
 	}
 	forgotten := slices.DeleteFunc(slices.Sorted(maps.Keys(c.forgets)), func(name string) bool { return !c.forgets[name] })

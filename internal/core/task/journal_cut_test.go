@@ -26,9 +26,10 @@ func afterFailure(calls []string) *History {
 	return h
 }
 
-// After a retry, a worker keeps a recorded step failure only if the balancer sends it the name of the workflow's next
-// call. In looking for that call, the TypeScript SDK skips compensating tasks, and the Go SDK skips checkpoints. The
-// test puts such calls after a failure, and checks that the balancer also sends the name of the next regular step.
+// A retry must not repeat a failed step if the user keeps its failure. To mark that failure, the balancer sends the
+// worker the name of whatever the workflow did right after it. But the TypeScript SDK ignores the name of a
+// compensating task, and the Go SDK that of a checkpoint. The test puts those after a failure, and checks that the
+// balancer also sends the name of the next regular step.
 func TestPlan_CleanUpsOrCheckpointsFollowAFailure_TheNextStepIsAnAnchor(t *testing.T) {
 	for _, between := range []string{"undo1", "mark1", "undo1 undo2", "undo1 mark1 undo2", "mark1 undo1 mark2"} {
 		calls := strings.Fields(between + " step1 step2")

@@ -99,7 +99,7 @@ type claimWait struct {
 	journal uint32
 	absent  []dispatch.Claim // the worker's tasks that this balancer has not taken over yet
 
-	asked       string // the balancer that was last asked whether it is stopping
+	asked       string // the balancer with the worker's tasks, once this balancer has asked it whether it is stopping
 	holderStops bool   // the asked balancer has answered that it is stopping
 }
 

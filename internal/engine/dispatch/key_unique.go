@@ -125,10 +125,9 @@ func (c duplicates) original(b *Enqueuing, group *uniqueGroup) (_ task.Original,
 
 // mayPassOriginal reports whether accepting b could let b run although it is a duplicate. The caller holds d.mu.
 //
-// The risk arises when the lookup in the store has found an equal task, but that task may have been rolled back since.
-// Normally the balancer can accept b, since the store checks for duplicates again when b is written. But a task can
-// start before it is written, and a task with UniqueUntilStart stops being unique when it starts. The store would then
-// write b without that check.
+// The risk arises when the store had an equal task, but the balancer is unsure whether that task still exists, as after
+// a failed write. Normally the balancer can accept b, since the store checks for duplicates again when b is written.
+// With UniqueUntilStart, that check ends when b starts, and b may start before it is written.
 func (c duplicates) mayPassOriginal(b *Enqueuing, group *uniqueGroup) bool {
 	isRepeat := group.stored.ID == b.Task.ID || c.d.state.Knows(b.Task.ID)
 	outdated := group.stored.ID != "" && group.readAt != c.retractions()

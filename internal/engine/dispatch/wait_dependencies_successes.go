@@ -91,8 +91,7 @@ func (s *successes) read(
 // must have succeeded, and must belong to the same user as t.
 //
 // Enqueue copies nothing to a clean-up task: a child that depends on its parent workflow, and runs only if that
-// workflow does not succeed. For such a child, the workflow also counts as successful once it has begun again (looped
-// back to its start). The waits.Tracker applies that rule, so Enqueue leaves clean-up tasks to the Tracker.
+// workflow does not succeed. The rules for such a dependency differ, and only the waits.Tracker implements them.
 func (s *successes) has(t *task.Task, id string) bool {
 	found := s.found[id]
 	return found.success != nil && found.owner == t.Owner && !t.IsCleanUp()

@@ -130,8 +130,8 @@ func (s *Store) Lend(ctx context.Context, use func(context.Context, *pgx.Conn) e
 	return use(pgdial.Long(ctx), conn.Conn())
 }
 
-// LendBriefly runs the callback with one of the Store's pooled connections. Unlike Lend, it does not ensure a second
-// connection, so the callback must not wait for other methods of the Store.
+// LendBriefly runs the callback with one of the Store's pooled connections. Unlike Lend, it may take the pool's only
+// connection. So the callback must not wait for other methods of the Store, which would deadlock.
 func (s *Store) LendBriefly(ctx context.Context, use func(context.Context, *pgx.Conn) error) error {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {

@@ -48,7 +48,7 @@ func storesAnchors(t *testing.T, commit string) bool {
 // retried each run from the step "fallback". That retry has discarded the step, and has kept only its name in the
 // field.
 //
-// No API call shows the field, so wantAnchors connects as a worker. The assignment of each run must have the name
+// No API call shows the field, so wantAnchors connects as a worker. The assignment of each run must list the step
 // "fallback", and the flag JournalOutdated, which tells the worker that steps were discarded.
 func (b *balancer) wantAnchors(ids ...string) {
 	b.t.Helper()

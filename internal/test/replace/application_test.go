@@ -39,7 +39,8 @@ func playRole(name string, args []string) error {
 
 const (
 	slots = 8
-	// pace is the time between two enqueues, and between two checks for the file that ends a long job.
+	// pace is the time between two enqueues. A long job runs until the test creates a certain file, and looks for that
+	// file at this interval too.
 	pace = 50 * time.Millisecond
 )
 

@@ -33,7 +33,7 @@ func (p *plan) coldPage() int {
 	return max(min(byCount, byBytes, most), 1)
 }
 
-// wakeTime returns the extra delay that the checks allow a task if the simulation has a slow disk.
+// wakeTime returns how much longer a task may wait before it counts as late, if the simulation has a slow disk.
 func (p *plan) wakeTime() time.Duration {
 	if !p.has(slowDisk) {
 		return 0
@@ -76,7 +76,8 @@ func (f *findings) isLate(t *storedTask, wait span, limit time.Duration) bool {
 	return false
 }
 
-// isTooLong reports whether a task that is already in memory has waited too long for its start.
+// isTooLong reports whether a task has waited too long for its start. It allows no time for loading the task from the
+// store, so use it only for tasks that the balancer has in memory.
 func (f *findings) isTooLong(idle span) bool { return f.isLate(nil, idle, startsWithin) }
 
 func TestIsLate_BehindFiftyColdTasks_DependsOnPageAndLatency(t *testing.T) {

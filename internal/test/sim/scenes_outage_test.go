@@ -61,7 +61,9 @@ func TestOutage_DuringAClaimWindow_TaskRunsOnce(t *testing.T) {
 		first.kill()
 		time.Sleep(10 * time.Second) // until the surviving balancer has taken over the killed balancer's tasks
 		s.outage(time.Minute, adopter)
-		s.balancer(0) // the killed balancer restarts now that the store is back, and forwards its worker's result
+		// The outage is over. Restart the killed balancer: its worker reconnects with a result, which that balancer
+		// must forward to the adopter.
+		s.balancer(0)
 		s.wantOnce(adopter, ids...)
 	})
 }

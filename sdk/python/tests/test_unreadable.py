@@ -1,4 +1,7 @@
-"""A saved value that no longer fits its type ends the attempt, whatever the handler catches."""
+"""Tests a deploy after which a step's saved result no longer fits the type in the code.
+
+The attempt must fail, even if the handler catches every exception.
+"""
 
 import asyncio
 import contextlib

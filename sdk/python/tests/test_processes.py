@@ -23,6 +23,7 @@ def start(balancer, tmp_path, tmp_path_factory):
     path = os.pathsep.join(filter(None, [str(SDK), os.environ.get("PYTHONPATH")]))
     env, started = os.environ | {"PYTHONPATH": path, "REPARTO_BALANCER": balancer.address}, []
     env.pop("PYTHONDONTWRITEBYTECODE", None)  # each process would compile the SDK again
+    env.pop("PYTHONUNBUFFERED", None)  # print would write word by word, so processes mix lines
     env["PYTHONPYCACHEPREFIX"] = str(tmp_path_factory.getbasetemp() / "compiled")
 
     def start(*args):

@@ -134,14 +134,13 @@ func wantWelcome(t *testing.T, b *reparto.Balancer) {
 
 func TestGuide_PoolSetsAnotherRole_AdviceWorksAlsoThroughAPooler(t *testing.T) {
 	testkit.Long(t)
-	t.Parallel()
 	page, err := os.ReadFile("../../../docs/guides/embedded.md")
 	check(t, err)
 	advice := regexp.MustCompile("`(CREATE ROLE .*?)`").FindStringSubmatch(string(page))[1]
 	p := servers.NewPostgres(t)
 	p.Execute(t, "CREATE ROLE shop_owner", "CREATE ROLE web LOGIN NOINHERIT IN ROLE shop_owner", advice)
 	pooler := p.Pooler(t, "session", "balancer")
-	for name, hasTables := range map[string]bool{"fresh": false, "used": true} {
+	followAdvice := func(t *testing.T, name string, hasTables bool) {
 		p.Execute(t, "CREATE DATABASE "+name+" OWNER shop_owner")
 		application := strings.Replace(p.URL(name), "reparto@", "web@", 1) + "&role=shop_owner"
 		db := connect(t, application)
@@ -161,4 +160,6 @@ GRANT EXECUTE ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes T
 			t.Error("the login can't see the sessions of the replicas")
 		}
 	}
+	t.Run("fresh database", func(t *testing.T) { followAdvice(t, "fresh", false) })
+	t.Run("database with tables", func(t *testing.T) { followAdvice(t, "used", true) })
 }

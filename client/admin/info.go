@@ -40,6 +40,14 @@ type Worker struct {
 	IdleForStore time.Duration `json:"idle_for_store,omitempty"`
 	// Node is the balancer that the worker is connected to; empty except in a ClusterView.
 	Node string `json:"node,omitempty"`
+	// Failed is how many attempts the worker has failed since it connected, including the timeouts that count
+	// against it. Balancers before 0.10.0 set neither this field nor the next two.
+	Failed int64 `json:"tasks_failed"`
+	// Failing lists the functions for which the worker has had five errors or timeouts in a row, and has given no
+	// other answer since.
+	Failing []string `json:"failing_functions"`
+	// HeldSlots is how many Slots get no task for up to 10 s, because the worker is failing.
+	HeldSlots int `json:"held_slots"`
 }
 
 // Assignment is a task that a worker holds.
@@ -159,6 +167,7 @@ func workerOf(w *pb.Worker) Worker {
 		StuckSlots: int(w.GetStuckSlots()), IdleForStore: w.GetIdleForStore().AsDuration(), Node: w.GetNode(),
 		Connected: w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
 		MaxPayload: w.GetMaxPayloadBytes(),
+		Failed:     w.GetTasksFailed(), Failing: w.GetFailingFunctions(), HeldSlots: int(w.GetHeldSlots()),
 	}
 	for _, r := range w.GetRunning() {
 		to.Running = append(to.Running, Assignment{

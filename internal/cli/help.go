@@ -73,7 +73,8 @@ var flagGroups = []flagGroup{
 		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout " +
 			"backoff max-backoff default-retention failed-retention"),
 		words("attempt-timeout unique unique-until-start expire-at backoff-* default-* max-timeout max-ttl max-retention max-lost* " +
-			"claim-window worker-wait expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent"),
+			"claim-window worker-wait expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent " +
+			"reorder-overloaded avoid-failing-workers"),
 	},
 	{"Limits", words("memory max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
 	{"Text protocol", words("legacy-clients legacy-workers"), words("legacy-* text-peers-for")},

@@ -646,7 +646,7 @@ type Worker struct {
 	Address   string   `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	Functions []string `protobuf:"bytes,4,rep,name=functions,proto3" json:"functions,omitempty"`
 	Slots     int32    `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
-	// Slots that no assignment occupies.
+	// Slots that no assignment occupies, and that are not held.
 	FreeSlots    int32                `protobuf:"varint,6,opt,name=free_slots,json=freeSlots,proto3" json:"free_slots,omitempty"`
 	Labels       map[string]string    `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Build        string               `protobuf:"bytes,8,opt,name=build,proto3" json:"build,omitempty"`
@@ -667,6 +667,14 @@ type Worker struct {
 	// written to the store or read from it; summed over the slots. Absent unless the worker has set
 	// Register.no_prefetch: another one may run a task meanwhile.
 	IdleForStore *durationpb.Duration `protobuf:"bytes,16,opt,name=idle_for_store,json=idleForStore,proto3" json:"idle_for_store,omitempty"`
+	// Attempts that it has failed since it connected, and timeouts that count against it. Waits and
+	// snoozes are no failures. Older balancers set neither this field nor the next two.
+	TasksFailed int64 `protobuf:"varint,17,opt,name=tasks_failed,json=tasksFailed,proto3" json:"tasks_failed,omitempty"`
+	// The functions for which it is failing: it has had five errors or timeouts in a row, and has given
+	// no other answer since.
+	FailingFunctions []string `protobuf:"bytes,18,rep,name=failing_functions,json=failingFunctions,proto3" json:"failing_functions,omitempty"`
+	// Slots that get no task for up to 10 s, because the worker is failing and has answered with an error.
+	HeldSlots int32 `protobuf:"varint,19,opt,name=held_slots,json=heldSlots,proto3" json:"held_slots,omitempty"`
 	// With `cluster`: the balancer that it is connected to.
 	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -813,6 +821,27 @@ func (x *Worker) GetIdleForStore() *durationpb.Duration {
 		return x.IdleForStore
 	}
 	return nil
+}
+
+func (x *Worker) GetTasksFailed() int64 {
+	if x != nil {
+		return x.TasksFailed
+	}
+	return 0
+}
+
+func (x *Worker) GetFailingFunctions() []string {
+	if x != nil {
+		return x.FailingFunctions
+	}
+	return nil
+}
+
+func (x *Worker) GetHeldSlots() int32 {
+	if x != nil {
+		return x.HeldSlots
+	}
+	return 0
 }
 
 func (x *Worker) GetNode() string {
@@ -4240,7 +4269,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06losses\x18\x03 \x01(\x05R\x06losses\x12=\n" +
 	"\rlast_lost_ago\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastLostAgo\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\"\xc7\x05\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\xb6\x06\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -4262,7 +4291,11 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x0e \x01(\x03R\x0fmaxPayloadBytes\x12\x1f\n" +
 	"\vstuck_slots\x18\x0f \x01(\x05R\n" +
 	"stuckSlots\x12?\n" +
-	"\x0eidle_for_store\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\fidleForStore\x12\x12\n" +
+	"\x0eidle_for_store\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\fidleForStore\x12!\n" +
+	"\ftasks_failed\x18\x11 \x01(\x03R\vtasksFailed\x12+\n" +
+	"\x11failing_functions\x18\x12 \x03(\tR\x10failingFunctions\x12\x1d\n" +
+	"\n" +
+	"held_slots\x18\x13 \x01(\x05R\theldSlots\x12\x12\n" +
 	"\x04node\x18\x14 \x01(\tR\x04node\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

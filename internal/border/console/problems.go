@@ -66,6 +66,7 @@ func (p *page) problems(s *situation, function string) problemsData {
 		{p.failureProblems(s), "/console/failures"},
 		{p.queueProblems(s), "/console/functions"},
 		{p.workerProblems(s), "/console/workers"},
+		{p.failingWorkerProblems(s), "/console/workers"},
 		{p.scheduleProblems(s), "/console/schedules"},
 		{p.retryProblems(s), tasksPath("", "SCHEDULED")},
 	} {

@@ -153,6 +153,7 @@ var commonWords = map[string]text{
 	"RunsNothing":      {"It runs no task.", "No ejecuta ninguna tarea."},
 	"Worker":           {"Worker", "Trabajador"},
 	"NoWorkers":        {"No worker is connected.", "No hay trabajadores conectados."},
+	"WorkerFailing":    {"failing", "fallando"},
 	"Draining":         {"draining", "retirándose"},
 	"CancelledButRuns": {"ended, but its handler still runs", "terminada, pero sigue ejecutándose"},
 	"BusySlots":        {"Busy slots", "Plazas ocupadas"},

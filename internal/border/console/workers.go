@@ -20,7 +20,8 @@ type workerData struct {
 	ID string
 	// Key is unique within a page. At names the balancer, if the page shows several.
 	Key, At, Node                string
-	Draining                     bool
+	Draining, Failing            bool
+	Failed                       string
 	Free, Done, Heard, Connected string
 	Stuck                        string // slots held by handlers that have outlived their attempts
 	// About has the worker's address, build and labels.
@@ -92,13 +93,25 @@ func (lc locale) describe(w *pb.Worker) workerData {
 		key, at = key+"/"+url.QueryEscape(w.Node), fmt.Sprintf(lc.T["AtBalancer"], clean(w.Node))
 	}
 	return workerData{
-		Key: key, At: at, Node: w.Node,
+		Key: key, At: at, Node: w.Node, Failing: len(w.FailingFunctions) > 0, Failed: lc.number(w.TasksFailed),
 		ID: w.WorkerId, Draining: w.Draining, Free: lc.number(int64(w.FreeSlots)) + " / " + lc.number(int64(w.Slots)), Done: lc.number(w.TasksDone),
 		Heard: lc.span(w.LastHeardAgo), Connected: lc.span(w.ConnectedFor), About: lc.about(w), Functions: w.Functions,
 		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: lc.number(int64(w.StuckSlots)),
 		Busy:    lc.number(int64(w.Slots-w.FreeSlots)) + " / " + lc.number(int64(w.Slots)),
 		BusyBar: bar(0, float64(w.Slots-w.FreeSlots), float64(w.Slots)), StuckBar: bar(0, float64(w.StuckSlots), float64(w.Slots)),
 	}
+}
+
+func (lc locale) failingWorkerProblems(s *situation) (all []problem) {
+	for _, w := range s.Workers.Failing {
+		name, functions := w.GetWorkerId()+lc.at(s, w.GetNode()), w.GetFailingFunctions()
+		all = append(all, problem{
+			Kind: "Worker", Key: "failing " + w.GetWorkerId() + " " + w.GetNode(), Path: workerPath(w),
+			Text:      fmt.Sprintf(lc.T["KeepsFailing"], name, short(strings.Join(functions, ", "), 200)),
+			functions: functions,
+		})
+	}
+	return all
 }
 
 func (lc locale) running(w *pb.Worker) (all []runningData) {

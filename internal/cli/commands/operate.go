@@ -24,7 +24,11 @@ func newWorkers() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "workers [flags]", Short: "List the connected workers", Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		Long: `workers lists the connected workers with their free slots, how many tasks each
-has done, how long it has been connected, and the time since its last message.
+has done and failed, how long it has been connected, and the time since its last
+message. DONE counts all answers, including errors.
+
+The state failing means five errors or timeouts in a row for one function, and
+no other answer since. --output json names the functions.
 
 The state stuck(N) means that N slots are held by handlers that have not
 returned although their attempts have ended. --output json names their tasks.`,
@@ -52,7 +56,8 @@ func (c *caller) workers(ctx context.Context, function string) error {
 		}
 		cells := []string{
 			display.Clean(w.ID), dashboard.PeerAddress(w.Address), dashboard.WorkerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
-			strconv.FormatInt(w.Done, 10), display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
+			strconv.FormatInt(w.Done, 10), strconv.FormatInt(w.Failed, 10),
+			display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
 		}
 		if c.cluster {
 			cells = slices.Insert(cells, 1, cmp.Or(display.Clean(w.Node), "-"))
@@ -65,7 +70,7 @@ func (c *caller) workers(ctx context.Context, function string) error {
 	}
 	columns := []display.Column{
 		{Head: "WORKER", Least: 15}, {Head: "ADDRESS", Least: 15, Rank: 2}, {Head: "STATE"}, {Head: "FREE"}, {Head: "DONE"},
-		{Head: "CONNECTED", Rank: 1}, {Head: "HEARD"}, {Head: "FUNCTIONS", Least: 12, Rank: 3},
+		{Head: "FAILED"}, {Head: "CONNECTED", Rank: 1}, {Head: "HEARD"}, {Head: "FUNCTIONS", Least: 12, Rank: 3},
 	}
 	if c.cluster {
 		columns = dashboard.WithBalancer(columns)

@@ -35,7 +35,8 @@ var FunctionColumns = []display.Column{
 
 var WorkerColumns = []display.Column{
 	{Head: "WORKER", Least: 15}, {Head: "ADDRESS", Least: 15, Rank: 1}, {Head: "STATE"}, {Head: "SLOTS", Numeric: true},
-	{Head: "DONE/s", Numeric: true}, {Head: "DONE", Numeric: true, Rank: 2}, {Head: "HEARD", Numeric: true, Rank: 3},
+	{Head: "DONE/s", Numeric: true}, {Head: "DONE", Numeric: true, Rank: 2}, {Head: "FAILED", Numeric: true, Rank: 2},
+	{Head: "HEARD", Numeric: true, Rank: 3},
 }
 
 func number(n int64) cell      { return cell{strconv.FormatInt(n, 10), float64(n)} }
@@ -97,7 +98,7 @@ func WorkerRows(p, before *Picture) (rows []Row) {
 		}
 		r := Row{name: w.ID, node: w.Node, cells: []cell{
 			word(display.Clean(w.ID)), word(PeerAddress(w.Address)), word(WorkerState(w)), slotsOf(w), rate, number(w.Done),
-			{display.Span(w.LastHeard), w.LastHeard.Seconds()},
+			number(w.Failed), {display.Span(w.LastHeard), w.LastHeard.Seconds()},
 		}}
 		if p.Cluster {
 			r.cells = slices.Insert(r.cells, 1, word(cmp.Or(display.Clean(w.Node), "-")))
@@ -110,6 +111,9 @@ func WorkerRows(p, before *Picture) (rows []Row) {
 func WorkerState(w admin.Worker) string {
 	if w.Draining {
 		return "draining"
+	}
+	if len(w.Failing) > 0 {
+		return "failing"
 	}
 	if w.StuckSlots > 0 {
 		return fmt.Sprintf("stuck(%d)", w.StuckSlots)

@@ -55,6 +55,7 @@ func (s *State) stopForeign(now time.Time, e *entry, reason string) {
 	h := e.ensureHistory()
 	h.stopped = cmp.Or(h.stopped, reason)
 	if a := e.current; a != nil {
+		s.learnFromStop(now, e, h.stopped)
 		s.sendCancel(now, a, h.stopped)
 		a.timedOut = h.stopped == task.CancelAttemptTimeout
 	}

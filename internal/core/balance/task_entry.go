@@ -25,6 +25,7 @@ type entry struct {
 	landmark       bool       // it is among the landmarks of its queue
 	awaitedAttempt int32      // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	size           int32      // bytes of the payload, even if that is not in memory
+	beside         int32      // how many other assignments its worker had when the current attempt began
 	bytes          int
 	fn             *function
 	current        *assignment     // while RUNNING

@@ -81,6 +81,9 @@ type Explanation struct {
 	StuckAt    []string
 	// SlotHolder is set if the task is queued, and none of the Slots is free.
 	SlotHolder balance.SlotUse
+	// Failing describes the workers that are failing for the function. It is also set for a task that has failed or
+	// expired.
+	Failing FailingPool `json:",omitzero"`
 	// Peers is how many sets of workers at other balancers offer the function and accept the
 	// payload's size, and PeerSlots is how many free slots they have.
 	Peers, PeerSlots int

@@ -15,6 +15,12 @@ type FunctionInfo = balance.FunctionInfo
 // Counts are the totals of a balancer.
 type Counts = balance.Counts
 
+// FailingPool describes the workers that are failing for one function.
+type FailingPool = balance.FailingPool
+
+// FailingStreak is after how many errors or timeouts in a row a worker is failing.
+const FailingStreak = balance.FailingStreak
+
 // WorkerInfo describes a connected worker at one moment.
 type WorkerInfo struct {
 	balance.SessionInfo
@@ -105,7 +111,14 @@ type Measures struct {
 	// SessionsEnded counts the ended sessions by reason. It has an entry for each of
 	// EndReasons.
 	SessionsEnded map[EndReason]int64
+	// FailingWorkers counts the workers that are failing for any function. Failing has up to maxMeasuredFailing pairs
+	// of such a worker and function.
+	FailingWorkers int
+	Failing        []balance.FailingWorker
 }
+
+// maxMeasuredFailing limits the series that name a worker.
+const maxMeasuredFailing = 100
 
 // Measures returns the balancer's counters. It blocks the state while it copies them: at
 // most a millisecond with 100 functions.
@@ -115,6 +128,7 @@ func (d *Dispatcher) Measures() (m Measures) {
 	m.Functions = d.state.Measures(d.now())
 	m.Slots, m.FreeSlots = d.state.Slots()
 	m.SessionsEnded = d.sessions.endings()
+	m.Failing, m.FailingWorkers = d.state.Failing.List(maxMeasuredFailing)
 	return m
 }
 

@@ -43,6 +43,9 @@ var (
 	tasksRefused = describe("tasks_refused_total", "Tasks refused one by one, on streams and in batches.", "reason")
 	callsRefused = describe("calls_refused_total", "Calls refused, those of Submit among them.", "code", "reason")
 
+	failingWorkers = describe("failing_workers", "Workers whose latest tasks of a function have all failed.")
+	workerFailing  = describe("worker_failing", "1 while a worker is failing for a function.", "worker_id", "function")
+
 	ended     = describe("worker_sessions_ended_total", "Sessions of workers that have ended, by reason.", "reason")
 	workers   = describe("workers", "Connected workers.")
 	slots     = describe("slots", "Slots of workers that are not leaving.")
@@ -109,6 +112,10 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	gauge(workers, float64(info.Sessions))
 	gauge(slots, float64(m.Slots))
 	gauge(freeSlots, float64(m.FreeSlots))
+	gauge(failingWorkers, float64(m.FailingWorkers))
+	for _, w := range m.Failing {
+		gauge(workerFailing, 1, w.WorkerID, w.Function)
+	}
 	for reason, n := range m.SessionsEnded {
 		counter(ended, float64(n), string(reason))
 	}

@@ -111,8 +111,9 @@ type Schedule struct {
 
 // Workers has the workers in trouble.
 type Workers struct {
-	Stuck []*pb.Worker // those with stuck slots
-	Loops []*pb.CrashLoop
+	Stuck   []*pb.Worker // those with stuck slots
+	Failing []*pb.Worker // those that are failing for a function
+	Loops   []*pb.CrashLoop
 	// Occupants says for each function what occupies those of its workers that have no free slot.
 	Occupants map[string]Occupant
 	// Missing names the balancers that did not list their workers.
@@ -213,6 +214,9 @@ func workers(ctx context.Context, c pb.AdminServiceClient, cluster bool) (all Wo
 		resp, err := c.ListWorkers(ctx, &pb.ListWorkersRequest{PageSize: pageSize, PageToken: token, Cluster: cluster})
 		for _, w := range resp.GetWorkers() {
 			all.noteOccupant(w)
+			if len(w.GetFailingFunctions()) > 0 {
+				all.Failing = append(all.Failing, w)
+			}
 			if w.GetStuckSlots() > 0 {
 				all.Stuck = append(all.Stuck, w)
 			}

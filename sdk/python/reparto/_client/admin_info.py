@@ -73,6 +73,9 @@ class WorkerInfo:
         last_heard_ago: The time since the worker's last message or heartbeat.
         tasks_done: Outcomes since the worker connected.
         running: At most 100 of the worker's tasks, oldest first.
+        tasks_failed: Attempts that the worker has failed, and timeouts that count against it.
+        failing_functions: Those for which its last five attempts were errors or timeouts.
+        held_slots: Slots that get no task for up to 10 s, because the worker is failing.
     """
 
     id: str
@@ -89,6 +92,9 @@ class WorkerInfo:
     last_heard_ago: timedelta
     tasks_done: int
     running: tuple[RunningTask, ...]
+    tasks_failed: int = 0
+    failing_functions: tuple[str, ...] = ()
+    held_slots: int = 0
 
 
 def function_info(wire: pb.Function) -> FunctionInfo:
@@ -129,6 +135,9 @@ def worker_info(wire: pb.Worker) -> WorkerInfo:
         last_heard_ago=wire.last_heard_ago.ToTimedelta(),
         tasks_done=wire.tasks_done,
         running=tuple(map(_running_task, wire.running)),
+        tasks_failed=wire.tasks_failed,
+        failing_functions=tuple(wire.failing_functions),
+        held_slots=wire.held_slots,
     )
 
 

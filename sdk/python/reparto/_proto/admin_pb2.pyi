@@ -135,7 +135,7 @@ class Running(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., attempt: _Optional[int] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "build", "connected_for", "draining", "free_slots", "functions", "labels", "last_heard_ago", "node", "running", "slots", "stuck_slots", "tasks_done", "worker_id"]
+    __slots__ = ["address", "build", "connected_for", "draining", "failing_functions", "free_slots", "functions", "held_slots", "labels", "last_heard_ago", "node", "running", "slots", "stuck_slots", "tasks_done", "tasks_failed", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -147,8 +147,10 @@ class Worker(_message.Message):
     BUILD_FIELD_NUMBER: _ClassVar[int]
     CONNECTED_FOR_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
+    FAILING_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     FREE_SLOTS_FIELD_NUMBER: _ClassVar[int]
     FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
+    HELD_SLOTS_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
@@ -156,13 +158,16 @@ class Worker(_message.Message):
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     STUCK_SLOTS_FIELD_NUMBER: _ClassVar[int]
     TASKS_DONE_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FAILED_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     address: str
     build: str
     connected_for: _duration_pb2.Duration
     draining: bool
+    failing_functions: _containers.RepeatedScalarFieldContainer[str]
     free_slots: int
     functions: _containers.RepeatedScalarFieldContainer[str]
+    held_slots: int
     labels: _containers.ScalarMap[str, str]
     last_heard_ago: _duration_pb2.Duration
     node: str
@@ -170,5 +175,6 @@ class Worker(_message.Message):
     slots: int
     stuck_slots: int
     tasks_done: int
+    tasks_failed: int
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., draining: bool = ..., connected_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., tasks_done: _Optional[int] = ..., running: _Optional[_Iterable[_Union[Running, _Mapping]]] = ..., stuck_slots: _Optional[int] = ..., node: _Optional[str] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., draining: bool = ..., connected_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., tasks_done: _Optional[int] = ..., running: _Optional[_Iterable[_Union[Running, _Mapping]]] = ..., stuck_slots: _Optional[int] = ..., tasks_failed: _Optional[int] = ..., failing_functions: _Optional[_Iterable[str]] = ..., held_slots: _Optional[int] = ..., node: _Optional[str] = ...) -> None: ...

@@ -73,6 +73,12 @@ export interface WorkerInfo {
   lastHeardAgo: number;
   /** Outcomes since the worker connected. */
   tasksDone: number;
+  /** Attempts that the worker has failed, and timeouts that count against it. */
+  tasksFailed?: number;
+  /** The functions for which the worker's last five attempts were errors or timeouts. */
+  failingFunctions?: string[];
+  /** Slots that get no task for up to 10 s, because the worker is failing. */
+  heldSlots?: number;
   /** At most 100 of the worker's tasks, oldest first. */
   running: RunningTask[];
 }
@@ -118,6 +124,9 @@ export function workerInfo(wire: Worker): WorkerInfo {
     connectedFor: msOf(wire.connectedFor),
     lastHeardAgo: msOf(wire.lastHeardAgo),
     tasksDone: Number(wire.tasksDone),
+    tasksFailed: Number(wire.tasksFailed),
+    failingFunctions: wire.failingFunctions,
+    heldSlots: wire.heldSlots,
     running: wire.running.map(runningTask),
   };
 }

@@ -11,6 +11,7 @@ import (
 
 // observe compares the effects of each fact with the model.
 func (b *model) observe(s *State) {
+	b.checkHealth(s)
 	for _, e := range s.Take() {
 		switch e.Kind {
 		case Assign:
@@ -59,7 +60,7 @@ func (b *model) checkAssign(e *Effect) {
 		b.fail("%s was assigned, which is not waiting", e.TaskID)
 	case p == nil || p.draining:
 		b.fail("%s was assigned to %s, which has left or leaves", e.TaskID, e.Session.WorkerID)
-	case len(p.held) >= p.slots:
+	case !p.free():
 		b.fail("%s was assigned to %s, whose %d slots are taken", e.TaskID, p.worker, p.slots)
 	case !slices.Contains(p.offers, j.t.Function):
 		b.fail("%s was assigned to %s, which does not offer %s", e.TaskID, p.worker, j.t.Function)
@@ -69,7 +70,7 @@ func (b *model) checkAssign(e *Effect) {
 		b.fail("token %x was given twice", e.Token)
 	case e.Attempt != j.attempt+1:
 		b.fail("attempt %d of %s follows attempt %d", e.Attempt, e.TaskID, j.attempt)
-	case !b.isFirst(j):
+	case !b.isFirst(j) && !b.mayOvertake(j):
 		b.fail("%s was assigned before another of its owner", e.TaskID)
 	case j.losses > 1 && p.hasSuspect():
 		b.fail("%s was assigned to %s, which has another suspect", e.TaskID, p.worker)
@@ -213,7 +214,7 @@ func (b *model) checkTotals(s *State) {
 	for _, info := range s.Sessions(b.now, "", "", 1000, 1000) {
 		ses := s.FindSession(info.WorkerID)
 		p := b.session(ses)
-		if p == nil || info.FreeSlots != p.slots-len(p.held) || len(info.Running) != len(p.held) || info.Draining != p.draining || info.Done != b.done[ses] {
+		if p == nil || info.FreeSlots != p.slots-len(p.held)-p.heldSlots || len(info.Running) != len(p.held) || info.Draining != p.draining || info.Done != b.done[ses] {
 			b.fail("session of %s is listed as %+v", info.WorkerID, info)
 		}
 	}
@@ -245,6 +246,11 @@ func (b *model) checkNextDeadline(s *State) {
 		}
 		if j.state == task.Running && j.current.trial {
 			at(j.current.trialEnd)
+		}
+	}
+	for _, p := range b.sessions {
+		if p.heldSlots > 0 {
+			at(p.holdsEnd)
 		}
 	}
 	if len(b.kept) > 0 {

@@ -13,11 +13,12 @@ import (
 // come from pick, which returns a number below n: from a seed in the simulation, from
 // the input in fuzzing.
 type schedule struct {
-	pick  func(n int) int
-	s     *State
-	model *model
-	log   []string
-	tasks int
+	pick   func(n int) int
+	s      *State
+	model  *model
+	log    []string
+	tasks  int
+	badDay bool // see badDayStep
 
 	programs []*simProgram
 	left     []*Session // ended sessions; late answers may still name them
@@ -69,7 +70,11 @@ func (x *schedule) run(n int) (report string) {
 		if x.pick(3) == 0 {
 			x.model.now = x.model.now.Add(time.Duration(x.pick(40)) * time.Millisecond) // time passes without a tick
 		}
-		x.step()
+		if x.badDay {
+			x.badDayStep()
+		} else {
+			x.step()
+		}
 		x.checkState()
 	}
 	x.windDown()
@@ -121,6 +126,9 @@ func (x *schedule) submit() {
 		MaxAttempts: 1 + x.pick(4), FailFast: x.pick(8) == 0, Owner: [...]string{"", "heavy", "light"}[x.pick(8)/3],
 	}
 	copy(t.Payload, t.ID)
+	if x.badDay && x.pick(8) > 0 {
+		t.Function, t.Owner, t.Payload, t.Deadline = "a", "", nil, x.model.now.Add(400*time.Millisecond)
+	}
 	if x.pick(4) == 0 { // an ID chosen by the client, usually with the same content
 		t.ID, t.OwnID, t.Fingerprint = fmt.Sprint("own", x.pick(5)), true, task.Fingerprint(fmt.Sprint(x.pick(6)/5))
 	}
@@ -254,12 +262,17 @@ func (x *schedule) outcome(g assignmentRef) *Result {
 	switch x.pick(8) {
 	case 0:
 		r.Failure = &task.Failure{Reason: "BROKEN"}
+	case 4:
+		r.Failure = &task.Failure{Reason: "HANDLER_ERROR", Retry: x.pick(2) == 0}
 	case 1, 2:
 		r.Failure = &task.Failure{Reason: "BUSY", Retry: true, RetryAfter: time.Duration(max(0, x.pick(300)-100)) * time.Millisecond}
 	case 3:
 		r.Failure = &task.Failure{Reason: task.ReasonCancelled, Retry: x.pick(2) == 0}
 	default:
 		r.Output = fmt.Appendf(nil, "%s/%x", g.taskID, g.token)
+	}
+	if x.badDay && g.ses.WorkerID == "w0" && x.pick(20) > 0 {
+		r.Output, r.Failure = nil, &task.Failure{Reason: "HANDLER_ERROR"}
 	}
 	return r
 }
@@ -370,7 +383,7 @@ func (x *schedule) windDown() {
 		}
 	}
 	s := x.s
-	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes; n > 0 || s.Counts() != (Counts{}) {
+	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes + s.Memory().total(); n > 0 || s.Counts() != (Counts{}) {
 		x.model.fail("tables are left: %+v, %d ids, %d functions, %d timers, %d kept", s.Counts(), len(s.tasks.byID), len(s.functions), s.tasks.timers.Len(), s.tasks.kept.len)
 	}
 	if used := len(s.assignments.all) - len(s.assignments.unused); used != 0 {

@@ -18,6 +18,7 @@ type model struct {
 	opt      Options
 	now      time.Time
 	draining bool
+	rules    modelRules
 
 	jobs    []*job            // without an outcome, in order of acceptance
 	ids     map[string]*job   // the same jobs, and the kept ones
@@ -58,6 +59,7 @@ type assignmentRef struct {
 type job struct {
 	t              task.Task
 	ref            Ref
+	accepted       time.Time
 	state          task.State
 	attempt        int
 	failed         int
@@ -96,7 +98,8 @@ type past struct {
 
 func newModel(o Options, now time.Time) *model {
 	return &model{
-		opt: o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
+		rules: newModelRules(),
+		opt:   o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
 		limit: map[string]int{}, waitUntil: map[string]time.Time{},
 		wantOutcomes: map[Ref]task.Outcome{}, wantCancels: map[slotKey]string{},
 		seenTokens: map[uint64]bool{}, taskCounts: map[string]map[*Session]int{}, done: map[*Session]int64{}, totals: map[string]*measure.Totals{},
@@ -157,7 +160,7 @@ func (b *model) submit(t *task.Task, ref Ref, err error) {
 			b.fail("submit %s: its ref is that of %s", t.ID, j.t.ID)
 		}
 	}
-	j := &job{t: *t, ref: ref, state: task.Queued, past: map[uint64]*past{}}
+	j := &job{t: *t, ref: ref, accepted: b.now, state: task.Queued, past: map[uint64]*past{}}
 	b.jobs = append(b.jobs, j)
 	b.ids[t.ID] = j
 	b.totalsOf(t.Function).Submitted++
@@ -280,6 +283,9 @@ func (b *model) end(j *job, o task.Outcome, reason string) {
 	o.WasRunning = j.state == task.Running || j.awaited != ""
 	b.dequeue(j)
 	if j.current != nil {
+		if reason == task.CancelDeadline || reason == task.CancelClientGone {
+			b.noteTimeout(j)
+		}
 		j.current.job = nil
 		b.wantCancel(j.current, reason)
 	}
@@ -360,6 +366,7 @@ func (b *model) result(ses *Session, r *Result) {
 
 // settle ends the running attempt.
 func (b *model) settle(h *occupiedSlot, j *job, r *Result, worker string) {
+	b.noteAnswer(j, r.Failure)
 	j.current = nil
 	switch {
 	case r.Failure == nil:

@@ -68,3 +68,10 @@ func abandonIfSilent(conn *pgx.Conn) {
 		_ = conn.PgConn().Conn().Close() // the caller already has the error with which the connection failed
 	}
 }
+
+// closeCanceller gives the open requests to cancel a statement at most closePatience to end.
+func (s *Store) closeCanceller(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, closePatience)
+	defer cancel()
+	s.canceller.Close(ctx)
+}

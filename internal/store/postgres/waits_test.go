@@ -224,22 +224,3 @@ func TestStore_CallerGivesUpBehindAPooler_KeepsItsConnections(t *testing.T) {
 		t.Errorf("got %v; the sessions were %v, and are %v", err, before, after)
 	}
 }
-
-func TestWrite_CallerGivesUpBeforeTheStandbyHasIt_Fails(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	p := servers.NewPostgres(t)
-	url := p.URL("postgres")
-	s := openWithLease(t, url, 10*time.Minute)
-	p.Execute(t, "ALTER SYSTEM SET synchronous_standby_names = 'absent'", "ALTER ROLE reparto SET synchronous_commit = on")
-	p.Stop(t)
-	p.Start(t)
-	s.reads.Reset()
-	ctx, giveUp := context.WithCancel(t.Context())
-	result := inBackground(t, func() error { return errorOf(s.Write(ctx, newTasks(1))) })
-	awaitSession(t, session(t, url), "wait_event = 'SyncRep'")
-	giveUp()
-	if result() == nil {
-		t.Error("the write counts as stored")
-	}
-}

@@ -153,8 +153,9 @@ func TestDryRun_TaskInAGraph_ChangesNoTask(t *testing.T) {
 // balancer never learns the step's name.
 func TestRetry_EndUserDropsSignal_UnknownStepKeepsItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		keys := make(chan string, 2)
+		keys, bothSent := make(chan string, 2), make(chan struct{})
 		r := startRun(t, "alice", func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			<-bothSent // a run that has ended refuses the second signal
 			if _, err := worker.Receive(ctx, "account", "account"); err != nil {
 				return nil, err
 			}
@@ -168,6 +169,7 @@ func TestRetry_EndUserDropsSignal_UnknownStepKeepsItsKey(t *testing.T) {
 		for range 2 {
 			r.text(r.tasks.SendSignal(r.as("alice"), &pb.SendSignalRequest{TaskId: "run", Name: "account"}))
 		}
+		close(bothSent)
 		r.settled()
 		r.text(r.tasks.RetryTask(r.as("alice"), &pb.RetryTaskRequest{TaskId: "run", FromName: "account", DropSignal: true}))
 		if first, second := <-keys, <-keys; first != second {

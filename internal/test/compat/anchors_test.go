@@ -4,7 +4,6 @@ package compat
 
 import (
 	"slices"
-	"testing"
 
 	pb "reparto/gen/reparto/v1"
 )
@@ -36,12 +35,6 @@ func (f *filler) addRepaired() {
 	f.awaitNoWorkers()
 	retry := &pb.RetryTaskRequest{TaskId: run.GetTaskId(), FromName: "fallback"}
 	f.knows(f.tasks().RepairTask(f.as(operator), &pb.RepairTaskRequest{Retry: retry, KeepFailures: true}))
-}
-
-func storesAnchors(t *testing.T, commit string) bool {
-	t.Helper()
-	all := releases(t)
-	return commit == "today" || slices.Index(all, commit) >= slices.Index(all, firstWithAnchors)
 }
 
 // wantAnchors checks that the store has preserved the field task.Anchors of the given workflow runs. addRepaired has

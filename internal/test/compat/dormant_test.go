@@ -92,7 +92,7 @@ func TestFixtures_DormantRuns_GoOn(t *testing.T) {
 				b := today(t).openForRuns(t, k.restore(t, dir), dir)
 				b.wantDormantToGoOn()
 				b.wantOverlap(commit, "only.overlapped")
-				if storesAnchors(t, commit) {
+				if isAtLeast(t, commit, firstWithAnchors) {
 					b.wantAnchors("only.repaired")
 				}
 			}

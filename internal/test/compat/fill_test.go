@@ -133,6 +133,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addLaterLife()
 	f.addFailedSteps()
 	f.addRepaired()
+	f.addOverlapped()
 	if !blobs {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -129,4 +130,11 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// isAtLeast reports whether commit is the given release, a later release, or "today".
+func isAtLeast(t *testing.T, commit, release string) bool {
+	t.Helper()
+	all := releases(t)
+	return commit == "today" || slices.Index(all, commit) >= slices.Index(all, release)
 }

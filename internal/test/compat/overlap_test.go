@@ -12,6 +12,9 @@ import (
 // parallel (task.Run.StepsOverlapped, stored under field tag 97).
 var dormantWithoutOverlap = []string{"8697c137", "f9339062", "9c8046e6", "e67047cd"}
 
+// firstWithOverlap is the commit of 0.9.0, the first release that stores task.Run.StepsOverlapped.
+const firstWithOverlap = "0fc7295b"
+
 // addOverlapped adds to the fixture a failed workflow run whose worker has reported that it ran steps in parallel.
 func (f *filler) addOverlapped() {
 	run := f.add(shop, f.plain("overlapped"))

@@ -51,8 +51,12 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantLaterLives(r.tasks.Tasks)
 	b.wantSignalsToWake(r.tasks.Tasks)
 	b.wantStepsToBeRepeated(r.tasks.Tasks)
-	if storesAnchors(t, commit) {
+	if isAtLeast(t, commit, firstWithAnchors) {
 		b.wantAnchors("early.repaired", "late.repaired")
+	}
+	if isAtLeast(t, commit, firstWithOverlap) {
+		b.wantOverlap(commit, "early.overlapped")
+		b.wantOverlap(commit, "late.overlapped")
 	}
 	b.wantManualTasksToTakeAnswers(r.requests[shop].Tasks)
 	b.wantDuplicatesToBeDropped(r.tasks.Tasks)

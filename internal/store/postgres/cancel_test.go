@@ -23,7 +23,8 @@ import (
 func withoutStandby(t *testing.T) *servers.Postgres {
 	t.Helper()
 	p := servers.NewPostgres(t)
-	p.Execute(t, "ALTER ROLE reparto SET synchronous_commit = local", "ALTER ROLE reparto SET client_min_messages = error",
+	p.Execute(t, "ALTER ROLE reparto SET synchronous_commit = local",
+		"ALTER ROLE reparto SET client_min_messages = error",
 		"ALTER SYSTEM SET synchronous_standby_names = 'absent'")
 	p.Stop(t)
 	p.Start(t)

@@ -1,39 +1,19 @@
 // cmd/outbox tests the rows with PostgreSQL and its drivers.
 
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { defineJob, outboxChain, outboxMapJoin, outboxRow, outboxSignal } from "../src/index.js";
 import { FakeClient } from "../src/testing.js";
 
-test("a value that the job's schema rejects gets its row, and one warning", async () => {
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const Mail = z.object({ to: z.email() });
-  const job = (name: string) => defineJob(name, { input: Mail, output: true });
-  const [good, bad] = [{ to: "ada@example.com" }, { to: "secret" }];
-
-  outboxRow(job("good"), good);
-  for (let i = 0; i < 2; i++) expect(outboxRow(job("row"), bad, { id: "a" }).args[0]).toBe("row");
-  outboxChain([{ function: job("head"), input: bad }, job("piped")]);
-  outboxMapJoin(job("each"), [good, bad], job("join"));
-  outboxRow(defineJob("parser", { input: (value) => Mail.parse(value) }), bad);
-  outboxRow(defineJob("date", { input: z.date() }), new Date()); // it arrives as a string
-  outboxRow(defineJob("async", { input: Mail.refine(() => Promise.resolve(false)) }), good);
-
-  const named = () => warn.mock.calls.map((words) => /of "(\w+)"/.exec(words.join())![1]);
-  await expect.poll(named).toEqual(["row", "head", "each", "parser", "date", "async"]);
-  expect(warn.mock.calls[0]!.join()).toMatch(/task a .*INVALID_PAYLOAD: the schema rejects the field "to"/);
-});
-
-test("a fake waits 2 s for a row that the test does not relay", async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  const onError = vi.fn();
-  new FakeClient().waitForArrival("a").catch(onError);
-  await vi.advanceTimersByTimeAsync(1900);
-  expect(onError).not.toHaveBeenCalled();
-  await vi.advanceTimersByTimeAsync(200);
-  expect(onError).toHaveBeenCalledWith(expect.objectContaining({ reason: "TASK_NOT_FOUND" }));
+test("encoding a row runs no schema, which may need what the transaction has yet to commit", () => {
+  const load = vi.fn((id: unknown) => Number(id));
+  const jobs = [defineJob("a", { input: z.number().transform(load) }), defineJob("b", { input: load })];
+  for (const job of jobs) {
+    outboxRow(job, 7);
+    outboxChain([{ function: job, input: 7 }]);
+    outboxMapJoin(job, [7], { function: job, input: 7 });
+  }
+  expect(load).not.toHaveBeenCalled();
 });
 
 test("waitForArrival ends with the task, its timeout, its signal or its client", async () => {

@@ -74,7 +74,7 @@ export function independent(steps: Iterable<Step<unknown>>, logger: Logger): Gra
   return Array.from(steps, (step) => node(optionsOf(step), logger));
 }
 
-export function optionsOf(step: Step<unknown>): StepOptions<unknown> {
+function optionsOf(step: Step<unknown>): StepOptions<unknown> {
   if (typeof step !== "object" || !step || !("function" in step)) return { function: step };
   checkNames.step(step);
   return step;

@@ -6,10 +6,9 @@ import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
 import { onlyNames } from "../names.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { enqueueTask, payloadOf } from "./convert.js";
-import { chain, mapJoin, optionsOf, type Graph, type Step } from "./graphs.js";
+import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
 import { checkNames } from "./names.js";
 import type { EnqueueOptions } from "./options.js";
-import { warnOfMisfit } from "./outbox-check.js";
 
 const MAX_PAYLOAD = 3 << 20;
 const checkSignalNames = onlyNames<{ id?: string }>("outboxSignal", { id: true });
@@ -28,7 +27,6 @@ export interface OutboxRow {
  * Encodes a task that exists if your transaction commits, and only then. It needs no client. The arguments are
  * those of `enqueue`; `delay` counts from the statement. The statement checks the values that this function does
  * not, and fails the transaction if one is invalid. With `tracing`, the task continues the active trace.
- * If the function's `input` rejects the value, it warns once, and encodes the task all the same.
  *
  * ```ts
  * await tx.query(outboxSql, outboxRow(receipt, order, { key: "acme" }).args);
@@ -41,7 +39,7 @@ export function outboxRow<Read = Data, In = Read>(
 ): OutboxRow {
   const tracing = tracingOf(options?.tracing);
   checkNames.enqueue(tracing ? ({ ...options, tracing: undefined } as EnqueueOptions) : options);
-  return rowOf(fn, { task: enqueueTask(fn, options), payload: payloadOf(fn, input) }, tracing);
+  return rowOf({ task: enqueueTask(fn, options), payload: payloadOf(fn, input) }, tracing);
 }
 
 export interface OutboxGraphOptions {
@@ -60,7 +58,7 @@ export function outboxChain<Read = Data, In = Read>(
   { tracing, ...options }: OutboxGraphOptions = {},
 ): OutboxRow[] {
   checkNames.graph(options);
-  return chain(steps, options.id).map((node, i) => rowOf(steps[i]!, node, tracingOf(tracing)));
+  return chain(steps, options.id).map((node) => rowOf(node, tracingOf(tracing)));
 }
 
 /** Like `outboxChain`, for the tasks of `Client.mapJoin`. */
@@ -71,8 +69,7 @@ export function outboxMapJoin<Read = Data, JoinRead = Data, In = Read, JoinIn = 
   { tracing, ...options }: OutboxGraphOptions = {},
 ): OutboxRow[] {
   checkNames.graph(options);
-  const graph = mapJoin(each, items, join, options.id);
-  return graph.map((node) => rowOf(node === graph.at(-1) ? join : each, node, tracingOf(tracing)));
+  return mapJoin(each, items, join, options.id).map((node) => rowOf(node, tracingOf(tracing)));
 }
 
 /**
@@ -106,15 +103,9 @@ function bytesOf(payload: Uint8Array | Blob): Uint8Array {
   return payload;
 }
 
-function rowOf(
-  step: Step<unknown>,
-  { task, payload }: Graph[number],
-  tracing: Tracing | undefined,
-): OutboxRow {
+function rowOf({ task, payload }: Graph[number], tracing: Tracing | undefined): OutboxRow {
   if (tracing) task.metadata = tracing.inject(task.metadata);
   const rest = { ...task, function: "", freshId: false };
   const encoded = toJsonString(EnqueueTaskSchema, rest, { useProtoFieldName: true });
-  const bytes = bytesOf(payload);
-  warnOfMisfit(optionsOf(step).function, task.taskId, bytes);
-  return { id: task.taskId, args: [task.function, bytes, encoded] };
+  return { id: task.taskId, args: [task.function, bytesOf(payload), encoded] };
 }

@@ -23,14 +23,24 @@ _SCALARS = "str", "int", "float", "bool", "none", "bytes", "decimal", "uuid", "d
 _WRONG_TYPE = 1000
 
 
-def readable(outline: Outline, value: Any, *, only_keys: bool = False) -> Any:
+def readable(
+    outline: Outline,
+    value: Any,
+    *,
+    only_keys: bool = False,
+    skips_plain: bool = False,
+    omits_none: bool = False,
+) -> Any:
     """Convert the JSON that a Pydantic model has written to the form that it accepts as input.
 
     The conversion moves fields to their input aliases, encodes `Json` fields as strings, and drops
     computed fields if the model forbids them as input. With `only_keys`, it only moves the fields.
     Set `only_keys` if the model's own validators might handle the `Json` and computed fields.
+    With `skips_plain`, plain validators get their input unchanged. With `omits_none`, a field is
+    dropped instead of moved if its value and its default are None.
     """
-    return _Walk(outline, only_keys=only_keys).convert(outline.root, value, {})
+    walk = _Walk(outline, only_keys=only_keys, skips_plain=skips_plain, omits_none=omits_none)
+    return walk.convert(outline.root, value, {})
 
 
 def with_quoted_strings(outline: Outline, dumped: Any) -> Any:
@@ -48,6 +58,8 @@ class _Walk:
 
     outline: Outline
     only_keys: bool = False
+    skips_plain: bool = False
+    omits_none: bool = False
     writing: bool = False
     #: A score of how badly the value fits the schema. In a union, the lowest score wins.
     misfits: int = 0
@@ -56,6 +68,8 @@ class _Walk:
         kind, config = schema["type"], schema.get("config", config)
         if kind == "nullable" and value is None:
             return None
+        if kind == outlines.PLAIN and (self.skips_plain or self.writing):
+            return value
         if kind == "json":
             return self._json(schema.get("schema") or ANY, value, config)
         if inner := self.outline.within(schema):
@@ -155,13 +169,26 @@ class _Walk:
         root = _Branch((key, item) for key, item in value.items() if key not in moving)
         for field in sorted(fields, key=lambda each: len(each.paths[0])):
             item = value[field.written]
-            if item is None and field.schema.get("default", _ABSENT) is None:
-                continue  # omit the field: None is its default, but may be invalid as input
+            if item is None and self._omits_none_of(field):
+                continue
             item = self.convert(field.schema, item, config)
             for path in field.paths:
                 if root.place(path, item):
                     break
         return root.plain()
+
+    def _omits_none_of(self, field: Field) -> bool:
+        """Report whether a None is left to the field's default, so that the field arrives unset."""
+        if field.schema.get("default", _ABSENT) is not None:
+            return False
+        return self.omits_none or field.has_alias_paths or not self._may_take_none(field.schema)
+
+    def _may_take_none(self, schema: Schema) -> bool:
+        if schema["type"] in ("nullable", "none", "any", *outlines.RAW_VALIDATORS):
+            return True
+        inner = self.outline.within(schema)
+        choices = [inner] if inner else outlines.members_of(schema)
+        return None in schema.get("expected", ()) or any(map(self._may_take_none, choices))
 
 
 class _Branch(dict[Any, Any]):

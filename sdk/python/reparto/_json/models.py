@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, get_args
 
 from .model_input import readable
-from .outlines import outline_of
+from .outlines import Outline, outline_of
 
 
 def _is_model(kind: Any) -> bool:
@@ -30,16 +30,41 @@ def load(kind: Any, value: object) -> Any:
     outline = outline_of(kind)
     if outline.reads_what_it_writes:
         return parse(json.dumps(value))
-    whole = readable(outline, value)
+    convert = functools.partial(readable, outline, value)
+    try:
+        return _load_converted(parse, outline, value, convert)
+    except Exception:
+        # Pydantic does not validate defaults, so a validator may fail on a default of None.
+        if convert(omits_none=True) == convert():
+            raise
+    return _load_converted(parse, outline, value, functools.partial(convert, omits_none=True))
+
+
+def _load_converted(
+    parse: Callable[[str], Any], outline: Outline, value: object, convert: Callable[..., Any]
+) -> Any:
+    whole = convert()
     if outline.prepares_input and whole != value:
         # The program's validators may convert the written form themselves, and may raise anything.
+        moved = convert(only_keys=True)
+        forms = moved, value, convert(only_keys=True, skips_plain=True), convert(skips_plain=True)
+        for text in dict.fromkeys(map(json.dumps, forms)):
+            with contextlib.suppress(Exception):
+                model = parse(text)
+                if _agrees(dump(model), value):
+                    return model
         with contextlib.suppress(Exception):
-            unconverted = parse(json.dumps(value))
-            if dump(unconverted) == value:
-                return unconverted
-        with contextlib.suppress(Exception):
-            return parse(json.dumps(readable(outline, value, only_keys=True)))
+            return parse(json.dumps(moved))
     return parse(json.dumps(whole))
+
+
+def _agrees(dumped: object, sent: object) -> bool:
+    """Report whether `dumped` has all that was sent. It may have further fields, with defaults."""
+    if isinstance(dumped, dict) and isinstance(sent, dict):
+        return all(key in dumped and _agrees(dumped[key], item) for key, item in sent.items())
+    if isinstance(dumped, list) and isinstance(sent, list):
+        return len(dumped) == len(sent) and all(map(_agrees, dumped, sent))
+    return dumped == sent
 
 
 def revalidated(value: Any) -> Any:
@@ -60,7 +85,7 @@ def revalidated(value: Any) -> Any:
     outline = outline_of(kind)
     if outline.reads_what_it_writes:
         return kind(**written)
-    return kind(**readable(outline, written, only_keys=True))
+    return kind(**readable(outline, written, only_keys=True, omits_none=True))
 
 
 def declared(kind: Any) -> dict[str, Any]:

@@ -15,6 +15,9 @@ from reparto import Context, Fail, Worker, outbox_row, testing
 
 T = TypeVar("T")
 
+# Pydantic serializes a model under a plain validator twice, and warns of its own first result.
+pytestmark = pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
+
 
 class Person(BaseModel, extra="forbid"):
     city: str = Field("", validation_alias=AliasPath("address", "city"))
@@ -191,3 +194,72 @@ def test_a_model_may_convert_its_forms_itself() -> None:
     assert sent(Writes(data="[1]")) == {"data": "[1]"}
     for value in Writes(data="[1]"), Reads(data=[1]), Moves(data=[1]):
         assert testing.call(identity(type(value)), value).data == [1]
+
+
+class User(BaseModel):
+    user_name: str = Field(serialization_alias="userName")
+    nick_name: str | None = Field(None, serialization_alias="nickName")
+
+
+AS_USER = pydantic.PlainValidator(lambda given: User.model_validate(given))
+BY_ALIAS = pydantic.PlainSerializer(lambda model: model and model.model_dump(by_alias=True))
+
+
+@pytest.mark.parametrize("marks", [(AS_USER,), (AS_USER, BY_ALIAS), (BY_ALIAS, AS_USER)])
+def test_a_plain_validator_gets_the_keys_that_its_model_reads(marks: tuple[object, ...]) -> None:
+    kind = pydantic.create_model("Team", lead=(Annotated[(User, *marks)], ...))
+    value = kind(lead=User(user_name="ada", nick_name="A"))
+    assert testing.call(identity(kind), value) == value
+    with pytest.raises(Fail, match="invalid payload"):
+        testing.call(identity(kind), {"lead": {"user_name": "ada", "nickName": 5}})
+
+
+def test_plain_validators_work_in_lists_in_recursive_models_and_for_unknown_types() -> None:
+    as_range = pydantic.PlainValidator(lambda size: range(size))
+
+    class Team(BaseModel):
+        users: list[Annotated[User, AS_USER]]
+        seats: Annotated[range, as_range, pydantic.PlainSerializer(lambda seats: len(seats))]
+        parent: "Annotated[Team | None, BY_ALIAS]" = None
+
+        @pydantic.field_validator("parent", mode="plain")
+        @classmethod
+        def read_parent(cls, given: Any) -> Any:
+            return given and cls.model_validate(given)
+
+    value = Team(users=[], seats=1, parent=Team(users=[User(user_name="ada")], seats=2))
+    assert testing.call(identity(Team), value) == value
+
+
+def test_a_plain_validator_may_read_the_written_keys_itself() -> None:
+    class Team(BaseModel):
+        team_id: int = Field(serialization_alias="teamId")
+        lead: Annotated[User, pydantic.PlainValidator(lambda it: User(user_name=it["userName"]))]
+
+    value = Team(team_id=1, lead={"userName": "ada"})
+    for given in value, {"teamId": 1, "lead": {"userName": "ada"}}:
+        assert testing.call(identity(Team), given) == value
+
+
+@pytest.mark.parametrize(
+    "annotation",
+    [str | None, Any, Literal["a", None], Annotated[Any, pydantic.BeforeValidator(lambda it: it)]],
+)
+def test_none_under_a_serialization_alias_arrives_as_set(annotation: Any) -> None:
+    class Patch(BaseModel):
+        nick_name: annotation = Field(None, serialization_alias="nickName")
+        shoe_size: int = Field(None, serialization_alias="shoeSize")
+
+    def changes(patch: Patch) -> dict[str, Any]:
+        return patch.model_dump(exclude_unset=True)
+
+    assert testing.call(changes, Patch(nick_name=None)) == {"nick_name": None}
+
+
+def test_a_validator_need_not_accept_a_default_of_none() -> None:
+    stripped = Annotated[str | None, pydantic.AfterValidator(lambda text: text.strip())]
+
+    class Patch(BaseModel):
+        nick_name: stripped = Field(None, serialization_alias="nickName")
+
+    assert testing.call(identity(Patch), Patch()) == Patch()

@@ -40,7 +40,7 @@ type Effect struct {
 	Attempt int          // Assign
 	Reason  string       // CancelAssignment
 	TaskID  string       // CancelAssignment, Finish
-	Task    Work         // Assign; Finish has only its Function
+	Task    Work         // Assign; Finish has only its Function and After
 	Ref     Ref          // Assign, Finish, and all from Await on
 	Outcome task.Outcome // Finish
 	// Waiter is the task's waiter. It is not set if the task stays in the tables: then
@@ -53,6 +53,10 @@ type Effect struct {
 	Foreign bool
 	// Elsewhere says that the session does not hold the assignment to cancel; see attempt_orphans.go.
 	Elsewhere bool
+	// StoredCall says that a Finish is for a submitted task that the balancer has stored; see task.Durable.Submitted.
+	StoredCall bool
+	// AttachedChild says that a Finish is for a child that is not detached from its parent.
+	AttachedChild bool
 }
 
 // Work is the part of a task that a worker needs. It is a copy, because the task may

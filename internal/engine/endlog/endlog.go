@@ -3,7 +3,7 @@
 //
 //	ends := endlog.New(log)
 //	running.Go(func() { ends.Run(stop) })
-//	ends.Note(function, id, &outcome)
+//	ends.Note(endlog.Task{Function: function, ID: id}, &outcome)
 //	ends.Flush()
 //
 // Tasks with the same function, final state and failure reason share one log line, which gives their number. The line
@@ -32,11 +32,21 @@ const (
 	maxKinds = 200
 )
 
+// Task describes a task that has ended.
+type Task struct {
+	Function, ID string
+	// IsChild means that the task has a parent, which may handle its failure. It is false for a detached child.
+	IsChild bool
+	// After has the task's dependencies; nil if it has none.
+	After *task.After
+}
+
 // kind is the key by which tasks are grouped into one log line.
 type kind struct {
 	function string
 	state    task.State
 	reason   string
+	role     role
 }
 
 // line is a pending log line, which reports how many tasks have ended in the same way. `mixed` marks the overflow line,
@@ -68,11 +78,11 @@ func New(to *slog.Logger) *Log {
 
 // Note counts a task's outcome for the log. It ignores tasks that have succeeded. It also ignores tasks that a caller
 // or the handler has ended on purpose, for example by cancelling them. Note does not wait for the logger.
-func (l *Log) Note(function, id string, o *task.Outcome) {
+func (l *Log) Note(t Task, o *task.Outcome) {
 	if o.State == task.Succeeded {
 		return
 	}
-	k := kind{function, o.State, reasonOf(o)}
+	k := kind{t.Function, o.State, reasonOf(o), roleOf(t, o)}
 	if wasAskedFor(o, k.reason) {
 		return
 	}
@@ -83,7 +93,7 @@ func (l *Log) Note(function, id string, o *task.Outcome) {
 		key = kind{}
 	}
 	if l.byKind[key] == nil {
-		l.byKind[key] = &line{kind: k, exampleID: id, mixed: key != k}
+		l.byKind[key] = &line{kind: k, exampleID: t.ID, mixed: key != k}
 		l.waiting = append(l.waiting, l.byKind[key])
 		loop.Wake(l.wake)
 	}
@@ -148,7 +158,9 @@ func (l *Log) write(x *line) {
 		// Log these cancelled children as information, not as a warning. It is normal for a workflow to end before its
 		// children: it may be cancelled, or may wait only for the first child to finish.
 		message, level = "children were cancelled at the end of their parent", slog.LevelInfo
+	case x.role == calledOff:
+		message, level = "tasks were cancelled with a dependency that was cancelled or rejected", slog.LevelInfo
 	}
 	l.to.Log(context.Background(), level, message, "function", x.function, "task_id", x.exampleID, "count", x.count,
-		"state", x.state.String(), "reason", x.reason, "do", nextStep(x.reason))
+		"state", x.state.String(), "reason", x.reason, "do", nextStep(x.kind))
 }

@@ -59,7 +59,7 @@ func TestLog_EachReasonOfTheContract_IsLoggedUnlessItWasAskedFor(t *testing.T) {
 			continue
 		}
 		for _, state := range []task.State{task.Failed, task.Cancelled, task.Expired} {
-			got := logged(t, func(l *Log) { l.Note("mail", "m-7", outcome(state, why)) })
+			got := logged(t, func(l *Log) { l.Note(Task{Function: "mail", ID: "m-7"}, outcome(state, why)) })
 			if askedFor[fmt.Sprint(state, " ", why)] || why == "REJECTED" {
 				if len(got) > 0 {
 					t.Errorf("%v %s: got %+v", state, why, got)
@@ -79,12 +79,12 @@ func TestLog_EachReasonOfTheContract_IsLoggedUnlessItWasAskedFor(t *testing.T) {
 
 func TestLog_HandlersOwnReason_IsLoggedOnlyIfItWantedARetry(t *testing.T) {
 	got := logged(t, func(l *Log) {
-		l.Note("pay", "final", outcome(task.Failed, "DECLINED"))
+		l.Note(Task{Function: "pay", ID: "final"}, outcome(task.Failed, "DECLINED"))
 		exhausted := outcome(task.Failed, "BANK_DOWN")
 		exhausted.Failure.Retry = true
-		l.Note("pay", "exhausted", exhausted)
-		l.Note("pay", "cancelled", &task.Outcome{State: task.Cancelled})
-		l.Note("pay", "paid", &task.Outcome{State: task.Succeeded})
+		l.Note(Task{Function: "pay", ID: "exhausted"}, exhausted)
+		l.Note(Task{Function: "pay", ID: "cancelled"}, &task.Outcome{State: task.Cancelled})
+		l.Note(Task{Function: "pay", ID: "paid"}, &task.Outcome{State: task.Succeeded})
 	})
 	if len(got) != 1 || got[0].TaskID != "exhausted" {
 		t.Errorf("got %+v", got)
@@ -96,7 +96,7 @@ func TestLog_ManyEnds_GiveAFewLinesAMinuteThatCountAll(t *testing.T) {
 	for functions, mostInMinute := range map[int]int{1: 1, 10 * maxKinds: linesInPeriod} {
 		got := logged(t, func(l *Log) {
 			for i := range seconds * inSecond {
-				l.Note(fmt.Sprint("f", i%functions), "id", &task.Outcome{State: task.Expired})
+				l.Note(Task{Function: fmt.Sprint("f", i%functions), ID: "id"}, &task.Outcome{State: task.Expired})
 				if i%inSecond == 0 {
 					time.Sleep(time.Second)
 				}

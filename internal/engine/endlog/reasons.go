@@ -29,11 +29,56 @@ func wasAskedFor(o *task.Outcome, why string) bool {
 	}
 }
 
-// nextStep returns the advice for the log line about tasks that have ended for this reason.
-func nextStep(why string) string {
-	cure := cmp.Or(cures[reason.Reason(why)], "mend the cause, which the task's error names")
-	if why != task.CancelParentFinished {
-		cure += ", then retry the tasks"
+// role is the relation of an ended task to other tasks, which decides whether a retry is good advice.
+type role uint8
+
+const (
+	// standalone is a task that only an operator's retry would repair.
+	standalone role = iota
+	// child is a task whose parent may yet handle the failure.
+	child
+	// calledOff is a task that was cancelled because a dependency was cancelled or rejected on purpose.
+	calledOff
+)
+
+func roleOf(t Task, o *task.Outcome) role {
+	followsDependency := o.State == task.Cancelled && reasonOf(o) == string(reason.DependencyFailed)
+	switch {
+	case followsDependency && wasCalledOff(t.After):
+		return calledOff
+	case t.IsChild:
+		return child
+	default:
+		return standalone
+	}
+}
+
+// wasCalledOff reports whether the first task that has not succeeded was cancelled or rejected on purpose.
+func wasCalledOff(after *task.After) bool {
+	if after == nil || after.Cause == nil {
+		return false
+	}
+	switch reason.Reason(after.Cause.Reason) {
+	case reason.TaskCancelled, reason.Superseded, reason.ParentSucceeded, reason.ParentFinished:
+		return after.Cause.State == task.Cancelled
+	case reason.Rejected:
+		return true
+	default:
+		return false
+	}
+}
+
+// nextStep returns the advice for the log line about tasks that have ended in this way.
+func nextStep(k kind) string {
+	cure := cmp.Or(cures[reason.Reason(k.reason)], "mend the cause, which the task's error names")
+	switch {
+	case k.reason == task.CancelParentFinished: // no parent would use the result of a retry
+	case k.role == calledOff:
+		cure = "nothing, unless the dependency was ended by mistake"
+	case k.role == child:
+		cure = "nothing, if their parents handle the failure; otherwise " + cure + ", then retry the failed parents"
+	default:
+		cure += ", then retry the tasks that are still needed"
 	}
 	return remedy.Fit(cure + "; reparto explain ID says more")
 }

@@ -123,7 +123,7 @@ func TestStart_NamesAndContentsAreSwapped_Fails(t *testing.T) {
 					return
 				}
 				at.wantResult("ok")
-				s.wantWarnings(at, "another function or payload", 1)
+				s.wantWarnings(at, "another function or payload, and keeps those: harmless if a deploy", 1)
 			})
 		})
 	}

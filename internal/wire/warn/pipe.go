@@ -42,6 +42,7 @@ func (l *Log) Piped(p Pipe) {
 	needsNothing := toIsKnown && !to.HasArgument
 	if givesNothing && !needsNothing {
 		l.write("a chain pipes the empty result of a job that declares no result", p.From, "next", p.To, "task_id", p.ID,
-			"do", "define the job with typed.DefineJobWithResult, or give the next task its own payload")
+			"do", "nothing, if the next task reads no payload; "+
+				"otherwise define the job with typed.DefineJobWithResult, or give the next task its own payload")
 	}
 }

@@ -614,7 +614,7 @@ async def test_payload_that_merely_differs_is_logged_once(app, caplog, monkeypat
     monkeypatch.setattr("reparto._steps.host._warned", set())
     assert await app.run(main) == ["paid 201", "paid 101"]
     [warning] = caplog.messages
-    assert "the child 'all/0' keeps the payload" in warning
+    assert "the child 'all/0' keeps the payload" in warning and "harmless if a deploy" in warning
 
 
 async def test_new_child_may_share_a_changing_payload_with_an_older_one(app):

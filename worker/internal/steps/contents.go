@@ -82,7 +82,8 @@ func swapError(name, child, other string) error {
 
 func (r *Run) warnOfContent(name string) {
 	r.host.Warn(Warning{Name: name, Message: "a child was started with another function or payload, and keeps those: " +
-		"compute values that change in a step"})
+		"harmless if a deploy has changed the argument's type, as by a new field; " +
+		"otherwise compute values that change in a step"})
 }
 
 // list is the items of a StartAll.

@@ -52,8 +52,8 @@ def check_pipe(target: Target, task: pb.EnqueueTask) -> None:
             _warn(
                 ("pipe", job, task.function),
                 f"task {task.task_id} of {task.function} will get an empty payload, since the job "
-                f"{job} before it has no result: declare that job's result, or give this task a "
-                "payload of its own",
+                f"{job} before it has no result: harmless if this task reads no payload; otherwise "
+                "declare that job's result, or give this task a payload of its own",
             )
     lacks_result = target.is_job and target.returns is type(None)
     _recent.appendleft((task.task_id, target.name if lacks_result else ""))

@@ -21,7 +21,7 @@ REMEDIES = {
     "CHILDREN_REORDERED": "compute the list of children inside a step, or sort it",
     "DEPENDENCY_FAILED": "repair the child or the input that has failed, or catch its error",
     "FEATURE_MISSING": "update the balancer",
-    "INVALID_PAYLOAD": "make the handler's type read the value, then retry the task",
+    "INVALID_PAYLOAD": "make the handler's type read the value, then retry the task if needed",
     "INVALID_STEP": "correct the name or the options of the call",
     "MEMORY_EXCEEDED": "use less memory, or raise the limit of the processes",
     "METADATA_TOO_LARGE": "send less metadata",
@@ -36,7 +36,7 @@ REMEDIES = {
     "STEP_TIMEOUT": "raise the step's timeout, or catch StepTimeout",
     "STEP_VALUE_INVALID": "correct the value or its type",
     "TOO_MANY_STEPS": "call begin_again earlier, or divide the work among children",
-    "UNKNOWN_FUNCTION": "deploy a worker with this function, then retry the task",
+    "UNKNOWN_FUNCTION": "deploy a worker with this function, then retry the task if needed",
     "WAIT_TIMEOUT": "raise the wait's timeout, or catch WaitTimeout",
 }
 

@@ -46,7 +46,8 @@ export function checkPipe(task: EnqueueTask, lacksResult: boolean, logger?: Logg
       logger ?? handlerScope.logger() ?? defaultLogger,
       `pipe ${job} ${task.function}`,
       `task ${task.taskId} of ${task.function} will get an empty payload, since the job ${job} before it ` +
-        "has no result: define that job with output, or give this task an input of its own, such as null",
+        "has no result: harmless if this task reads no input, and input: null then ends this warning; " +
+        "otherwise define that job with output, or give this task an input of its own",
     );
   if (recent.length === 2 * RECENT_TASKS) recent.splice(0, RECENT_TASKS);
   recent.push({ id: task.taskId, job: lacksResult ? task.function : "" });

@@ -13,7 +13,7 @@ export const REMEDIES: ReadonlyMap<string, string> = new Map([
   ["CHILDREN_REORDERED", "compute the list of children inside a step, or sort it"],
   ["DEPENDENCY_FAILED", "repair the child or the input that has failed, or catch its error"],
   ["FEATURE_MISSING", "update the balancer"],
-  ["INVALID_PAYLOAD", "make the schema read the value, then retry the task"],
+  ["INVALID_PAYLOAD", "make the schema read the value, then retry the task if needed"],
   ["INVALID_STEP", "correct the name or the options of the call"],
   ["MEMORY_EXCEEDED", "use less memory, or raise the limit of the processes"],
   ["NOTES_TOO_LARGE", "store large values elsewhere, and save their keys"],
@@ -27,7 +27,7 @@ export const REMEDIES: ReadonlyMap<string, string> = new Map([
   ["STEP_TIMEOUT", "raise the step's timeout, or catch StepTimeout"],
   ["STEP_VALUE_INVALID", "correct the value or its schema"],
   ["TOO_MANY_STEPS", "call beginAgain earlier, or divide the work among children"],
-  ["UNKNOWN_FUNCTION", "deploy a worker with this function, then retry the task"],
+  ["UNKNOWN_FUNCTION", "deploy a worker with this function, then retry the task if needed"],
   ["WAIT_TIMEOUT", "raise the wait's timeout, or catch WaitTimeout"],
 ]);
 

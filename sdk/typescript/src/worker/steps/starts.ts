@@ -160,7 +160,8 @@ export class Starts {
 
   #warn(name: string): void {
     const message = `the child ${quote(name)} was started with another function or payload, which it keeps`;
-    this.run.warn("content", `${message}: compute changing values inside a step`);
+    const harmless = "harmless if a deploy has changed the argument's type, as by a new field";
+    this.run.warn("content", `${message}: ${harmless}; otherwise compute changing values inside a step`);
   }
 }
 

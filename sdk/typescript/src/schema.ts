@@ -1,5 +1,7 @@
 // Validators of libraries such as Zod, Valibot and ArkType, by the interface of standardschema.dev.
 
+import { fieldNamesOf } from "./field-names.js";
+
 interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
@@ -43,7 +45,7 @@ type Parser<T> = (value: unknown) => T;
 const SCHEMA = Symbol.for("reparto.schema");
 const MAX_ISSUES = 10;
 /** No field of the errors, since a journal or a tracker would store the values in it. */
-const issuesByError = new WeakMap<Error, readonly Issue[]>();
+const rejections = new WeakMap<Error, { schema: unknown; issues: readonly Issue[] }>();
 
 /** Returns a function that throws for an invalid value. */
 export function parserFor<T>(given: Parser<T> | StandardSchema<T>): Parser<T> {
@@ -51,7 +53,7 @@ export function parserFor<T>(given: Parser<T> | StandardSchema<T>): Parser<T> {
   const schema = given as StandardSchema<T>;
   const parse = (value: unknown): T => {
     const verdict = schema["~standard"].validate(value);
-    if (!("then" in verdict)) return valueOf(verdict);
+    if (!("then" in verdict)) return valueOf(schema, verdict);
     verdict.catch(() => {});
     throw new TypeError("the schema is async: use resultsAsync or jsonAsync");
   };
@@ -64,21 +66,38 @@ export function schemaOf<T>(parse: Parser<T> | undefined): StandardSchema<T> | u
 }
 
 /** Returns the valid value, or throws an error that names the first issues. */
-export function valueOf<T>(verdict: Verdict<T>): T {
+export function valueOf<T>(schema: StandardSchema<T>, verdict: Verdict<T>): T {
   if (!verdict.issues) return verdict.value;
   const issues = verdict.issues.slice(0, MAX_ISSUES);
-  const described = issues.map((issue) => [placeOf(issue), issue.message].filter(Boolean).join(": "));
+  const described = issues.map((issue) =>
+    [keysOf(issue).join("."), issue.message].filter(Boolean).join(": "),
+  );
   const error = new TypeError(described.join("; "));
-  issuesByError.set(error, issues);
+  rejections.set(error, { schema, issues });
   throw error;
 }
 
-/** Returns the paths that an error of `valueOf` or of a library's `parse` names. That of the whole value is "". */
+/**
+ * Returns the paths that an error of `valueOf` or of a library's `parse` names, for a log. That of the whole value
+ * is "". A key that may be data is "*".
+ */
 export function rejectedPlaces(error: Error): string[] {
-  const issues = issuesByError.get(error) ?? (error as { issues?: unknown }).issues;
-  return Array.isArray(issues) ? Array.from(issues as Issue[], placeOf).slice(0, MAX_ISSUES) : [];
+  const rejection = rejections.get(error);
+  const issues = rejection?.issues ?? (error as { issues?: unknown }).issues;
+  if (!Array.isArray(issues)) return [];
+  const declared = fieldNamesOf(rejection?.schema);
+  return Array.from(issues as Issue[])
+    .slice(0, MAX_ISSUES)
+    .map((issue) => maskedPlaceOf(issue, declared));
 }
 
-function placeOf({ path = [] }: Issue): string {
-  return Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
+function maskedPlaceOf(issue: Issue, declared: ReadonlySet<string>): string {
+  const keys = keysOf(issue);
+  // The name of a missing field can't have come from the value. Only the message says that it is missing.
+  const missing = /received undefined$/.test(issue.message) ? keys.at(-1) : undefined;
+  return keys.map((key) => (declared.has(key) || key === missing ? key : "*")).join(".");
+}
+
+function keysOf({ path = [] }: Issue): string[] {
+  return Array.from(path, (part) => String(typeof part === "object" ? part.key : part));
 }

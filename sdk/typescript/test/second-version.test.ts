@@ -128,7 +128,7 @@ describe("a saved value that the schema rejects", () => {
   test.each([
     ["an async schema", z.any().refine(() => Promise.resolve(false)), "the schema rejects the value"],
     ["ArkType", type({ fee: "'none'" }), 'the schema rejects the field "fee"'],
-    ["Zod's parse", (value: unknown) => strict.parse(value), 'the schema rejects the field "fee"'],
+    ["Zod's parse", (value: unknown) => strict.parse(value), 'the schema rejects the field "*"'],
     ["a function", (value: unknown) => BigInt(json(value)), 'decoding has thrown "SyntaxError"'],
   ])("fails a function without retries, and is not quoted in the log by %s", async (_, schema, reason) => {
     const { log } = await redeploy(({ step }) => step("pay", pay, { schema }), "order");

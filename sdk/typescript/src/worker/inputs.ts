@@ -55,7 +55,7 @@ export class Input<T = unknown> extends Content<T> {
     const schema = schemaOf(fn.output);
     if (!schema) return this.json(fn);
     try {
-      return valueOf(await schema["~standard"].validate(this.json()));
+      return valueOf(schema, await schema["~standard"].validate(this.json()));
     } catch (cause) {
       throw this.#unfit(cause);
     }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,34 @@ func TestEmit_BufferIsReused_SendsWhatItHad(t *testing.T) {
 			}
 		}
 	}), "a", "b", "c")
+}
+
+func TestEmit_TaskTakesNoOutput_WarnsOnceForEachFunction(t *testing.T) {
+	var logged bytes.Buffer
+	synctest.Test(t, func(t *testing.T) {
+		emits := func(ctx context.Context, _ Task) ([]byte, error) { return nil, Emit(ctx, []byte("x")) }
+		b := newBalancer(t)
+		options := Options{Log: slog.New(slog.NewTextHandler(&logged, nil))}
+		w := start(t, b, Handlers{"f": emits, "g": emits, "h": emits}, options)
+		k := b.accept(t)
+		for _, task := range []*pb.AssignTask{streaming(1), assignment("g", 2), assignment("g", 3), assignment("h", 4)} {
+			k.send(&pb.WorkResponse{AssignTasks: []*pb.AssignTask{task}})
+			for len(k.results) == 0 {
+				k.results = k.next().GetTaskResults()
+			}
+			if r := k.answer(); r.GetFailure() != nil {
+				t.Errorf("got the answer %v", r)
+			}
+		}
+		w.stop()
+		k.closeNormally()
+		w.wantNil()
+	})
+	var warned []string
+	for _, found := range regexp.MustCompile(`run or enqueue.* function=(.*)`).FindAllStringSubmatch(logged.String(), -1) {
+		warned = append(warned, found[1])
+	}
+	wantTexts(t, warned, "g", "h")
 }
 
 func TestOutput_OutsideAHandler_DoesNothing(t *testing.T) {

@@ -8,7 +8,7 @@ import threading
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Context, Worker
+from reparto import Context, Worker, testing
 from reparto._worker.pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
@@ -99,6 +99,17 @@ async def test_cancel_ends_a_blocked_emit(flood):
 async def test_task_without_output_neither_sends_nor_blocks(flood):
     async with running(flood, takes_output=False) as wire:
         assert not (await wire.answer()).HasField("failure") and not wire.items
+
+
+async def test_a_fake_warns_of_emit_only_in_a_call(caplog: pytest.LogCaptureFixture) -> None:
+    worker = Worker()
+    worker.task("faked-flood")(async_flood)
+    async with testing.FakeClient(worker) as fake:
+        await fake.run("faked-flood")
+        assert not caplog.messages
+        await fake.submit("faked-flood")
+    [warning] = caplog.messages
+    assert "run or enqueue" in warning
 
 
 async def test_items_are_encoded_split_and_limited():

@@ -1,18 +1,21 @@
 """Handlers in child processes, and `python -m reparto`."""
 
+import asyncio
 import hashlib
 import os
+import re
 import shutil
 import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import grpc
 import pytest
 from conftest import PATIENCE, SDK, until, until_task
 
-from reparto import TaskFailed, Worker
+from reparto import Client, TaskFailed, Worker
 from reparto.v1 import task_pb2 as pb
 
 
@@ -434,3 +437,30 @@ async def test_step_of_an_attempt_that_was_given_up_does_not_begin(
     parent.send_signal(signal.SIGCONT)
     await marked(tmp_path / "left")
     assert not (tmp_path / "charged").exists()
+
+
+EMITTER = """
+from reparto import Context, Worker
+
+worker = Worker()
+
+def emits(ctx: Context) -> None:
+    ctx.emit("a")
+    ctx.emit("b")
+
+for name in "job", "first", "second":
+    worker.task(name)(emits)
+"""
+
+
+@pytest.mark.parametrize("flag", ["--log-level=warning", "--processes=2"])
+async def test_emit_in_a_call_warns_once_for_each_function(
+    serve: Any, client: Client, tmp_path: Path, flag: str
+) -> None:
+    (tmp_path / "emitter.py").write_text(EMITTER)
+    serve(flag, target="emitter:worker")
+    await client.run("job")
+    for name in "first", "second":
+        await asyncio.gather(*(client.submit(name) for _ in range(6)))
+    warned = re.findall(r"of (\w+), emitted .* run or enqueue", (tmp_path / "log").read_text())
+    assert warned == ["first", "second"]

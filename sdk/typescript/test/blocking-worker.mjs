@@ -120,6 +120,7 @@ await new Worker({
     for (const end = Date.now() + 600_000; Date.now() < end;);
   })
   .task("wait", (task) => (say(`${task.id} runs in ${process.pid}.`), blockUntil(task.text()), "released"))
+  .task("emitPid", (_, { emit }) => emit("a").then(() => `${process.pid}`))
   .task("talk", async (task, { emit, log, progress }) => {
     for (let i = 0; i < 40; i++) await emit(String(i).padEnd(16 << 10));
     console.log("from the console");

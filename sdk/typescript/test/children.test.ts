@@ -242,3 +242,10 @@ test("mistakes in the option processes are named", () => {
   expect(make({ module, maxMemory: "5 apples" })).toThrow("invalid maxMemory");
   expect(() => new Worker({ processes: { module }, allAddresses: true })).toThrow("allAddresses");
 });
+
+test("emit in a call warns once for all processes", async () => {
+  const { c, w } = await start({ processes: { maxTasks: 1 } });
+  const pids = [(await c.submit("emitPid", "")).text(), (await c.submit("emitPid", "")).text()];
+  expect(pids[0]).not.toBe(pids[1]);
+  await expect.poll(() => w.output().match(/emitPid: .* run or enqueue/g)).toHaveLength(1);
+});

@@ -3,7 +3,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { defineJob, Fail, outboxChain, outboxRow, type Client, type TaskHandler } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
+import { type } from "arktype";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { z as z3 } from "zod/v3";
 import { Reason } from "../src/gen/reparto/v1/reason_pb.js";
 import { warnSparingly } from "../src/log-limit.js";
 import type { Logger } from "../src/log.js";
@@ -83,6 +86,25 @@ describe("the worker's log", () => {
     }
   });
 
+  const Team = z.object({ users: z.record(z.string(), z.object({ age: z.number() }).array()).optional() });
+  const Team3 = z3.object({ users: z3.record(z3.object({ age: z3.number() }).array()).optional() });
+  const TeamOfArkType = type({ "users?": { "[string]": type({ age: "number" }).array() } });
+  test.each([
+    ["Zod", Team.transform((team) => team), { age: "x" }, "users.*.*.age"],
+    ["Zod 3", Team3, { age: "x" }, "users.*.*.age"],
+    ["ArkType", TeamOfArkType, { age: "x" }, "users.*.*.age"],
+    ["a function", (value: unknown) => Team.parse(value), { age: "x" }, "*.*.*.*"],
+    ["a function that misses a field", (value: unknown) => Team.parse(value), {}, "*.*.*.age"],
+  ])("masks the keys of a record: %s", async (_, input, user, place) => {
+    const { lines, logger } = recording();
+    const c = new FakeClient({ logger });
+    onTestFinished(() => c.close());
+    const job = defineJob<unknown>("team", { input });
+    c.task(job, (task) => void task.json());
+    await expect(c.run(job, { users: { "ada@example.com": [user] } })).rejects.toThrow("ada@example.com");
+    expect(lines).toEqual([expect.stringContaining(`the schema rejects the field "${place}": `)]);
+  });
+
   test("has few lines for many failures", async () => {
     const { c, lines } = await open("fake", causes);
     for (const name of [...Array<string>(30).fill("INVALID_PAYLOAD"), "INVALID_STEP"])
@@ -91,6 +113,14 @@ describe("the worker's log", () => {
       expect.stringContaining("(10 like this"),
       expect.stringContaining("INVALID_STEP"),
     ]);
+  });
+
+  test.each<Kind>(["grpc", "fake"])("names each function that emits in a call, once: %s", async (kind) => {
+    const emits: TaskHandler = (_, { emit }) => emit("a");
+    const { c, lines } = await open(kind, { job: emits, first: emits, second: emits });
+    await c.run("job", "");
+    for (const name of ["first", "first", "second"]) await c.submit(name, "");
+    expect(lines.map((line) => /^(\w+): .* run or enqueue/.exec(line)?.[1])).toEqual(["first", "second"]);
   });
 
   test("is limited for any number of kinds, and for a minute", () => {
@@ -162,7 +192,7 @@ test("a pipe from a job without a result warns, also in the outbox", async () =>
     outboxRow("d", "", { after: { ids: [outboxRow(job, "secret").id], pipe: true } });
   }
   const warned = lines.map(
-    (line) => /of (\w+) will get an empty payload, since the job fetch /.exec(line)?.[1],
+    (line) => /of (\w+) will get an empty payload, since the job fetch .* harmless if /.exec(line)?.[1],
   );
   expect(warned).toEqual([..."abcd"]);
 });

@@ -23,6 +23,7 @@ from .._worker.executor import Executor, current_executor
 from .._worker.exits import from_signal
 from .._worker.failure import cancellation, failure_of, is_snooze
 from .._worker.handler_clients import HandlerClients
+from .._worker.output import warn_if_no_output
 from .._worker.worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
@@ -93,6 +94,7 @@ class Attempt:
         return answered(saved)
 
     def emit(self, ctx: Context, item: pb.OutputItem) -> None:
+        warn_if_no_output(ctx)
         lives = self._record.task.begun_again
         step = f"{item.step}~life/{lives + 1}" if item.step and lives else item.step
         self._append(data=item.data, step=step, begins=item.begins)

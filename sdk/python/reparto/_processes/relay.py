@@ -30,6 +30,7 @@ class RelayedOutputs(Outputs):
         self._pipe, self._loop = pipe, loop
         self._token: int | None = None
         self._untaken: deque[Future[None]] = deque()
+        self._has_dropped = False  # the task has emitted data, and takes no output
         self._progress: pb.Progress | None = None  # not yet sent
         self._progress_due = 0.0
         self._saves = Saves(0)
@@ -39,6 +40,7 @@ class RelayedOutputs(Outputs):
         with self._lock:
             self._token, self._progress_due = token, 0.0
             self._saves = Saves(token)
+            self._has_dropped = False
             self.knows_saves, self.knows_journals, self.features = knows
             self._running_step = None
 
@@ -63,6 +65,9 @@ class RelayedOutputs(Outputs):
     def emit(self, ctx: Context, item: OutputItem) -> Future[None] | None:
         with self._lock:
             ctx.raise_if_cancelled()
+            if not ctx._assignment.takes_output:
+                self._report_first_item(ctx)
+                return None
             encoded = item.SerializeToString()
             if not (self._takes(ctx) and self._pipe.send("emit", self._token, encoded)):
                 return None
@@ -119,6 +124,12 @@ class RelayedOutputs(Outputs):
                 self._progress_due = max(self._progress_due, earliest) + _PROGRESS_INTERVAL
                 self._progress = None
                 self._pipe.send("progress", report.token, report.SerializeToString())
+
+    def _report_first_item(self, ctx: Context) -> None:
+        """Send a task's first item without its data, so that the parent warns for all processes."""
+        if ctx._assignment.token == self._token and not self._has_dropped:
+            self._has_dropped = True
+            self._pipe.send("emit", self._token, b"")
 
     def _takes(self, ctx: Context) -> bool:
         return ctx._assignment.takes_output and ctx._assignment.token == self._token

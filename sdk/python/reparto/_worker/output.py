@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from .._steps.saves import TOO_OLD, Answer, Saves, answered, missing_feature
+from .._text import warn_once
 from .._transport.standing import Standing
 from .._transport.stream import Alone
 from ..v1 import worker_pb2 as pb
@@ -19,6 +20,16 @@ from .context import Context
 _WINDOW = 256 << 10  # unacknowledged bytes of one task
 _PROGRESS_INTERVAL = 0.2
 _FRAME_STEPS = 256
+
+
+def warn_if_no_output(ctx: Context) -> None:
+    """Warn, once for each function, if the data that a handler emits is dropped."""
+    if not ctx._assignment.takes_output:
+        warn_once(
+            f"in a task of {ctx.function}, emitted data reaches nobody, since a submitted task has "
+            "no output: to stream, start the task with run or enqueue; if you already do, update "
+            "the balancer"
+        )
 
 
 class _TaskOutput:
@@ -91,6 +102,7 @@ class Outputs:
                 out.saves.answer(saved)
 
     def emit(self, ctx: Context, item: OutputItem) -> Future[None] | None:
+        warn_if_no_output(ctx)
         with self._lock:
             ctx.raise_if_cancelled()  # under the lock, so that `cancel` finds every waiter
             if not (out := self._open(ctx)):

@@ -9,7 +9,7 @@ import { captureConsole } from "../worker/console.js";
 import { Executor, type Equipment } from "../worker/executor.js";
 import { Cancelled } from "../worker/handler.js";
 import { Job, type Host, type Outcome } from "../worker/job.js";
-import type { Origin, Sink } from "../worker/output.js";
+import { warnOfDroppedData, type Origin, type Sink } from "../worker/output.js";
 import { tooLarge } from "../worker/failure.js";
 import type { CurrentStep, RunHost, SaveRequest } from "../worker/steps/host.js";
 import { mustRewind } from "../worker/steps/rewind.js";
@@ -120,6 +120,11 @@ export class Handlers implements Host {
   onStep(job: Job, step: CurrentStep | undefined): void {
     const entry = this.#running.get(job);
     if (entry) entry.task.runningStep = step && create(StepTrySchema, step);
+  }
+
+  onDroppedData({ assigned }: Job): void {
+    const worker = this.workerFor(assigned.function);
+    if (worker) warnOfDroppedData(assigned.function, worker.settings.logger);
   }
 
   sinkOf(job: Job): Sink {

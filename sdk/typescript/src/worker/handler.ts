@@ -135,7 +135,7 @@ export interface WorkerContext extends Context {
   /**
    * Sends a partial result of at most 16 KiB to the readers of the task's output. Await it: it waits while
    * 256 KiB are not yet stored, and rejects with a {@link Cancelled} once the result is no longer wanted.
-   * A submitted task has no output, so there it sends nothing.
+   * A submitted task has no output, so there it sends nothing, and the worker warns once for each function.
    */
   readonly emit: (value: string | Uint8Array) => Promise<void>;
   /**

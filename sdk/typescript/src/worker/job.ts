@@ -148,6 +148,8 @@ export interface Host {
   hold?(job: Job, resume: () => void): boolean;
   /** Returns nothing if a step may begin now, and else a promise that resolves once one may. It never rejects. */
   contact?(job: Job): Promise<void> | undefined;
+  /** The handler has emitted data, but its task takes no output. */
+  onDroppedData?(job: Job): void;
   /** As `RunHost.onStep`. */
   onStep?(job: Job, step: CurrentStep | undefined): void;
   /** Returns what a fake changes about the run of a job. */
@@ -211,6 +213,7 @@ export class JobContext implements TaskContext {
       const origin = run?.originOfData();
       try {
         if (this.#job.cancelled) throw this.#job.cancelled;
+        if (!this.#job.assigned.takesOutput) return this.#host.onDroppedData?.(this.#job);
         const sent = this.#sink?.emit(data, origin);
         await (run && sent ? run.during(() => sent) : sent);
       } catch (error) {

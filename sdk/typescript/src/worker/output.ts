@@ -2,7 +2,9 @@
 
 import { onAbort } from "../abort.js";
 import { unicode } from "../check.js";
+import { warnOnce } from "../doubts.js";
 import type { OutputItem, TaskProgress } from "../gen/reparto/v1/task_pb.js";
+import type { Logger } from "../log.js";
 import { Queue } from "../queue.js";
 import { cut } from "./cut.js";
 
@@ -25,6 +27,14 @@ export interface Sink {
   emit(data: Uint8Array, origin?: Origin): Promise<void>;
   log(line: string): void;
   progress(percent: number, message: string): void;
+}
+
+/** Warns, once for each function, that the data of `emit` is dropped. */
+export function warnOfDroppedData(name: string, logger: Logger): void {
+  const message =
+    `${name}: emitted data reaches nobody, since a submitted task has no output: ` +
+    "to stream, start the task with run or enqueue; if you already do, update the balancer";
+  warnOnce(`emit ${name}`, message, logger);
 }
 
 /** Checks the argument of `emit`. It returns a copy, so that the handler may use its buffer again. */
@@ -103,7 +113,6 @@ export class JobOutput implements Sink {
   }
 
   emit(data: Uint8Array, origin = NO_ORIGIN): Promise<void> {
-    if (!this.source.assigned.takesOutput) return DONE;
     if (this.#blocked.peek() || !this.#fits(data.length + Buffer.byteLength(origin.step)))
       return this.#block(data, origin);
     this.#append({ case: "data", value: data }, origin);

@@ -20,7 +20,7 @@ import { logEnd } from "./failure-log.js";
 import { failureOf, isSnooze, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
-import { JobOutput } from "./output.js";
+import { JobOutput, warnOfDroppedData } from "./output.js";
 import { refused } from "./steps/errors.js";
 import { sizeOfReports } from "./steps/failed-steps.js";
 import { MAX_NAMES } from "./steps/names.js";
@@ -198,6 +198,10 @@ export class Pool implements Host {
     if (!ran) return;
     this.#running--;
     this.start();
+  }
+
+  onDroppedData(job: Job): void {
+    warnOfDroppedData(job.assigned.function, this.size.logger);
   }
 
   sinkOf(job: Job): JobOutput {

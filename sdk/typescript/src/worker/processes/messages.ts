@@ -50,6 +50,8 @@ export type Event =
   /** The job was cancelled, and the listeners of its signal run: the handler does not block. */
   | { kind: "aborted" }
   | { kind: "emit"; data: Uint8Array; origin?: Origin }
+  /** The handler has emitted data, but its task takes no output. */
+  | { kind: "dropped" }
   | { kind: "step"; step?: CurrentStep }
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }

@@ -50,6 +50,8 @@ class Parent implements Host, Sink {
   readonly #stragglers: Stragglers;
   /** The calls of `emit` that the parent has not confirmed. */
   readonly #emits = new Queue<{ resolve(): void; reject(reason: unknown): void }>();
+  /** The functions whose dropped data the parent knows of. */
+  readonly #dropping = new Set<string>();
   /** The saves that the parent has not answered. */
   readonly #saves = new Map<number, (saved: Saved) => void>();
   /** The steps that wait until the parent lets them begin. */
@@ -110,12 +112,18 @@ class Parent implements Host, Sink {
     if (!job.answer) writeEvent({ kind: "step", step });
   }
 
+  // The parent warns, once for all processes.
+  onDroppedData({ answer, assigned }: Job): void {
+    if (answer || this.#dropping.has(assigned.function)) return;
+    this.#dropping.add(assigned.function);
+    writeEvent({ kind: "dropped" });
+  }
+
   sinkOf(): Sink {
     return this;
   }
 
   emit(data: Uint8Array, origin?: Origin): Promise<void> {
-    if (!this.#job!.assigned.takesOutput) return Promise.resolve();
     writeEvent({ kind: "emit", data, origin });
     return new Promise((resolve, reject) => this.#emits.push({ resolve, reject }));
   }

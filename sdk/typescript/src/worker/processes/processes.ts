@@ -175,6 +175,8 @@ export class Processes {
             .then(confirm, () => {});
         return;
       }
+      case "dropped":
+        return host.onDroppedData?.(job);
       case "step":
         return host.onStep?.(job, event.step);
       case "log":

@@ -22,7 +22,7 @@ type guide struct {
 	check func(e *example)
 }
 
-var guides = slices.Concat(jobGuides, limitGuides, queueSizeGuides, workflowGuides)
+var guides = slices.Concat(callGuides, jobGuides, limitGuides, queueSizeGuides, workflowGuides)
 
 // testedElsewhere names the test of each page whose code needs more than a balancer, such as a framework.
 var testedElsewhere = map[string]string{

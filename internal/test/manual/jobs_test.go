@@ -106,6 +106,7 @@ func checkTests(e *example) {
 func checkQuickstartGo(e *example) {
 	p := e.start("main.go")
 	p.WaitLine("mail to ada@example.com, attempt 2")
+	p.WaitLine("Hello, Ada")
 	p.Signal(syscall.SIGINT)
 	e.equal(p.Exit(), 0)
 	checkTests(e)
@@ -115,6 +116,9 @@ func checkQuickstart(e *example) {
 	p := e.start("jobs.py", "worker.ts")
 	app := e.start("app.py", "app.ts")
 	e.equal(app.Exit(), 0)
+	caller := e.start("call.py", "call.ts")
+	e.equal(caller.Exit(), 0)
+	e.contains(caller.Stdout(), "Hello, Ada")
 	p.WaitLine("mail to ada@example.com, attempt 2")
 	daily := e.schedule("daily")
 	e.equal(daily.Next[0].UTC().Format("15:04"), "08:00")

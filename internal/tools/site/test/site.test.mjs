@@ -24,6 +24,7 @@ for (const [words, wanted] of Object.entries({
   "arguments not JSON serializable": "guides/jobs",
   "stop active job": "guides/cancelling",
   "clean up old results": "guides/cancelling",
+  "serve a model": "guides/calls",
   SSO: "operate/single-sign-on",
   UI: "operate/console",
   "web UI": "operate/console",

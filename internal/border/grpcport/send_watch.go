@@ -14,22 +14,28 @@ type sendWatch struct {
 	ticker  *time.Ticker
 	limit   time.Duration
 	began   time.Time
-	sending atomic.Int64 // when the current send began, as the time since began; 0 if there is none
+	sender  sender
+	sending atomic.Bool
+	movedAt atomic.Int64 // when a send last began or bytes last moved, as the time since began
 }
 
 // startSendWatch returns a sendWatch. The caller must stop its ticker.
 func startSendWatch(limit time.Duration) *sendWatch {
-	return &sendWatch{ticker: time.NewTicker(max(limit/4, time.Millisecond)), limit: limit, began: time.Now()}
+	w := &sendWatch{ticker: time.NewTicker(max(limit/4, time.Millisecond)), limit: limit, began: time.Now()}
+	w.sender.moved = w.moved
+	return w
 }
 
 func (w *sendWatch) send(stream grpc.ServerStream, message any) error {
-	w.sending.Store(int64(time.Since(w.began)) + 1)
-	defer w.sending.Store(0)
-	return stream.SendMsg(message)
+	w.moved()
+	w.sending.Store(true)
+	defer w.sending.Store(false)
+	return w.sender.send(stream, message)
 }
 
-// blocked reports whether the current send has reached the limit.
+func (w *sendWatch) moved() { w.movedAt.Store(int64(time.Since(w.began))) }
+
+// blocked reports whether the current send has made no progress for the limit.
 func (w *sendWatch) blocked() bool {
-	since := w.sending.Load()
-	return since > 0 && time.Since(w.began)-time.Duration(since) >= w.limit
+	return w.sending.Load() && time.Since(w.began)-time.Duration(w.movedAt.Load()) >= w.limit
 }

@@ -22,6 +22,7 @@ import (
 type clientStream struct {
 	s      *taskService
 	stream pb.TaskService_SubmitStreamServer
+	sends  *sendWatch
 	caller *admission.Caller
 	over   bool          // the last frame exceeded the caller's own limits; used by the reader only
 	ready  chan struct{} // holds a token when there may be outcomes to send
@@ -69,7 +70,7 @@ type taskService struct {
 
 func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) error {
 	c := &clientStream{
-		s: s, stream: stream, caller: admission.From(stream.Context()),
+		s: s, stream: stream, caller: admission.From(stream.Context()), sends: startSendWatch(s.limits.SendLimit),
 		ready: make(chan struct{}, 1), room: make(chan struct{}, 1), slow: make(chan struct{}, 1), sent: time.Now(),
 	}
 	c.unread = s.account.Open(account.Responses, c.caller.Owner())
@@ -79,8 +80,8 @@ func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) err
 	defer c.abandonAll()
 	// Only returning from this method ends a Send that blocks.
 	every := max(min(s.limits.SendLimit/4, s.limits.Heartbeat/4), time.Millisecond)
-	watch := time.NewTicker(every)
-	defer watch.Stop()
+	c.sends.ticker.Reset(every)
+	defer c.sends.ticker.Stop()
 	draining := s.events.draining
 	for {
 		select {
@@ -97,8 +98,8 @@ func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) err
 		case <-draining:
 			c.set(&c.draining)
 			draining = nil
-		case <-watch.C:
-			if c.blocked() >= s.limits.SendLimit {
+		case <-c.sends.ticker.C:
+			if c.sends.blocked() {
 				return api.Refuse(dispatch.ErrSendBlocked)
 			}
 			c.keepAlive(s.limits.Heartbeat - every)
@@ -118,15 +119,6 @@ func signal(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-func (c *clientStream) blocked() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.sending.IsZero() {
-		return 0
-	}
-	return time.Since(c.sending)
 }
 
 // keepAlive makes the writer send an empty frame if tasks are in flight and no frame has

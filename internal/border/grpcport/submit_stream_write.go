@@ -23,21 +23,21 @@ func (c *clientStream) write() error {
 		}
 		if len(out) == 0 {
 			frame.Outcomes = frame.Outcomes[:0]
-			if err := c.stream.Send(frame); err != nil {
+			if err := c.sends.send(c.stream, frame); err != nil {
 				return err
 			}
 		}
 		for rest := out; len(rest) > 0; {
 			n := fitting(rest)
 			c.fill(frame, rest[:n])
-			if err := c.stream.Send(frame); err != nil {
+			if err := c.sends.send(c.stream, frame); err != nil {
 				return err
 			}
 			for _, o := range frame.Outcomes {
 				*o = pb.StreamOutcome{} // an idle stream must not hold results
 			}
 			rest = rest[n:]
-			c.moved()
+			c.frameSent()
 		}
 		clear(out)
 	}
@@ -78,8 +78,8 @@ func (c *clientStream) take(empty []api.Answer) ([]api.Answer, bool, error) {
 	}
 }
 
-// moved restarts the time limit for the next frame.
-func (c *clientStream) moved() {
+// frameSent restarts the time that countUnread allows for a frame.
+func (c *clientStream) frameSent() {
 	c.mu.Lock()
 	c.sending = time.Now()
 	c.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"reparto/internal/core/crashloop"
+	"reparto/internal/wire/remedy"
 )
 
 // Why a session ended. Compare with errors.Is: a cause may carry details.
@@ -22,7 +23,7 @@ var (
 
 	ErrReplaced    = errors.New("a newer session of the same worker_id took its place")
 	ErrSilent      = errors.New("the worker has been silent for three heartbeat intervals")
-	ErrSendBlocked = errors.New("the peer did not read what was sent to it within the send limit")
+	ErrSendBlocked = errors.New("the peer read nothing of what was sent to it within the send limit (--send-limit)")
 	ErrClosed      = errors.New("the balancer has stopped")
 )
 
@@ -94,6 +95,12 @@ func (d *Dispatcher) endReason(s *session, cause error) EndReason {
 	return EndLeft
 }
 
+// endCures has the advice for sessions that a time limit has ended.
+var endCures = map[EndReason]string{
+	EndSilent:     "check the worker; if it sends large results over a slow link, raise --heartbeat",
+	EndNotReading: "check the worker; if its link is very slow, raise --send-limit",
+}
+
 // recordEnd counts and logs the end of a session that held so many tasks. The caller
 // holds d.mu.
 func (d *Dispatcher) recordEnd(s *session, cause error, held int) {
@@ -109,7 +116,9 @@ func (d *Dispatcher) recordEnd(s *session, cause error, held int) {
 		})
 	}
 	log := d.log.With("worker_id", s.workerID, "session_id", s.id, "reason", string(reason), "held", held)
-	if reason == EndSilent || reason == EndNotReading || reason == EndRefused || reason == EndBroken && held > 0 {
+	if cure, ok := endCures[reason]; ok {
+		log.Warn("worker left", "error", remedy.Fit(cause.Error()), "do", remedy.Fit(cure))
+	} else if reason == EndRefused || reason == EndBroken && held > 0 {
 		log.Warn("worker left", "error", cause)
 	} else {
 		log.Info("worker left")

@@ -73,6 +73,7 @@ var forApplication = strings.NewReplacer(
 	"--max-schedule-bytes", fixed,
 	"as --max-schedules allows", "as it allows",
 	"--max-schedules", fixed,
+	"--send-limit", fixed,
 	"the balancer's --max-payload", "the balancer's limit for payloads",
 	"exceeds --max-retention", "exceeds the longest retention",
 	"after --lease", "after its lease",
@@ -81,6 +82,9 @@ var forApplication = strings.NewReplacer(
 
 	"raise --max-payload", program,
 	"raise --max-ttl", program,
+	"raise --send-limit", program,
+	"raise --heartbeat", program,
+	"raise its --heartbeat", program,
 	"raise the balancer's --max-retention", program,
 	"with --blobs it accepts more", "pass a reference, or "+program,
 	"start the balancer with --blobs", program,

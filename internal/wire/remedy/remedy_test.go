@@ -14,7 +14,7 @@ import (
 // balancerFlag matches the flags of reparto-balancer, except those of features that an embedded balancer lacks, such as
 // quotas.
 var balancerFlag = regexp.MustCompile(
-	`--(max-|memory|blobs|lease|link|migrate|pg-|cluster|store|claim-|heartbeat|drain-|node|failed-retention)`)
+	`--(max-|memory|blobs|lease|link|migrate|pg-|cluster|store|claim-|heartbeat|send-|drain-|node|failed-retention)`)
 
 func TestFit_EachMessageThatNamesAFlag_HasAFormForApplications(t *testing.T) {
 	root, found := os.DirFS("../../.."), 0

@@ -93,7 +93,10 @@ class Session:
         self.stream.silence += period
         if self.stream.silence > self._silence_limit + period:
             self._settings.endpoint.suspect()
-            self.stream.abort(f"the balancer has been silent for {self._silence_limit:.1f} s")
+            why = f"the balancer has been silent for {self._silence_limit:.1f} s"
+            if self.ack:
+                why += "; for large payloads on a slow link, raise its --heartbeat"
+            self.stream.abort(why)
         elif self.closed_at and time.monotonic() > self.closed_at + _CLOSE_TIMEOUT:
             self.stream.abort("the balancer did not end the stream")
         elif self.ack and not self.closed_at:

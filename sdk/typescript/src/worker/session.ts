@@ -25,6 +25,8 @@ const CLOSE_MS = 5000;
 // Silence is counted in ticks and not in time: after a blocked event loop, frames may wait unread.
 const TICKS_PER_HEARTBEAT = 4;
 const SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT;
+const SILENT =
+  "the balancer has missed three heartbeats; for large payloads on a slow link, raise its --heartbeat";
 
 export interface SessionHooks {
   around?: (work: () => Promise<void>, signal: AbortSignal) => Promise<void>;
@@ -144,7 +146,7 @@ export class Session {
   }
 
   #tick(): void {
-    if (++this.#ticksSinceReceived > SILENT_TICKS) this.abort("the balancer has missed three heartbeats");
+    if (++this.#ticksSinceReceived > SILENT_TICKS) this.abort(SILENT);
     else this.#outbox.wake();
   }
 

@@ -4216,7 +4216,7 @@ export const TaskService: GenService<{
    *
    * A refused task gets an outcome with `error`; the stream continues. A stream that
    * breaks cancels the tasks that it has in flight. The balancer stops reading from a
-   * client that does not read its outcomes. It ends the stream when a send has blocked
+   * client that does not read its outcomes. It ends the stream when a send has made no progress
    * for the send limit (10 s by default; ABORTED · SEND_BLOCKED), or when the waiting
    * outcomes exceed the outbox limit (256 MiB by default; RESOURCE_EXHAUSTED ·
    * SLOW_CONSUMER).

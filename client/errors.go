@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -15,6 +16,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/remedy"
 )
 
 // TaskError is the error of a task that failed: a worker reported the failure, or the
@@ -176,6 +178,9 @@ func fromStatus(err error) *Error {
 		case *errdetails.RetryInfo:
 			out.RetryAfter = d.GetRetryDelay().AsDuration()
 		}
+	}
+	if tooLarge(out) && strings.Contains(out.Message, "received") { // gRPC has answered before the balancer could
+		out.Message += ": to send a larger payload, " + remedy.Fit(remedy.RaiseMaxPayload)
 	}
 	return out
 }

@@ -151,7 +151,7 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 		return in, nil, &Error{
 			Code: codes.InvalidArgument, Reason: string(reason.PayloadTooLarge), TaskID: t.ID,
 			Message: fmt.Sprintf("the payload has %d bytes, and the balancer accepts at most %d; %s",
-				content.Size(), most, remedy.Fit("with --blobs it accepts more")),
+				content.Size(), most, remedy.Fit("raise its --max-payload; with --blobs it accepts more")),
 		}
 	}
 	in.bytes, err = io.ReadAll(io.NewSectionReader(content, 0, content.Size()))

@@ -6,6 +6,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/remedy"
 	"reparto/worker/internal/failure"
 )
 
@@ -59,5 +60,10 @@ func WithErrorType(err error, name string) error {
 }
 
 func resultTooLarge(size, limit int) *pb.Failure {
-	return failure.New(reasonResultTooLarge, fmt.Sprintf("the result has %d bytes; at most %d are allowed", size, limit))
+	return failure.New(reasonResultTooLarge, errResultSize(int64(size), int64(limit)).Error())
+}
+
+func errResultSize(size, limit int64) error {
+	return fmt.Errorf("the result has %d bytes; at most %d are allowed: return less, or %s",
+		size, limit, remedy.Fit(remedy.RaiseMaxPayload))
 }

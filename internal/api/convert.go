@@ -99,7 +99,7 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool, attempts int) 
 		return Invalid("payload_ref", "is given beside a payload or text; give one of them")
 	}
 	if len(t.Payload) > l.MaxPayload {
-		r := invalid("payload", fmt.Sprintf("has %d bytes; at most %d are allowed", len(t.Payload), l.MaxPayload))
+		r := invalid("payload", aboveMaxPayload(len(t.Payload), l.MaxPayload))
 		r.reason = string(reason.PayloadTooLarge)
 		return r
 	}
@@ -130,6 +130,11 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool, attempts int) 
 		}
 	}
 	return nil
+}
+
+// aboveMaxPayload returns the problem of a field that exceeds the limit for payloads.
+func aboveMaxPayload(size, limit int) string {
+	return fmt.Sprintf("has %d bytes; at most %d are allowed: send less, or %s", size, limit, remedy.RaiseMaxPayload)
 }
 
 // failureToWire shortens texts again: older balancers stored them in full. It leaves the stack to

@@ -75,7 +75,8 @@ func (l *ledger) send(s worker.Signal, maxPayload int) *pb.Error {
 	case s.ID != "" && !steps.ValidName(s.ID):
 		return refusal(reason.SignalID, "an ID has at most 128 bytes of UTF-8, without control characters")
 	case len(s.Value) > maxPayload:
-		return refusal(reason.PayloadTooLarge, "the value has %d bytes; at most %d are allowed", len(s.Value), maxPayload)
+		return refusal(reason.PayloadTooLarge,
+			"the value has %d bytes; at most %d are allowed (Run.MaxPayload)", len(s.Value), maxPayload)
 	case same >= 0 && bytes.Equal(known[same].GetValue(), s.Value):
 		return nil
 	case same >= 0:

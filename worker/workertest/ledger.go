@@ -92,7 +92,7 @@ func refusal(why reason.Reason, format string, args ...any) *pb.Error {
 }
 
 func resultTooLarge(size, limit int) error {
-	err := fmt.Errorf("the result has %d bytes; at most %d are allowed", size, limit)
+	err := fmt.Errorf("the result has %d bytes; at most %d are allowed (Run.MaxPayload)", size, limit)
 	return worker.Fail(string(reason.ResultTooLarge), err)
 }
 
@@ -138,7 +138,7 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 	for _, step := range s.GetSteps() {
 		if size := len(step.GetValue()); size > l.maxPayload {
 			return &pb.Saved{Error: refusal(reason.NotesTooLarge,
-				"the value of %q has %d bytes; at most %d are allowed", step.GetName(), size, l.maxPayload)}
+				"the value of %q has %d bytes; at most %d are allowed (Run.MaxPayload)", step.GetName(), size, l.maxPayload)}
 		}
 		if refused := l.admit(step.GetName(), len(step.GetValue())); refused != nil {
 			return &pb.Saved{Error: refused}
@@ -184,7 +184,8 @@ func (l *ledger) start(c *pb.Child) *pb.Error {
 		return nil
 	}
 	if size := len(t.GetPayload()); size > l.maxPayload {
-		return refusal(reason.PayloadTooLarge, "the payload has %d bytes; at most %d are allowed", size, l.maxPayload)
+		return refusal(reason.PayloadTooLarge,
+			"the payload has %d bytes; at most %d are allowed (Run.MaxPayload)", size, l.maxPayload)
 	}
 	if refused := l.admit(name, len(id)); refused != nil {
 		return refused

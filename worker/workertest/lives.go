@@ -21,7 +21,8 @@ func (r *Run) BegunAgain() (times int, payload []byte) {
 // beginAgain applies that part of a save.
 func (l *ledger) beginAgain(next *pb.BeginAgain) *pb.Error {
 	if size := len(next.GetPayload()); size > l.maxPayload {
-		return refusal(reason.PayloadTooLarge, "the payload has %d bytes; at most %d are allowed", size, l.maxPayload)
+		return refusal(reason.PayloadTooLarge,
+			"the payload has %d bytes; at most %d are allowed (Run.MaxPayload)", size, l.maxPayload)
 	}
 	l.inbox.deleteIf(func(s *signal) bool {
 		return s.GetTakenBy() != "" && !slices.Contains(next.GetUndelivered(), s.GetTakenBy())

@@ -35,7 +35,7 @@ func (e *expander) Read(p []byte) (int, error) {
 	switch full := e.all.add(n, e.read); {
 	case e.read > e.most:
 		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.PayloadTooLarge,
-			fmt.Sprintf("the message expands to more than %d bytes, which is the limit", e.most)))
+			fmt.Sprintf("the message expands to more than %d bytes, which is the limit: %s", e.most, raiseMaxMessage)))
 	case full:
 		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.QueueFull, tooManyBodies))
 	}

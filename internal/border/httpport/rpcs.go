@@ -145,7 +145,7 @@ func (b *Border) addHandler(procedure string, check func(*http.Request) error, h
 			return
 		}
 		current := &request{r, w.(*response)}
-		b.receive(current.w, r, b.maxMessage)
+		b.receive(current.w, r, b.maxMessage, raiseMaxMessage)
 		handler.ServeHTTP(w, r.WithContext(context.WithValue(ctx, requestKey{}, current)))
 	})
 }

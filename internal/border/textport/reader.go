@@ -54,7 +54,7 @@ func (r *reader) next() ([]byte, error) {
 		}
 		line, ok, err := r.frame.line()
 		if err != nil {
-			return nil, fmt.Errorf("%w of %d bytes", err, r.frame.max)
+			return nil, fmt.Errorf("%w of %d bytes (--legacy-max-line)", err, r.frame.max)
 		}
 		if ok {
 			began = time.Time{}

@@ -117,7 +117,8 @@ func readPayload(ctx context.Context, name string, stdin io.Reader) ([]byte, err
 	}
 	content, err := io.ReadAll(io.LimitReader(from, maxLine+1))
 	if err == nil && len(content) > maxLine {
-		err = fmt.Errorf("%s has more than %d bytes; a payload may have no more", name, maxLine)
+		err = fmt.Errorf("%s has more than %d bytes; pass so large a payload as the only --file of submit, run or "+
+			"enqueue, and raise the balancer's --max-payload or give it --blobs", name, maxLine)
 	}
 	return content, err
 }

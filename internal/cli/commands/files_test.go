@@ -66,7 +66,7 @@ func TestSubmit_FileTooLargeWithoutBlobStore_SaysSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, stderr := submit(t, b, "", "--file", large, "echo")
-	if code != cli.Failed || !strings.Contains(stderr, "at most 3145728; with --blobs it accepts more") {
+	if code != cli.Failed || !strings.Contains(stderr, "at most 3145728; raise its --max-payload; with --blobs") {
 		t.Errorf("exit code %d, stderr %q", code, stderr)
 	}
 }

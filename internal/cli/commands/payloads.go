@@ -73,7 +73,8 @@ func (p *payloads) line() (line []byte, problem, err error) {
 	line = bytes.TrimSuffix(line, []byte("\n"))
 	line = bytes.TrimSuffix(line, []byte("\r"))
 	if size > maxLine+2 || len(line) > maxLine {
-		return nil, &errInput{fmt.Sprintf("line %d has about %d bytes; at most %d are allowed", p.number, size, maxLine)}, nil
+		const form = "line %d has about %d bytes; at most %d are allowed: pass a larger payload with --file"
+		return nil, &errInput{fmt.Sprintf(form, p.number, size, maxLine)}, nil
 	}
 	return line, nil, nil
 }

@@ -255,7 +255,8 @@ func notStarted(ctx context.Context, err error) error {
 func (o ExecOptions) result(ctx context.Context, status int, err error, stdout *resultWriter, stderr *lineLogger) error {
 	switch {
 	case errors.Is(stdout.failed, errOutput):
-		return worker.Fail(reasonResultTooLarge, fmt.Errorf("the command wrote more than %d bytes to its standard output", o.MaxOutput))
+		return worker.Fail(reasonResultTooLarge, fmt.Errorf(
+			"the command wrote more than %d bytes to its standard output: raise the worker's --max-output", o.MaxOutput))
 	case stdout.failed != nil: // perhaps another worker has more space
 		return worker.Retry(fmt.Errorf("the command's output can't be kept: %w", stdout.failed), 0)
 	case err == nil, status == 0 && errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil:

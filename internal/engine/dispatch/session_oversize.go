@@ -7,6 +7,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/remedy"
 )
 
 // ErrMessageTooLarge is why a session ended: the worker sent a message above the
@@ -138,8 +139,9 @@ func (o oversize) findCulprit(now time.Time, r *balance.Registration) (culprit *
 // the result at once. The caller holds d.mu.
 func (s *session) settleOversize(now time.Time, c *balance.Claim, limit int) {
 	f := &task.Failure{
-		Reason:  task.ReasonResultTooLarge,
-		Message: fmt.Sprintf("the worker sent the result in a message of more than %d bytes, which the balancer does not receive", limit),
+		Reason: task.ReasonResultTooLarge,
+		Message: fmt.Sprintf("the worker sent the result in a message of more than %d bytes, "+
+			"which the balancer does not receive: return less, or %s", limit, remedy.Fit(remedy.RaiseMaxPayload)),
 	}
 	if s.d.trails != nil {
 		s.d.trails.attemptEnded(s, c.Token, AttemptEnd{Kind: Answered, Failure: f})

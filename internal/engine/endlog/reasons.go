@@ -100,7 +100,7 @@ var cures = map[reason.Reason]string{
 	reason.ChildrenReordered:        "compute the list of children in a step",
 	reason.TooManySteps:             "let the handler begin again before it has 10,000 names",
 	reason.NotesTooLarge:            "make the values of steps, children and dependencies smaller",
-	reason.ResultTooLarge:           "return a smaller result, or a reference to it",
+	reason.ResultTooLarge:           "return a smaller result, or raise the limit that the task's error names",
 	reason.PayloadTooLargeForWorker: "start a worker that accepts larger payloads",
 	reason.PayloadTooLargeForText:   "start a worker that does not use the text protocol",
 	reason.BlobMissing:              "restore the payload in the blob store",

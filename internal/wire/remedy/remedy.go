@@ -18,6 +18,9 @@ import (
 // the balancer never gets this advice, since embedded balancers always share their workers.
 const ReachWorkers = "start all balancers with --link store, or connect the workers to every balancer"
 
+// RaiseMaxPayload is the advice for a payload or a result above the balancer's limit.
+const RaiseMaxPayload = "raise the balancer's --max-payload"
+
 var inApplication atomic.Bool
 
 // InApplication declares that this process embeds the balancer, and so lacks the balancer's command-line flags. From
@@ -81,12 +84,14 @@ var forApplication = strings.NewReplacer(
 	", or use the balancer's --failed-retention", "",
 
 	"raise --max-payload", program,
+	RaiseMaxPayload, program,
+	"raise the balancer's --max-message, or for a larger payload its --max-payload", program,
 	"raise --max-ttl", program,
 	"raise --send-limit", program,
 	"raise --heartbeat", program,
 	"raise its --heartbeat", program,
 	"raise the balancer's --max-retention", program,
-	"with --blobs it accepts more", "pass a reference, or "+program,
+	"raise its --max-payload; with --blobs it accepts more", "pass a reference, or "+program,
 	"start the balancer with --blobs", program,
 	"start it with --blobs", "only the program reparto-balancer can have one",
 	"check the blob store and --blobs", "run these tasks with the program reparto-balancer",

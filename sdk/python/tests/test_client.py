@@ -35,8 +35,10 @@ async def test_refusal_has_code_and_reason(client):
     assert (raised.value.code, raised.value.reason) == (Code.UNAVAILABLE, "NO_WORKER")
     with pytest.raises(NoVerdict, match="TASK_EXPIRED"):
         await client.submit("absent", timeout=0)
-    with pytest.raises(NoVerdict, match="PAYLOAD_TOO_LARGE"):
+    with pytest.raises(NoVerdict, match="PAYLOAD_TOO_LARGE.*--max-payload"):
         await client.submit("absent", bytes(5 << 20))
+    with pytest.raises(NoVerdict, match="--max-payload"):  # above the limit for messages too
+        await client.enqueue("absent", bytes(17 << 20))
     with pytest.raises(NoVerdict, match="TASK_NOT_FOUND") as raised:
         await client.wait("unknown")
     assert raised.value.task_id == "unknown"

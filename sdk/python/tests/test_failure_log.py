@@ -78,6 +78,7 @@ async def test_a_failure_of_the_sdk_has_one_line(runs: Runs, caplog: Any, reason
     await until(lines)
     [line] = lines()
     assert error.reason == reason and "secret" not in caplog.text
+    assert "--max-payload" in error.message or not reason.endswith("TOO_LARGE")
     assert re.fullmatch(f'task main of main failed.*; {reason}: .+; see "reparto get main"', line)
 
 

@@ -112,14 +112,10 @@ export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
   // Connect gives broken connections many codes, even InvalidArgument for half a message.
   // Only a code that came with headers is the peer's.
   const answered = info || [...error.metadata].length > 0;
-  const hint =
-    error.rawMessage === "HTTP 404"
-      ? ": check that balancer is the gRPC port, or baseUrl the HTTP port; if so, update the balancer"
-      : "";
   return new NoVerdict(
     answered ? error.code : Code.Unavailable,
     info?.reason ?? "",
-    error.rawMessage + hint,
+    error.rawMessage + hintFor(error.rawMessage),
     {
       taskId,
       retryAfter: delay && durationMs(delay),
@@ -127,6 +123,15 @@ export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
       cause: error.cause,
     },
   );
+}
+
+/** Returns the advice to append to an error that a library has worded, or "". */
+function hintFor(message: string): string {
+  if (message === "HTTP 404")
+    return ": check that balancer is the gRPC port, or baseUrl the HTTP port; if so, update the balancer";
+  if (message.startsWith("grpc: received message larger than max"))
+    return ": to send a larger payload, raise the balancer's --max-payload";
+  return "";
 }
 
 /** Reports whether the network or a proxy ended the call, so that the balancer may have received it. */

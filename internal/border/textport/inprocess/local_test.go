@@ -170,7 +170,8 @@ func TestTextClient_BalancerLimit_GetsError(t *testing.T) {
 	h := open(t, dispatch.Options{MaxPayload: 4}, textport.Options{})
 	c := h.client()
 	c.say("TASK|t1|12345")
-	c.hear("RESULT|t1|ERROR: payload: has 5 bytes; at most 4 are allowed (PAYLOAD_TOO_LARGE)")
+	c.hear("RESULT|t1|ERROR: payload: has 5 bytes; at most 4 are allowed: " +
+		"send less, or raise the balancer's --max-payload (PAYLOAD_TOO_LARGE)")
 }
 
 // TestOldWorkerInTheProcess_LongTask_FailsOrRunsElsewhere: a text worker receives no line

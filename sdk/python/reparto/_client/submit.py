@@ -398,4 +398,5 @@ def _expired() -> NoVerdict:
 
 def _too_large(what: str, size: int, most: int) -> NoVerdict:
     message = f"the {what} has {size} bytes, and the balancer accepts at most {most}"
+    message += ": raise its --max-payload" if what == "payload" else ": send less metadata"
     return NoVerdict(Code.INVALID_ARGUMENT, "PAYLOAD_TOO_LARGE", message)

@@ -82,6 +82,7 @@ class Saves:
             has_payload = save.children or save.HasField("begin_again")
             reason = "PAYLOAD_TOO_LARGE" if has_payload else "NOTES_TOO_LARGE"
             message = f"{len(frame)} bytes are too many: store the data, and pass on its key"
+            message += ", or raise the balancer's --max-payload"
             return answered(pb.Saved(error=Error(reason=reason, message=message)))
         awaited = count_names(save.wait)
         names = awaited + sum(map(count_names, save.poll)) + len(save.receive.signals)

@@ -13,6 +13,7 @@ from ..v1 import task_pb2
 
 _FINAL = {Code.INVALID_ARGUMENT, Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED}
 _HTTP_404 = "status: 404"  # gRPC keeps only the text of an HTTP status
+_ABOVE_MAX_MESSAGE = "received message larger than max"  # from the balancer's gRPC library
 _WRONG_PORT = ": give the balancer's gRPC port, not its HTTP port"
 
 
@@ -42,6 +43,8 @@ def from_rpc(rpc: grpc.RpcError, address: str, path: str) -> NoVerdict:
         return NoVerdict(code, "FEATURE_MISSING", message, metadata={"method": path})
     if not info.reason and _HTTP_404 in message:
         message += _WRONG_PORT
+    if not info.reason and _ABOVE_MAX_MESSAGE in message:
+        message += ": to send a larger payload, raise the balancer's --max-payload"
     return NoVerdict(
         code,
         info.reason if info.domain == "reparto" else "",

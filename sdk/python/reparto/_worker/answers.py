@@ -34,7 +34,8 @@ def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
 
 
 def too_large(size: int, most: int) -> str:
-    return f"the result has {size} bytes; at most {most} are allowed"
+    cure = "return less, or raise the balancer's --max-payload"
+    return f"the result has {size} bytes; at most {most} are allowed: {cure}"
 
 
 class Answers:

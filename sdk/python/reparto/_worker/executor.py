@@ -179,6 +179,7 @@ class Executor:
                 return await self._blobs.download_file(blob)
             if blob.size_bytes > most:
                 message = f"the payload has {blob.size_bytes} bytes; {handler.name} accepts {most}"
+                message += ": take it as a file, or raise the worker's max_payload"
                 raise _unfit.sdk_fail(message, reason="PAYLOAD_TOO_LARGE_FOR_WORKER")
             return handler.decode(await self._blobs.download_bytes(blob))
         except NoVerdict as error:

@@ -284,7 +284,8 @@ function limitsOf(limits: ClientLimits) {
 function oversize(task: StreamTask, size: number, limits: Limits): NoVerdict | undefined {
   const { payload, taskId } = task;
   if (payload.length > limits.payload) {
-    const message = `the payload has ${payload.length} bytes, and the limit is ${limits.payload}: pass a Blob to use the blob store`;
+    const cure = "pass a Blob to use the blob store, or raise the balancer's --max-payload";
+    const message = `the payload has ${payload.length} bytes, and the limit is ${limits.payload}: ${cure}`;
     return new NoVerdict(Code.InvalidArgument, "PAYLOAD_TOO_LARGE", message, { taskId });
   }
   if (size <= limits.message || toBinary(StreamTaskSchema, task).length + 16 <= limits.message)

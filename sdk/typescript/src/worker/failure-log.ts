@@ -21,7 +21,7 @@ export const REMEDIES: ReadonlyMap<string, string> = new Map([
   ["PAYLOAD_TOO_LARGE", "store the data elsewhere, and pass its key"],
   ["PAYLOAD_TOO_LARGE_FOR_WORKER", "raise maxPayload, or update the balancer"],
   ["PROCESS_DIED", "remove the cause of the crash"],
-  ["RESULT_TOO_LARGE", "return less, or give the balancer a blob store"],
+  ["RESULT_TOO_LARGE", "return less, or give the balancer --blobs or a higher --max-payload"],
   ["STEP_NAME_REUSED", "give each call its own name"],
   ["STEP_OUTCOME_CHANGED", "check what both branches have done, then retry the task"],
   ["STEP_TIMEOUT", "raise the step's timeout, or catch StepTimeout"],

@@ -64,7 +64,8 @@ export function giveBack(message: string): Retry {
 }
 
 export function tooLarge(size: number, limit: number): Fail {
-  return new Fail("RESULT_TOO_LARGE", `the result has ${size} bytes; at most ${limit} are allowed`);
+  const cure = "return less, or raise the balancer's --max-payload";
+  return new Fail("RESULT_TOO_LARGE", `the result has ${size} bytes; at most ${limit} are allowed: ${cure}`);
 }
 
 /** Returns the error for a task from a balancer that does not know the worker's limit. */

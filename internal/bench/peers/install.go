@@ -42,10 +42,18 @@ func installed(program string) bool {
 	return err == nil
 }
 
+func buildBalancer() []string {
+	return []string{"go", "build", "-C", top(), "-o", cached("balancer"), "./cmd/balancer"}
+}
+
+func buildApplications() []string {
+	return []string{"go", "build", "-o", cached("applications") + "/", "./application/..."}
+}
+
 // prepare builds the programs and the SDK, and installs the drivers and what they lack into the cache.
 func prepare(ctx context.Context, withDebian bool) error {
 	commands := [][]string{
-		{"go", "build", "-C", top(), "-o", cached("balancer"), "./cmd/balancer"},
+		buildApplications(), buildBalancer(),
 		{"go", "build", "-o", cached("nats-server"), natsModule},
 		{"cp", "-R", filepath.Join(here(), "drivers"), cached()},
 		{"npm", "install", "--prefix", cached("drivers"), "--no-audit", "--no-fund"},
@@ -60,7 +68,7 @@ func prepare(ctx context.Context, withDebian bool) error {
 	}
 	if withDebian {
 		commands = append(commands, []string{
-			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade",
+			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade", "haproxy",
 			"gearman-job-server", "postgresql", "redis-server", "python3-celery", "python3-redis", "python3-grpcio", "python3-protobuf",
 		})
 	}

@@ -56,6 +56,7 @@ func versions() []string {
 		{"NATS", module(natsModule)}, {"gearmand", debian("gearman-job-server")}, {"River", module("github.com/riverqueue/river")},
 		{"BullMQ", npm("bullmq")}, {"Celery", debian("python3-celery")}, {"DBOS", npm("@dbos-inc/dbos-sdk")},
 		{"pg-boss", npm("pg-boss")}, {"Restate", npm("@restatedev/restate-server")}, {"Temporal's CLI", temporalCLI},
+		{"HAProxy", debian("haproxy")},
 	} {
 		list = append(list, v[0]+" "+cmp.Or(number.FindString(v[1]), "of an unknown version"))
 	}

@@ -35,7 +35,7 @@ type options struct {
 func allTables(z scale) []table {
 	return []table{
 		jobsTable(z), loneTable(z), runsTable(z), callsTable(z),
-		outputTable(z), delayTable(z), insideTable(z), costTable(z),
+		outputTable(z), delayTable(z), insideTable(z), costTable(z), badDayTable(z),
 	}
 }
 
@@ -46,7 +46,7 @@ func main() {
 	}
 	var o options
 	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
-		"only the tables that match this `regexp`: jobs, lone, inside, calls, runs, cost, output, delay")
+		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, runs, cost, output, delay")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
@@ -73,9 +73,12 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	onlyInside := len(chosen) == 1 && chosen[0].name == "inside" && !o.install // it needs none of the other systems
-	err = runAll(ctx, [][]string{{"go", "build", "-o", cached("applications") + "/", "./application/..."}})
-	if err == nil && !onlyInside {
+	// Alone, these tables need one build, and none of the systems that prepare installs.
+	build := map[string][]string{"inside": buildApplications(), "bad-day": buildBalancer()}[chosen[0].name]
+	standsAlone := len(chosen) == 1 && build != nil && !o.install
+	if standsAlone {
+		err = runAll(ctx, [][]string{build})
+	} else {
 		err = prepare(ctx, o.install)
 	}
 	if err != nil || o.install {
@@ -83,7 +86,7 @@ func (o *options) run(ctx context.Context) error {
 	}
 	write := o.write && o.rows.String() == "" && o.scale >= 1
 	var setup string
-	if !onlyInside { // it would lack the versions of the others
+	if !standsAlone { // it would lack the versions of the others
 		setup = describeSetup()
 	}
 	all := slices.Repeat([]results{{hardware: describeHardware()}}, len(chosen))

@@ -115,7 +115,7 @@ func runTrial(ctx context.Context, c config, reply say) error {
 	tables := allTables(c.Trial.Scale)
 	rows := tables[slices.IndexFunc(tables, func(t table) bool { return t.name == c.Trial.Table })].rows
 	trials := rows[slices.IndexFunc(rows, func(r row) bool { return r.name == c.Trial.Row })].trials
-	measured, err := onStage(ctx, trials[c.Trial.Index])
+	measured, err := onStage(ctx, trials[c.Trial.Index], 0)
 	result := trialReport{Cells: measured}
 	if err != nil {
 		result.Failure = err.Error()

@@ -24,8 +24,9 @@ type config struct {
 	InFlight       int
 	Warmup, Window time.Duration
 
-	Workers int // in a worker process
-	Slots   int // of a worker of Reparto or River in Go; 0: Reparto's default
+	Workers int   // in a worker process
+	Slots   int   // of a worker of Reparto or River in Go; 0: Reparto's default
+	Fault   fault // of one worker of a pool
 
 	// ReportAfter has the number of jobs in each load. If it is set, a worker reports when its handlers start.
 	ReportAfter []int
@@ -47,6 +48,7 @@ type line struct {
 // ctx ends when the parent closes the child's standard input.
 var roles = map[string]func(context.Context, config, say) error{
 	"client": runClient, "worker": runWorker, "trial": runTrial, "floor": runFloor,
+	"sdk-pool": runSDKPool, "http-pool": runHTTPPool,
 }
 
 // gcPercent is the same for all clients and workers, so that their garbage collectors

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -28,13 +29,13 @@ type stage struct {
 // starter starts the servers of a system.
 type starter func(*stage, context.Context) error
 
-// onStage runs a trial, and ends all that it has started.
-func onStage(ctx context.Context, try trial) (cells, error) {
+// onStage runs a trial, and ends all that it has started. waits extends its time limit.
+func onStage(ctx context.Context, try trial, waits time.Duration) (cells, error) {
 	dir, err := os.MkdirTemp("", "reparto-peers-")
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*silence)
+	ctx, cancel := context.WithTimeout(ctx, 2*silence+waits)
 	defer cancel()
 	s := &stage{dir: dir}
 	measured, err := try(ctx, s)

@@ -51,4 +51,6 @@ func duration(us float64) string {
 	return fmt.Sprintf("%.0f s", us/1e6)
 }
 
+func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }
+
 func kilobytes(bytes float64) string { return fmt.Sprintf("%.1f kB", bytes/1000) }

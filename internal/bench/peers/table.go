@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -16,6 +17,8 @@ type table struct {
 	columns  []column
 	rows     []row
 	headline func(results) string // for the README; may be nil
+	// waits is how long each trial mostly waits. Unless it is 0, all trials of a round run side by side.
+	waits time.Duration
 }
 
 type column struct {
@@ -66,9 +69,28 @@ func (r *results) addRound(ctx context.Context, t table) (failures error) {
 	}
 	r.rounds++
 	began := time.Now()
-	for _, next := range shuffled(t.rows) {
-		failures = errors.Join(failures, r.add(ctx, next))
+	var running sync.WaitGroup
+	var mu sync.Mutex // guards r and failures
+	run := func(of row, try trial) {
+		began := time.Now()
+		measured, err := onStage(ctx, try, t.waits)
+		complain("round %d, %.1f s: %s: %v", r.rounds, time.Since(began).Seconds(), of.name, measured)
+		mu.Lock()
+		defer mu.Unlock()
+		failures = errors.Join(failures, r.add(of, measured, err))
 	}
+	for _, next := range shuffled(t.rows) {
+		for _, try := range next.trials {
+			switch {
+			case ctx.Err() != nil:
+			case t.waits > 0:
+				running.Go(func() { run(next, try) })
+			default:
+				run(next, try)
+			}
+		}
+	}
+	running.Wait()
 	r.lastRound = time.Since(began)
 	return failures
 }
@@ -87,26 +109,18 @@ func shuffled(rows []row) (order []row) {
 	return order
 }
 
-// add runs each trial of a row once.
-func (r *results) add(ctx context.Context, of row) (failures error) {
-	for _, try := range of.trials {
-		if ctx.Err() != nil {
-			break
-		}
-		began := time.Now()
-		measured, err := onStage(ctx, try)
-		if err != nil {
-			r.failed[of.name]++
-			failures = errors.Join(failures, fmt.Errorf("%s: %w", of.name, err))
-			complain("FAILED: %s: %v", of.name, err)
-		}
-		for title, v := range measured {
-			at := [2]string{of.name, title}
-			r.values[at] = append(r.values[at], v)
-		}
-		complain("round %d, %.1f s: %s: %v", r.rounds, time.Since(began).Seconds(), of.name, measured)
+// add records the result of one trial.
+func (r *results) add(of row, measured cells, err error) error {
+	for title, v := range measured {
+		at := [2]string{of.name, title}
+		r.values[at] = append(r.values[at], v)
 	}
-	return failures
+	if err == nil {
+		return nil
+	}
+	r.failed[of.name]++
+	complain("FAILED: %s: %v", of.name, err)
+	return fmt.Errorf("%s: %w", of.name, err)
 }
 
 // cell returns the formatted median, or a dash if nothing was measured.

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"reparto/client"
+	"reparto/client/admin"
+)
+
+// admittedCalls is what a healthy pool finishes in 8 s, about half of callerWait.
+const admittedCalls = 16
+
+// repartoPool returns a poolStarter of a balancer that refuses calls above maxRunning, unless that is 0.
+func repartoPool(maxRunning int) poolStarter {
+	return func(ctx context.Context, s *stage, c config) (string, error) {
+		rpc, _, err := s.newAddress()
+		if err != nil {
+			return "", err
+		}
+		web, _, err := s.newAddress()
+		if err != nil {
+			return "", err
+		}
+		err = s.serve(ctx, nil, balancerProgram(),
+			"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers=")
+		if err != nil {
+			return "", err
+		}
+		c.Role, c.Address = "sdk-pool", rpc
+		_, err = s.startPool(c)
+		if err == nil && maxRunning > 0 {
+			err = refuseAbove(ctx, rpc, maxRunning)
+		}
+		return "http://" + web + "/v1/functions/" + function, err
+	}
+}
+
+func refuseAbove(ctx context.Context, address string, maxRunning int) error {
+	c, err := client.Dial(address)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	limits := admin.FunctionLimits{MaxRunning: maxRunning, OnLimit: admin.Refuse}
+	return admin.New(c).SetFunctionLimits(ctx, function, limits)
+}
+
+const haproxyProgram = "/usr/sbin/haproxy"
+
+// haproxyPlain has the timeouts of the file that Debian ships. Unless there is a "timeout queue", "timeout connect"
+// also limits the wait for a slot.
+const haproxyPlain = `global
+  maxconn 1000
+defaults
+  mode http
+  timeout connect 5s
+  timeout client 50s
+  timeout server 50s
+listen pool
+  balance leastconn
+`
+
+// haproxyTuning allows a call the same 8 s as admittedCalls does, and repeats a failed call at another worker. After
+// three errors or timeouts in a row, a worker gets no calls for 30 s. The health check only connects.
+const haproxyTuning = `  option abortonclose
+  timeout queue 6s
+  timeout server 10s
+  retries 2
+  retry-on all-retryable-errors
+  option redispatch 1
+  default-server check inter 2s rise 15 observe layer7 error-limit 3 on-error mark-down
+`
+
+// haproxyPool returns a poolStarter of HAProxy with further lines of configuration. Its word for slots is maxconn,
+// where 0 is the default: no limit.
+func haproxyPool(tuning string) poolStarter {
+	return func(ctx context.Context, s *stage, c config) (string, error) {
+		c.Role = "http-pool"
+		workers, err := s.startPool(c)
+		if err != nil {
+			return "", err
+		}
+		address, _, err := s.newAddress()
+		if err != nil {
+			return "", err
+		}
+		conf := fmt.Appendf(nil, "%s%s  bind %s\n", haproxyPlain, tuning, address)
+		for i, at := range workers {
+			conf = fmt.Appendf(conf, "  server w%d %s maxconn %d\n", i, at, c.Slots)
+		}
+		file := filepath.Join(s.dir, "haproxy.cfg")
+		if err := os.WriteFile(file, conf, 0o600); err != nil {
+			return "", err
+		}
+		return "http://" + address, s.serve(ctx, nil, haproxyProgram, "-db", "-f", file)
+	}
+}
+
+// startPool starts the process with the workers, and waits for them. It returns their addresses, if they listen.
+func (s *stage) startPool(c config) (addresses [poolSize]string, err error) {
+	p, err := s.play(self, c)
+	for i := 0; err == nil && i < poolSize; i++ {
+		err = p.expect("ready", &addresses[i])
+	}
+	return addresses, err
+}

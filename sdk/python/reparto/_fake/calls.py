@@ -42,7 +42,7 @@ class TaskService:
         task = (record := self._tasks.find(request.task_id)).task
         state = pb.TASK_STATE_FAILED if request.failure.reason else pb.TASK_STATE_SUCCEEDED
         if len(request.result) > self._tasks.max_payload:
-            raise invalid("RESULT_TOO_LARGE", "the result has more than 3 MiB")
+            raise invalid("RESULT_TOO_LARGE", "the result exceeds 3 MiB, the default --max-payload")
         if not task.manual:
             raise refusal(record, "TASK_NOT_MANUAL", "is not manual")
         if record.done:

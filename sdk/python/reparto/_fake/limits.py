@@ -13,6 +13,7 @@ NOTE_OVERHEAD = 24  # bytes that each step, sleep and child counts beyond its na
 
 _DAY = 86_400.0
 _TIME_TO_LIVE, _MAX_TIME_TO_LIVE, _MAX_TIMEOUT = 7 * _DAY, 366 * _DAY, _DAY
+_TOO_LARGE = "over 3 MiB need --blobs or a higher --max-payload, and in this fake blobs=True"
 
 
 def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
@@ -22,7 +23,7 @@ def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
     lives = time_to_live(task)
     too_late = lives <= 0 and not task.HasField("age")
     rules = [
-        ("PAYLOAD_TOO_LARGE", len(task.payload) > max_payload, "over 3 MiB need a blob store"),
+        ("PAYLOAD_TOO_LARGE", len(task.payload) > max_payload, _TOO_LARGE),
         ("TIMEOUT", submitted and own > _MAX_TIMEOUT, "give at most 24 hours"),
         ("DELAY", delay > _MAX_TIME_TO_LIVE, "give at most 366 days"),
         ("RUN_AT", task.run_at.seconds > time.time() + _MAX_TIME_TO_LIVE, "is over 366 days ahead"),

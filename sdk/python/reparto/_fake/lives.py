@@ -10,7 +10,7 @@ from .tasks import Record, Tasks
 
 def begin_again(tasks: Tasks, record: Record, request: worker_pb2.BeginAgain) -> worker_pb2.Saved:
     if len(request.payload) > limits.MAX_PAYLOAD:
-        message = f"the payload may have at most {limits.MAX_PAYLOAD} bytes"
+        message = f"the payload may have at most {limits.MAX_PAYLOAD} bytes (--max-payload)"
         return worker_pb2.Saved(error=pb.Error(reason="PAYLOAD_TOO_LARGE", message=message))
     _end_children(tasks, record)
     record.inbox.put_back(set(request.undelivered))

@@ -44,4 +44,4 @@ def _check(request: pb.SendSignalRequest) -> None:
             advice = "give 1 to 128 bytes without control characters"
             raise invalid(reason, f"invalid {reason.lower()} {quote(text)}: {advice}")
     if len(request.value) > limits.MAX_PAYLOAD:
-        raise invalid("SIGNAL_VALUE", "the value has more than 3 MiB")
+        raise invalid("SIGNAL_VALUE", "the value exceeds 3 MiB, the default --max-payload")

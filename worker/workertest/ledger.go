@@ -138,7 +138,8 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 	for _, step := range s.GetSteps() {
 		if size := len(step.GetValue()); size > l.maxPayload {
 			return &pb.Saved{Error: refusal(reason.NotesTooLarge,
-				"the value of %q has %d bytes; at most %d are allowed (Run.MaxPayload)", step.GetName(), size, l.maxPayload)}
+				"the value of %q has %d bytes; at most %d are allowed (Run.MaxPayload)",
+				step.GetName(), size, l.maxPayload)}
 		}
 		if refused := l.admit(step.GetName(), len(step.GetValue())); refused != nil {
 			return &pb.Saved{Error: refused}

@@ -256,7 +256,8 @@ func (o ExecOptions) result(ctx context.Context, status int, err error, stdout *
 	switch {
 	case errors.Is(stdout.failed, errOutput):
 		return worker.Fail(reasonResultTooLarge, fmt.Errorf(
-			"the command wrote more than %d bytes to its standard output: raise the worker's --max-output", o.MaxOutput))
+			"the command wrote more than %d bytes to its standard output: raise the worker's --max-output",
+			o.MaxOutput))
 	case stdout.failed != nil: // perhaps another worker has more space
 		return worker.Retry(fmt.Errorf("the command's output can't be kept: %w", stdout.failed), 0)
 	case err == nil, status == 0 && errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil:

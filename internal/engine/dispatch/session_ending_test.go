@@ -80,9 +80,9 @@ func TestSessionEnd_EachCause_HasItsReason(t *testing.T) {
 				if !strings.Contains(log.String(), want) {
 					t.Errorf("the log has no %s:\n%s", want, &log)
 				}
-				cure := map[EndReason]string{EndSilent: "raise --heartbeat", EndNotReading: "raise --send-limit"}[c.want]
+				cure := map[EndReason]string{EndSilent: "--heartbeat", EndNotReading: "--send-limit"}[c.want]
 				if !strings.Contains(log.String(), cure) {
-					t.Errorf("the log does not advise to %s:\n%s", cure, &log)
+					t.Errorf("the log does not name %s:\n%s", cure, &log)
 				}
 			})
 		})

@@ -25,7 +25,8 @@ func TestResults_WithoutToken_WarnOnceAMinute(t *testing.T) {
 			synctest.Wait()
 			warnings, running := strings.Count(log.String(), `slot stays occupied" worker_id=w`), d.Info().Running
 			if warnings != wantWarnings || running != wantRunning {
-				t.Fatalf("%d warnings, %d running; want %d, %d:\n%s", warnings, running, wantWarnings, wantRunning, &log)
+				t.Fatalf("%d warnings, %d running; want %d, %d:\n%s",
+					warnings, running, wantWarnings, wantRunning, &log)
 			}
 			time.Sleep(tokenlessPause)
 		}

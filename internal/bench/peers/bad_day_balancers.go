@@ -64,14 +64,15 @@ listen pool
 `
 
 // haproxyTuning allows a call the same 8 s as admittedCalls does, and repeats a failed call at another worker. After
-// three errors or timeouts in a row, a worker gets no calls for 30 s. The health check only connects.
+// three errors or timeouts in a row, a worker gets no calls until a health check, which only connects. A high "rise"
+// does not lengthen that pause, so the checks are rare.
 const haproxyTuning = `  option abortonclose
   timeout queue 6s
   timeout server 10s
   retries 2
   retry-on all-retryable-errors
   option redispatch 1
-  default-server check inter 2s rise 15 observe layer7 error-limit 3 on-error mark-down
+  default-server check inter 30s observe layer7 error-limit 3 on-error mark-down
 `
 
 // haproxyPool returns a poolStarter of HAProxy with further lines of configuration. Its word for slots is maxconn,

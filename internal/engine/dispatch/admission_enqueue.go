@@ -74,6 +74,7 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing, roun
 			d.findConflicting(ctx, b)
 		}
 	}
+	d.confirmRepeats(ctx, batch, g)
 	if len(pending) == 0 {
 		return
 	}

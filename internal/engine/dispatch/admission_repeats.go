@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"reparto/internal/core/task"
@@ -89,6 +90,28 @@ func (d *Dispatcher) joinStored(ctx context.Context, b *Enqueuing, r *task.Recor
 	if r.Durable.Submitted && !b.Task.Durable.Submitted {
 		b.Err = d.joinInState(ctx, &b.Task)
 		b.Existed = b.Err == nil
+	}
+}
+
+// confirmRepeats refuses the repeats of unfinished tasks unless a write succeeds after they were read. A shared store
+// may show a task that its standby lacks, and a standby that has a later write has that task too. g is the batch's own
+// write, or nil if it has none.
+func (d *Dispatcher) confirmRepeats(ctx context.Context, batch []Enqueuing, g *group) {
+	if !d.shared() {
+		return
+	}
+	confirm := sync.OnceValue(func() error {
+		if g == nil {
+			return d.CheckStore(ctx)
+		}
+		return g.await(ctx)
+	})
+	for i := range batch {
+		b := &batch[i]
+		joined := b.Err == nil && b.Existed
+		if joined && !b.State.Terminal() {
+			b.Err = confirm()
+		}
 	}
 }
 

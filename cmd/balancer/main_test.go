@@ -98,3 +98,19 @@ func TestBackoff_AboveTheMaximum_IsCutOnlyByAGivenOne(t *testing.T) {
 		}
 	}
 }
+
+func TestRules_Flags_TurnEachOff(t *testing.T) {
+	for _, off := range []string{"insecure", "reorder-overloaded", "avoid-failing-workers"} {
+		cmd, o := newSettings()
+		if err := cmd.ParseFlags([]string{"--" + off + "=false"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := o.check(cmd.Flags()); err != nil {
+			t.Fatal(err)
+		}
+		got := [2]bool{o.Dispatch.Balance.NoOverloadReordering, o.Dispatch.Balance.NoFailingWorkerAvoidance}
+		if want := [2]bool{off == "reorder-overloaded", off == "avoid-failing-workers"}; got != want {
+			t.Errorf("without %s, the rules are off: %v; want %v", off, got, want)
+		}
+	}
+}

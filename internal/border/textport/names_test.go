@@ -11,6 +11,9 @@ func TestNames_AnyID_IsValidForTheBalancer(t *testing.T) {
 	t.Parallel()
 	for _, own := range []string{"", "task_0000cafe", "ñ \x00|@", strings.Repeat("x", 1000)} {
 		id := taskID("0123abcd", 1<<63, 1<<63, []byte(own))
+		if submitted := (task.Task{ID: id}); !submitted.FromTextClient() {
+			t.Errorf("the balancer would reorder %s", id)
+		}
 		if err := task.CheckID(id); err != nil {
 			t.Error(err)
 		}

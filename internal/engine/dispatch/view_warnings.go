@@ -8,8 +8,8 @@ import (
 )
 
 // refuseExcess is the cure for overload that works with any slots, keys and callers.
-const refuseExcess = "set the function's limit max-running to what all its workers can run at once, " +
-	"with on-limit: refuse"
+const refuseExcess = "set the function's limit max-running to the calls that its workers finish " +
+	"in half a timeout, with on-limit: refuse"
 
 // logWarnings writes a line for each warning of the core, which keeps them from repeating.
 func logWarnings(log *slog.Logger, warnings []balance.Warning) {

@@ -30,7 +30,7 @@ func checkCalls(e *example) {
 	_, err := e.try("vectorOf", "hello")
 	e.contains(err, errDown.Error())
 	e.equal(len(e.calls("runModel", 3)), 3) // the error is not retried
-	e.contains(e.enter("workers"), "DONE")
+	e.contains(e.enter("workers"), "FAILED")
 
 	checkOverload(e)
 	checkBatches(e)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -99,14 +100,38 @@ func handlersOf(s *story) (all spans) {
 func (f *findings) busy(r route) spans {
 	plan := f.plan.Workers[processNumber(r.worker)]
 	var handlers spans
+	var attempts []*attempt
 	for _, s := range f.history.stories {
 		for _, a := range s.attempts {
 			if a.worker == r.worker && (plan.Serves != everyBalancer || a.delivery.from.name == r.balancer.name) {
 				handlers = append(handlers, span{a.from - 3*f.plan.StoreLatency, a.to})
+				attempts = append(attempts, a)
 			}
 		}
 	}
+	if len(f.plan.Workers) > 1 {
+		handlers = append(handlers, possibleHolds(attempts)...)
+	}
 	return handlers.atLeast(plan.Slots)
+}
+
+// possibleHolds returns when a worker's slots may have been held: for 10 s after each error that is at least the fifth
+// attempt of its function in a row without a result.
+func possibleHolds(attempts []*attempt) (holds spans) {
+	slices.SortStableFunc(attempts, func(a, b *attempt) int { return cmp.Compare(a.to, b.to) })
+	streaks := map[string]int{}
+	for _, a := range attempts {
+		function := a.story.task.Function
+		streaks[function]++
+		if a.result != "" {
+			streaks[function] = 0
+		}
+		erred := a.to != never && a.number <= a.story.script.Retries
+		if erred && streaks[function] >= 5 {
+			holds = append(holds, span{a.to, a.to + 10*time.Second})
+		}
+	}
+	return holds
 }
 
 // freeFor returns when a worker had a free slot for the tasks of a balancer, here or over the link.

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from conftest import SDK
 
-from reparto import Client, NoVerdict, Worker, testing
+from reparto import Client, NoVerdict, TaskFailed, Worker, testing
 from reparto._client import admin
 from reparto._proto import admin_pb2 as pb
 from reparto._proto.server_info_pb2 import ServerInfo
@@ -114,3 +114,18 @@ def test_copied_fields_are_those_of_the_contract() -> None:
 
     copied = fields(SDK / "reparto/_proto/admin.proto")
     assert copied and copied <= fields(SDK / "../../proto/reparto/v1/admin.proto")
+
+
+async def test_worker_that_keeps_raising_is_failing(client, balancer):
+    worker = Worker(balancer.address)
+
+    @worker.task("ocr")
+    def ocr() -> None:
+        raise RuntimeError("no data file")
+
+    async with worker:
+        for _ in range(5):
+            with pytest.raises(TaskFailed):
+                await client.submit("ocr")
+        [live] = await client.admin.workers()
+    assert (live.tasks_failed, live.failing_functions, live.held_slots) == (5, ("ocr",), 0)

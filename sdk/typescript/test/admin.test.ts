@@ -82,3 +82,13 @@ test("an old balancer and the fake refuse", async () => {
   onTestFinished(() => c.close());
   await expect(new Admin(c).functions()).rejects.toThrow("use startBalancer");
 });
+
+test("a worker whose handler keeps throwing is listed as failing", async () => {
+  const started = await balancer();
+  const c = client(started.grpc, "grpc");
+  worker(started.grpc, { ocr: () => Promise.reject(new Error("no data file")) });
+  for (let i = 0; i < 5; i++) await expect(c.submit("ocr", "page")).rejects.toThrow("no data file");
+  expect(await new Admin(c).workers()).toMatchObject([
+    { tasksFailed: 5, failingFunctions: ["ocr"], heldSlots: 0 },
+  ]);
+});

@@ -10,7 +10,7 @@ import (
 
 // EnqueueStream answers one batch after another, like Enqueue.
 func (s *taskService) EnqueueStream(stream pb.TaskService_EnqueueStreamServer) error {
-	sends := startSendWatch(s.limits.SendLimit)
+	sends := startSendWatch(stream, s.limits.SendLimit)
 	defer sends.ticker.Stop()
 	between := make(chan struct{}, 1) // holds a token between a response and the next request
 	ended := make(chan error, 1)

@@ -1,6 +1,8 @@
 package grpcport
 
 import (
+	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -17,15 +19,43 @@ import (
 // reads the buffers of a message once more for each HTTP/2 frame that flow control and the socket let it write. It
 // reads a message that it compresses only once, so that shows no progress.
 type sender struct {
-	// moved is called by gRPC's writer, also between two sends and after the end of the stream. It must not block.
-	moved   func()
-	message any // set during send
+	grpc.ServerStream
+	ctx     context.Context // has the sender under senderKey
+	moved   func()          // see onProgress; may be nil
+	message any             // set during SendMsg
 }
 
-// send is stream.SendMsg for a server that has a codec. Only one goroutine may call it.
-func (s *sender) send(stream grpc.ServerStream, message any) error {
+type senderKey struct{}
+
+// withSender gives each stream of our own services a sender. It must be the first interceptor, so that the others see
+// the real messages.
+func withSender(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	if !strings.HasPrefix(info.FullMethod, "/reparto.v1.") {
+		return next(service, stream)
+	}
+	s := &sender{ServerStream: stream}
+	s.ctx = context.WithValue(stream.Context(), senderKey{}, s)
+	return next(service, s)
+}
+
+// onProgress makes gRPC's writer call moved whenever bytes of the stream leave, also between two sends and after the
+// end of the stream. moved must not block. Don't call onProgress during a send.
+func onProgress(stream grpc.ServerStream, moved func()) {
+	if s, ok := stream.Context().Value(senderKey{}).(*sender); ok {
+		s.moved = moved
+	}
+}
+
+// Context implements grpc.ServerStream.
+func (s *sender) Context() context.Context { return s.ctx }
+
+// SendMsg implements grpc.ServerStream.
+func (s *sender) SendMsg(message any) error {
+	if s.moved == nil {
+		return s.ServerStream.SendMsg(message)
+	}
 	s.message = message
-	err := stream.SendMsg(s)
+	err := s.ServerStream.SendMsg(s)
 	s.message = nil // an idle stream holds no message
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/apitest"
+	"reparto/internal/wire"
 	"reparto/worker"
 )
 
@@ -107,6 +108,28 @@ func TestSendLimit_SlowLink_KeepsThePeer(t *testing.T) {
 				play(h, h.overSlowLink())
 			})
 		})
+	}
+}
+
+func TestCodec_PayloadsOfAnySize_MostOfALargeMessageShowsProgress(t *testing.T) {
+	for size := 100; size < 1<<20; size += size / 2 {
+		frame := &pb.SubmitStreamResponse{}
+		for range 1 << 20 / size {
+			frame.Outcomes = append(frame.Outcomes, &pb.StreamOutcome{Result: make([]byte, size)})
+		}
+		moved := false
+		buffers, err := codec{wire.Codec{Share: true}}.Marshal(&sender{message: frame, moved: func() { moved = true }})
+		unseen := 0
+		for _, b := range buffers {
+			moved = false
+			if data := b.ReadOnlyData(); !moved {
+				unseen += len(data)
+			}
+		}
+		if err != nil || unseen > buffers.Len()/100 {
+			t.Errorf("results of %d bytes: %d of %d bytes show no progress; %v", size, unseen, buffers.Len(), err)
+		}
+		buffers.Free()
 	}
 }
 

@@ -14,15 +14,14 @@ type sendWatch struct {
 	ticker  *time.Ticker
 	limit   time.Duration
 	began   time.Time
-	sender  sender
 	sending atomic.Bool
 	movedAt atomic.Int64 // when a send last began or bytes last moved, as the time since began
 }
 
 // startSendWatch returns a sendWatch. The caller must stop its ticker.
-func startSendWatch(limit time.Duration) *sendWatch {
+func startSendWatch(stream grpc.ServerStream, limit time.Duration) *sendWatch {
 	w := &sendWatch{ticker: time.NewTicker(max(limit/4, time.Millisecond)), limit: limit, began: time.Now()}
-	w.sender.moved = w.moved
+	onProgress(stream, w.moved)
 	return w
 }
 
@@ -30,7 +29,7 @@ func (w *sendWatch) send(stream grpc.ServerStream, message any) error {
 	w.moved()
 	w.sending.Store(true)
 	defer w.sending.Store(false)
-	return w.sender.send(stream, message)
+	return stream.SendMsg(message)
 }
 
 func (w *sendWatch) moved() { w.movedAt.Store(int64(time.Since(w.began))) }

@@ -70,7 +70,8 @@ type taskService struct {
 
 func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) error {
 	c := &clientStream{
-		s: s, stream: stream, caller: admission.From(stream.Context()), sends: startSendWatch(s.limits.SendLimit),
+		s: s, stream: stream, caller: admission.From(stream.Context()),
+		sends: startSendWatch(stream, s.limits.SendLimit),
 		ready: make(chan struct{}, 1), room: make(chan struct{}, 1), slow: make(chan struct{}, 1), sent: time.Now(),
 	}
 	c.unread = s.account.Open(account.Responses, c.caller.Owner())

@@ -17,7 +17,7 @@ func (s *taskService) WatchTasks(req *pb.WatchTasksRequest, stream grpc.ServerSt
 
 // sendAll calls run, and returns with it or once one of its sends is blocked.
 func (s *taskService) sendAll(stream grpc.ServerStream, run func(*sendWatch) error) error {
-	sends := startSendWatch(s.limits.SendLimit)
+	sends := startSendWatch(stream, s.limits.SendLimit)
 	defer sends.ticker.Stop()
 	ended := make(chan error, 1)
 	s.events.run(stream.Context(), ended, func() error { return run(sends) })

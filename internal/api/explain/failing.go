@@ -21,7 +21,7 @@ func explainFailing(pool dispatch.FailingPool) string {
 	if pool.PassedOver {
 		text += " They get fewer tasks until they recover."
 	} else {
-		text += " They still get their share of the tasks."
+		text += " They are not passed over, and may get most of the tasks."
 	}
 	if pool.HeldSlots > 0 {
 		text += fmt.Sprintf(" Slots that are held for a few seconds after their errors: %d.", pool.HeldSlots)

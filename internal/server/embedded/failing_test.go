@@ -23,7 +23,7 @@ func TestFailingWorker_AvoidedOrNot_IsNamedAtEveryDoor(t *testing.T) {
 		off    bool
 		failed int // of 40 calls
 		share  string
-	}{{false, 8, "get fewer tasks"}, {true, 20, "still get their share"}} {
+	}{{false, 8, "get fewer tasks"}, {true, 20, "are not passed over"}} {
 		o := reparto.Options{Store: "memory:", Listen: testkit.FreePort(t), NoFailingWorkerAvoidance: c.off}
 		b, log := startWithLog(t, o)
 		for _, id := range []string{"broken", "sound"} {

@@ -65,7 +65,13 @@ func (p *callPool) handlers(w int) worker.Handlers {
 		sleep(ctx, 4*time.Second)
 		return nil, ctx.Err()
 	}
-	return worker.Handlers{"f": work, "run": func(ctx context.Context, t worker.Task) ([]byte, error) {
+	remind := func(ctx context.Context, t worker.Task) ([]byte, error) {
+		if _, err := work(ctx, t); err != nil {
+			return nil, err
+		}
+		return nil, worker.Sleep(ctx, "pause", 72*time.Hour)
+	}
+	return worker.Handlers{"f": work, "remind": remind, "run": func(ctx context.Context, t worker.Task) ([]byte, error) {
 		if w == 0 && p.broken.Load() {
 			return work(ctx, t)
 		}
@@ -217,4 +223,22 @@ func TestBadDay_BrokenWorker_GetsFewAttemptsOfJobsAndRuns(t *testing.T) {
 			p.wantWarnings(0, 1)
 		})
 	}
+}
+
+// No run ends here, so only their waits show that the other workers are sound.
+func TestBadDay_BacklogOfRunsThatSleep_BrokenWorkerGetsLessThanItsShare(t *testing.T) {
+	playPools(t, func(p *callPool) {
+		p.broken.Store(true)
+		enqueue := func(payload []byte) error {
+			_, err := p.door.Enqueue(p.Context(), client.DurableTask{Function: "remind", Payload: payload, MaxAttempts: 1})
+			return err
+		}
+		p.offer(40, 2, enqueue)
+		p.offer(120, 100, enqueue)
+		time.Sleep(time.Minute)
+		lost := slices.DeleteFunc(p.starts(), func(c startedCall) bool { return c.worker != 0 })
+		if len(p.starts()) != 120 || len(lost) >= 30 {
+			p.Errorf("the broken worker got %d of %d runs", len(lost), len(p.starts()))
+		}
+	})
 }

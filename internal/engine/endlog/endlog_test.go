@@ -121,3 +121,21 @@ func TestLog_ManyEnds_GiveAFewLinesAMinuteThatCountAll(t *testing.T) {
 		}
 	}
 }
+
+func TestNote_DependencyHasEnded_AdvisesARetryUnlessThatWasIntended(t *testing.T) {
+	for cause, intended := range map[task.Cause]bool{
+		{State: task.Cancelled, Reason: "TASK_CANCELLED"}:   true,
+		{State: task.Cancelled, Reason: "SUPERSEDED"}:       true,
+		{State: task.Cancelled, Reason: "PARENT_SUCCEEDED"}: true,
+		{State: task.Cancelled, Reason: "PARENT_FINISHED"}:  true,
+		{State: task.Failed, Reason: "REJECTED"}:            true,
+		{State: task.Failed, Reason: "TASK_CANCELLED"}:      false,
+		{State: task.Expired, Reason: "TASK_EXPIRED"}:       false,
+	} {
+		dependent := Task{Function: "f", ID: "t", After: &task.After{Cause: &cause}}
+		got := logged(t, func(l *Log) { l.Note(dependent, outcome(task.Cancelled, "DEPENDENCY_FAILED")) })
+		if len(got) != 1 || strings.Contains(got[0].Do, "retry") == intended {
+			t.Errorf("after %+v: got %+v", cause, got)
+		}
+	}
+}

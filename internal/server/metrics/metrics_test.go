@@ -15,6 +15,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/border/textport"
+	"reparto/internal/core/balance"
 	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
@@ -33,7 +34,11 @@ type all struct{}
 func (all) Info() dispatch.Info { return dispatch.Info{} }
 
 func (all) Measures() dispatch.Measures {
-	return dispatch.Measures{SessionsEnded: map[dispatch.EndReason]int64{dispatch.EndLeft: 1}, Functions: []dispatch.Measure{{Function: "f", Dispatch: &dispatch.Histogram{}, Run: &dispatch.Histogram{}}}}
+	return dispatch.Measures{
+		Failing:       []balance.FailingWorker{{WorkerID: "w", Function: "f"}},
+		SessionsEnded: map[dispatch.EndReason]int64{dispatch.EndLeft: 1},
+		Functions:     []dispatch.Measure{{Function: "f", Dispatch: &dispatch.Histogram{}, Run: &dispatch.Histogram{}}},
+	}
 }
 
 func (all) RefusalCounts() (calls, tasks map[api.Refused]uint64) {

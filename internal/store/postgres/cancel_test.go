@@ -204,7 +204,7 @@ func TestGuard_RequestToCancelGetsNoAnswer_StaysOpenUntilClose(t *testing.T) {
 		_, err := io.Copy(io.Discard, request)
 		return !errors.Is(err, os.ErrDeadlineExceeded)
 	}
-	if hangsUpWithin(100 * time.Millisecond) {
+	if hangsUpWithin(time.Second) {
 		t.Error("the request has ended with its statement")
 	}
 	closed := inBackground(t, func() error { canceller.Close(ctx); return nil })

@@ -38,7 +38,8 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     const { c } = await start({ grow: () => "x".repeat(1001) }, "--max-payload=1000");
     await expect(c.submit("grow", "")).rejects.toThrow("--max-payload");
     await expect(c.submit("grow", "x".repeat(1001))).rejects.toThrow("--max-payload");
-    if (port === "grpc") await expect(c.enqueue("grow", "x".repeat(17 << 20))).rejects.toThrow("--max-payload");
+    if (port === "grpc")
+      await expect(c.enqueue("grow", "x".repeat(17 << 20))).rejects.toThrow("--max-payload");
   });
 
   test("the key reaches the balancer", async () => {

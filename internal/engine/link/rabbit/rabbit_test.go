@@ -169,6 +169,27 @@ func TestTransport_Closed_SendsLastMessagesAndDeletesQueue(t *testing.T) {
 	}
 }
 
+func TestTransport_WriterSeesCloseBeforeLastMessage_SendsIt(t *testing.T) {
+	url := servers.SharedRabbitMQ(t).URL("")
+	a := open(t, url, "last")
+	b, err := Open(url, Options{Cluster: "last"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectUp(t, a, b)
+
+	// The message wakes no writer, as if the writer's select had both to choose from.
+	b.out.mu.Lock()
+	last := message{to: a.Self(), Event: link.Event{Body: []byte("last")}}
+	b.out.items = append(b.out.items, sized[message]{item: last})
+	b.out.mu.Unlock()
+	b.Close()
+
+	if e := next(t, a); string(e.Body) != "last" {
+		t.Errorf("received %+v, want the last message", e)
+	}
+}
+
 // TestTransport_Refused_SaysWhyAndConnectsLater covers what administrators forget.
 func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
 	testkit.Long(t)

@@ -187,7 +187,9 @@ func (s *session) write(ctx context.Context) error {
 		select {
 		case <-t.out.ready:
 		case <-t.closing:
-			return errClosed
+			if t.out.empty() { // select also chooses this case if a message has just arrived
+				return errClosed
+			}
 		case <-ctx.Done():
 			return errClosed
 		}

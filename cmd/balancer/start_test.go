@@ -65,9 +65,12 @@ func TestBalancer_WrongFlags_AreFoundBeforeAnythingIsOpened(t *testing.T) {
 }
 
 func TestBalancer_Start_LogsVersionStoreAuthAndAddresses(t *testing.T) {
-	if taken, err := net.Listen("tcp", "localhost:8080"); err == nil { // else another program has it
-		defer taken.Close()
+	// It stands in for the default HTTP port, which other programs may take and release at any moment.
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer taken.Close()
 	for _, c := range []struct {
 		name string
 		args []string
@@ -94,7 +97,11 @@ func TestBalancer_Start_LogsVersionStoreAuthAndAddresses(t *testing.T) {
 			defer stop()
 			log := &stopAfter{line: "balancer started", stop: stop}
 			args := append([]string{"--grpc", "127.0.0.1:0", "--store", "memory:"}, c.args...)
-			if code := run(ctx, args, strings.NewReader(""), log, log); code != cli.OK {
+			command := newCommand()
+			if err := command.Flag("http").Value.Set(taken.Addr().String()); err != nil { // still counts as the default
+				t.Fatal(err)
+			}
+			if code := cli.Run(ctx, command, args, strings.NewReader(""), log, log); code != cli.OK {
 				t.Errorf("exit code %d", code)
 			}
 			if !regexp.MustCompile(`msg="balancer started" ` + c.want).MatchString(log.String()) {

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import random
 import signal
 import subprocess
 import sys
@@ -18,6 +19,15 @@ from reparto._proto.status_pb2 import ErrorInfo, Status
 
 SDK = Path(__file__).resolve().parent.parent
 PATIENCE = 60
+
+
+def pytest_collection_modifyitems(items):
+    """Shuffle the tests if REPARTO_TEST_SHUFFLE has a seed."""
+    seed = os.environ.get("REPARTO_TEST_SHUFFLE")
+    if seed:
+        random.Random(seed).shuffle(items)
+        # A module's tests stay together, since they may share fixtures.
+        items.sort(key=lambda item: random.Random(seed + item.path.name).random())
 
 
 async def until(condition):

@@ -147,10 +147,7 @@ func (b *balancer) finishApplication(effects map[string]string) {
 func TestReplica_BesideOneOfTheLastRelease_SharesJobsMailAndOutbox(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	last, source := lastOf(releases(t))[0], t.TempDir()
-	released(t, last) // skips the test unless REPARTO_TEST_RELEASES names the directory of the built releases
-	const extract = `git -C ../../.. archive "$0" | tar -x -C "$1"`
-	check(t, exec.CommandContext(t.Context(), "sh", "-c", extract, last, source).Run())
+	source := releasedSource(t, lastOf(releases(t))[0])
 	earlier, present := buildApplication(t, source), buildApplication(t, todaysSource(t))
 	for _, pair := range []struct{ web, working application }{{earlier, present}, {present, earlier}} {
 		url := servers.SharedPostgres(t).Database(t)

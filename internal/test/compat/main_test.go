@@ -64,6 +64,12 @@ func released(t *testing.T, commit string) programs {
 	return programs(filepath.Join(dir, commit))
 }
 
+// releasedSource returns the directory from which a release's programs were built. Go would compile a copy once more.
+func releasedSource(t *testing.T, commit string) string {
+	t.Helper()
+	return filepath.Join(filepath.Dir(string(released(t, commit))), "src-"+commit)
+}
+
 func (p programs) command(name string, args ...string) *exec.Cmd {
 	return exec.Command(filepath.Join(string(p), name), args...)
 }

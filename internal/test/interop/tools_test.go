@@ -40,7 +40,7 @@ func TestHealthProbe_EachService_HasExitCode(t *testing.T) {
 // TestGhz_EachSourceOfTheAPI_AllCallsSucceed: ghz gets the API by reflection, from the proto files, or from a descriptor
 // set. All its calls succeed each time.
 func TestGhz_EachSourceOfTheAPI_AllCallsSucceed(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	ghz := testkit.Program(t, "ghz")
 	b := startBalancer(t)

@@ -50,7 +50,7 @@ func wantRun(t *testing.T, code int, pattern, program string, args ...string) {
 
 // TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients: both sides connect through the proxy.
 func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	each(t, func(t *testing.T, program string) {
 		interop := grpcGo(t, "interop-client")
 		b := startBalancer(t, dispatch.Options{})

@@ -26,6 +26,14 @@ def freeze(balancer):
     os.waitpid(balancer.process.pid, os.WUNTRACED)
 
 
+def has_sent_and_expects_no_answer(connection):
+    """An answer that is on its way would make a frozen balancer look alive again."""
+    session, check = connection.submitter._current, connection.unary.channels._check
+    if not session or not session.calls:
+        return False
+    return not session.liveness.expecting and (not check or check.done())
+
+
 @pytest.mark.parametrize("route", ["proxy", "several addresses"])
 async def test_new_calls_reach_another_balancer(balancer, proxy, worker, route):
     with testing.balancer() as first:
@@ -39,7 +47,7 @@ async def test_new_calls_reach_another_balancer(balancer, proxy, worker, route):
             moved = asyncio.create_task(client.submit("echo", "moved", idempotent=True))
             connection = client._connect()
             await until(lambda: connection._waits._watches._open)
-            await until(lambda: connection.submitter._current.calls)
+            await until(lambda: has_sent_and_expects_no_answer(connection))
             freeze(first)
             proxy.target = balancer.address
             await until(lambda: not getattr(connection.submitter._current, "room", 0))

@@ -44,16 +44,26 @@ func listPackages(ctx context.Context, patterns []string) ([]goPackage, error) {
 
 // A binary is the linked tests of a package, in a temporary directory of its own.
 type binary struct {
-	path   string
-	source goPackage
+	path      string
+	source    goPackage
+	test2json string // the path of the tool that turns the tests' output into events
 }
 
-func link(ctx context.Context, p goPackage) (binary, error) {
+// findTest2JSON returns the path of that tool. Starting it through the go command would cost more than most rounds.
+func findTest2JSON(ctx context.Context) (string, error) {
+	path, err := exec.CommandContext(ctx, "go", "tool", "-n", "test2json").Output()
+	if err != nil {
+		return "", fmt.Errorf("find test2json: %w", err)
+	}
+	return strings.TrimSpace(string(path)), nil
+}
+
+func link(ctx context.Context, p goPackage, test2json string) (binary, error) {
 	dir, err := os.MkdirTemp("", "repeat")
 	if err != nil {
 		return binary{}, err
 	}
-	b := binary{path: filepath.Join(dir, filepath.Base(p.Dir)+".test"), source: p}
+	b := binary{path: filepath.Join(dir, filepath.Base(p.Dir)+".test"), source: p, test2json: test2json}
 	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", b.path, p.ImportPath)
 	if output, err := build.CombinedOutput(); err != nil {
 		b.remove()
@@ -86,8 +96,8 @@ func (b binary) run(ctx context.Context, r round) outcome {
 	}
 	// Unlike -cpu, the variable also sets how many tests run in parallel, as a machine of that size would.
 	processors := "GOMAXPROCS=" + strconv.Itoa(r.processors)
-	arguments := []string{"tool", "test2json", "-t", b.path, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=20m"}
-	tests := exec.CommandContext(ctx, "go", append(arguments, r.arguments()...)...)
+	arguments := []string{"-t", b.path, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=20m"}
+	tests := exec.CommandContext(ctx, b.test2json, append(arguments, r.arguments()...)...)
 	tests.Dir = b.source.Dir
 	tests.Env = append(tests.Environ(), processors)
 	tests.WaitDelay = time.Second // after an interrupt, a program that a test has started may still hold the output

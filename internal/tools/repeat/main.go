@@ -58,6 +58,10 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	test2json, err := findTest2JSON(ctx)
+	if err != nil {
+		return err
+	}
 
 	var (
 		mu     sync.Mutex // guards out, failed and tests
@@ -69,10 +73,16 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	for _, p := range packages {
 		group.Go(func() error {
 			began := time.Now()
-			results, err := repeat(ctx, p, o)
+			linked, err := link(ctx, p, test2json)
 			if err != nil {
 				return err
 			}
+			defer linked.remove()
+			results := repeat(ctx, linked, o)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			results.print(out, p.ImportPath, time.Since(began))

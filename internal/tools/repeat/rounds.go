@@ -52,13 +52,7 @@ func (r round) arguments() []string {
 }
 
 // repeat runs all tests of a package a few times, which shows the quick ones, and then only those.
-func repeat(ctx context.Context, p goPackage, o options) (*tally, error) {
-	tests, err := link(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	defer tests.remove()
-
+func repeat(ctx context.Context, tests binary, o options) *tally {
 	results := newTally()
 	for number := range o.runs {
 		results.add(tests.run(ctx, newRound(number, o.pattern)))
@@ -78,5 +72,5 @@ func repeat(ctx context.Context, p goPackage, o options) (*tally, error) {
 		r.skip = finished
 		results.add(tests.run(ctx, r))
 	}
-	return results, ctx.Err()
+	return results
 }

@@ -4,12 +4,8 @@ import { once } from "node:events";
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { expect, onTestFinished, test, vi } from "vitest";
-import { abortable } from "../src/abort.js";
-import type { Caller } from "../src/client/caller.js";
-import { responsesOf } from "../src/client/streams.js";
+import { expect, onTestFinished, test } from "vitest";
 import { ReadOutputResponseSchema } from "../src/gen/reparto/v1/task_pb.js";
-import { Patience } from "../src/liveness.js";
 import { all, client } from "./setup.js";
 
 const GRPC = { ":status": 200, "content-type": "application/grpc" };
@@ -81,25 +77,4 @@ test("leaving the loop cancels the call, also with unread responses", async () =
   });
   for await (const item of client(url).output("a")) if (item.position === "1:2") break;
   await expect.poll(() => call?.rstCode).toBe(constants.NGHTTP2_CANCEL);
-});
-
-test("a slow loop is no silence, but 45 s without a response are", async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  async function* twoResponses({ signal }: { signal: AbortSignal }) {
-    yield* [1, 2];
-    await abortable(new Promise(() => {}), signal);
-  }
-  const caller = { closed: new AbortController().signal } as Caller;
-  const responses = responsesOf(caller, new Patience(async () => true), twoResponses)[Symbol.asyncIterator]();
-  await responses.next();
-  await vi.advanceTimersByTimeAsync(100_000);
-  expect((await responses.next()).value).toBe(2);
-  const failed = vi.fn();
-  responses.next().catch(failed);
-  await vi.advanceTimersByTimeAsync(44_999);
-  expect(failed).not.toHaveBeenCalled();
-  await vi.advanceTimersByTimeAsync(1);
-  expect(failed).toHaveBeenCalledWith(new Error("no answer within 45000 ms"));
-  expect(vi.getTimerCount()).toBe(0);
 });

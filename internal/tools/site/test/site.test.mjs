@@ -20,7 +20,7 @@ for (const [words, wanted] of Object.entries({
   "run task monthly": "guides/cron-jobs",
   "revoke subtask": "guides/cancelling",
   "unique job per period": "guides/unique-jobs",
-  "avoid overloading worker": "guides/concurrency",
+  "avoid overloading worker": "guides/calls",
   "arguments not JSON serializable": "guides/jobs",
   "stop active job": "guides/cancelling",
   "clean up old results": "guides/cancelling",

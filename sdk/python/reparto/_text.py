@@ -1,6 +1,5 @@
 """Limits the texts that errors and log lines quote."""
 
-import functools
 import logging
 import reprlib
 
@@ -27,6 +26,24 @@ def quote(value: object) -> str:
         return f"<{type(value).__name__}>"
 
 
-@functools.lru_cache(maxsize=1024)
-def warn_once(message: str) -> None:
-    logging.getLogger("reparto").warning("%s", message)
+class _WarnOnce:
+    """Logs each message once. Any thread may call it; it has no lock that a fork could inherit."""
+
+    _MOST_MESSAGES = 1024
+
+    def __init__(self) -> None:
+        self._first_calls: dict[str, object] = {}
+
+    def __call__(self, message: str) -> None:
+        if len(self._first_calls) > self._MOST_MESSAGES:
+            self.cache_clear()
+        this_call = object()
+        if self._first_calls.setdefault(message, this_call) is this_call:
+            logging.getLogger("reparto").warning("%s", message)
+
+    def cache_clear(self) -> None:
+        """Forget which messages were logged."""
+        self._first_calls.clear()
+
+
+warn_once = _WarnOnce()

@@ -192,3 +192,13 @@ func TestCompose_Proxy_ConfigurationIsValid(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func must[V any](v V, err error) func(*testing.T) V {
+	return func(t *testing.T) V {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}

@@ -75,16 +75,6 @@ type release struct {
 	accounts          [2]corev1.ServiceAccount
 }
 
-func must[V any](v V, err error) func(*testing.T) V {
-	return func(t *testing.T) V {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	must(0, os.WriteFile(file, []byte(values), 0o600))(t)

@@ -291,6 +291,8 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 			first.worker(a.balancer, "w1")
 			a.accepts(&pb.EnqueueTask{Function: "hold", TaskId: "running"})
 			testkit.Eventually(t, "the task runs", func() bool { return first.of("running") == 1 })
+			second.begun["running"] = 1 // a run here is the second one
+			second.worker(b, "w2")
 			a.accepts(&pb.EnqueueTask{Function: "count", TaskId: "later", Delay: durationpb.New(3 * time.Second)})
 			c.begin(a)
 			if name == "cut off" {
@@ -301,12 +303,14 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 					t.Errorf("Submit without the database: %v", got)
 				}
 			}
-			second.worker(b, "w2")
-			second.begun["running"] = 1 // a run here is the second one
+			// The checks above may outlast the adoption, so only the log knows when the claim window has begun.
+			adopted, err := time.Parse(time.RFC3339, b.WaitLine(`time=(\S+) .*adopting the tasks`)[1])
+			if err != nil {
+				t.Fatal(err)
+			}
 			b.WaitLine("tasks adopted")
-			adopted := time.Now()
 			testkit.Eventually(t, "the task runs again", func() bool { return second.of("running") == 2 })
-			if waited := time.Since(adopted); waited < time.Second {
+			if waited := time.Since(adopted); waited < 2*time.Second {
 				t.Errorf("the running task has waited %v for its worker, want the claim window of 2s", waited)
 			}
 			second.release()

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -100,5 +101,17 @@ func TestTally_Durations_OnlySlowTestsAreFinished(t *testing.T) {
 	got, want := results.finished(50*time.Millisecond, 100), []string{"TestParallel", "TestSlow"}
 	if !slices.Equal(got, want) {
 		t.Errorf("finished are %v, want %v", got, want)
+	}
+}
+
+func TestRound_FinishedTests_SkipsNoTestWithASimilarName(t *testing.T) {
+	arguments := round{skip: []string{"TestA", "TestB"}}.arguments()
+	skip := regexp.MustCompile(strings.TrimPrefix(arguments[len(arguments)-1], "-test.skip="))
+	for name, want := range map[string]bool{
+		"TestA": true, "TestB": true, "TestA_More": false, "TestB_More": false, "TestMyTestA": false, "TestMyTestB": false,
+	} {
+		if got := skip.MatchString(name); got != want {
+			t.Errorf("%v skips %s: %v", skip, name, got)
+		}
 	}
 }

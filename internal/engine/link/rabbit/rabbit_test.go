@@ -169,7 +169,7 @@ func TestTransport_Closed_SendsLastMessagesAndDeletesQueue(t *testing.T) {
 	}
 }
 
-func TestTransport_WriterSeesCloseBeforeLastMessage_SendsIt(t *testing.T) {
+func TestTransport_WriterSeesCloseBeforeLastMessages_SendsThem(t *testing.T) {
 	url := servers.SharedRabbitMQ(t).URL("")
 	a := open(t, url, "last")
 	b, err := Open(url, Options{Cluster: "last"})
@@ -178,15 +178,20 @@ func TestTransport_WriterSeesCloseBeforeLastMessage_SendsIt(t *testing.T) {
 	}
 	expectUp(t, a, b)
 
-	// The message wakes no writer, as if the writer's select had both to choose from.
+	// The messages wake no writer, as if the writer's select had them and the close to choose from.
+	bodies := []string{"first", "second", "last"}
 	b.out.mu.Lock()
-	last := message{to: a.Self(), Event: link.Event{Body: []byte("last")}}
-	b.out.items = append(b.out.items, sized[message]{item: last})
+	for _, body := range bodies {
+		m := message{to: a.Self(), Event: link.Event{Body: []byte(body)}}
+		b.out.items = append(b.out.items, sized[message]{item: m})
+	}
 	b.out.mu.Unlock()
 	b.Close()
 
-	if e := next(t, a); string(e.Body) != "last" {
-		t.Errorf("received %+v, want the last message", e)
+	for _, body := range bodies {
+		if e := next(t, a); string(e.Body) != body {
+			t.Fatalf("received %+v, want %s", e, body)
+		}
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"reparto/internal/test/testkit/freeport"
 	"reparto/internal/test/testkit/kept"
+	_ "reparto/internal/test/testkit/systempath" // the servers run sh and other programs of the system
 )
 
 // Postgres is a PostgreSQL server on 127.0.0.1, and on a Unix socket in Dir. Its user

@@ -35,5 +35,6 @@ EXPOSE 9090 8888 8889 8080
 # A container with another program, such as a worker, is healthy for as long as that runs.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["client", "health", "--balancer", "localhost:9090", "--if-process", "balancer"]
 # TLS is off (--insecure): set up certificates, or use a private network.
+# REPARTO_STORE, or "store:" in the file of REPARTO_CONFIG, replaces the store in /data.
 # In a worker's pod of the Helm chart, exactly this command starts a worker: see cmd/balancer/image.go.
-CMD ["balancer", "--grpc", "0.0.0.0:9090", "--http", "0.0.0.0:8080", "--insecure", "--store", "file:/data/store", "--legacy-clients", "", "--legacy-workers", ""]
+CMD ["balancer", "--grpc", "0.0.0.0:9090", "--http", "0.0.0.0:8080", "--insecure", "--default-store", "file:/data/store", "--legacy-clients", "", "--legacy-workers", ""]

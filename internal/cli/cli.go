@@ -111,7 +111,7 @@ func Run(ctx context.Context, root *cobra.Command, line []string, stdin io.Reade
 			return
 		}
 		c.RunE = func(c *cobra.Command, args []string) error {
-			if err := resolve(c.Flags(), func(name string) ([]byte, error) { return smallfile.Read(ctx, name) }); err != nil {
+			if err := resolve(ctx, c.Flags(), func(name string) ([]byte, error) { return smallfile.Read(ctx, name) }); err != nil {
 				return err
 			}
 			if config := configOf(c.Flags()); config != nil {

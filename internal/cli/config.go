@@ -27,11 +27,20 @@ type Config struct {
 	args   []string
 	redact map[string]func(string) string
 	files  map[string]FileReader
+	settle func(context.Context) error // see Settle; may be nil
 
 	mu      sync.Mutex        // guards what follows while the command runs
 	origins map[string]string // by flag name; missing: default
 	values  map[string]string // the flags' values as they were set; the command may change its own
 }
+
+// The sources of a setting, in their order of precedence.
+const (
+	FromFlag        = "flag"
+	FromEnvironment = "environment"
+	FromFile        = "file"
+	FromDefault     = "default"
+)
 
 // Setting is a flag with its value in force, without passwords, and the source of that:
 // flag, environment, file or default.
@@ -44,14 +53,24 @@ func (c *Config) Settings(flags *pflag.FlagSet) (all []Setting) {
 	defer c.mu.Unlock()
 	flags.VisitAll(func(f *pflag.Flag) {
 		if inFile(f) {
-			all = append(all, Setting{f.Name, c.shown(f.Name, c.values[f.Name]), c.origin(f.Name)})
+			all = append(all, Setting{f.Name, c.shown(f.Name, c.values[f.Name]), c.Source(f.Name)})
 		}
 	})
 	return all
 }
 
-// origin returns the source of a flag's value.
-func (c *Config) origin(flag string) string { return cmp.Or(c.origins[flag], "default") }
+// Source returns the source of a flag's value. Once the command runs, use Settings instead.
+func (c *Config) Source(flag string) string { return cmp.Or(c.origins[flag], FromDefault) }
+
+// Settle sets a function that runs after all sources are read: at the start, for --print-config, and at each reload.
+// It is for a setting that depends on more than the order of precedence.
+func (c *Config) Settle(settle func(context.Context) error) { c.settle = settle }
+
+// SetDefault replaces the value of a flag, whose source is then FromDefault. Only the function of Settle may call it.
+func (c *Config) SetDefault(flags *pflag.FlagSet, flag, value string) error {
+	delete(c.origins, flag)
+	return flags.Lookup(flag).Value.Set(value)
+}
 
 // Redact makes --print-config and the log of a reload show a flag's value as redact returns
 // it, for values that may contain a password.
@@ -123,7 +142,7 @@ func inFile(f *pflag.Flag) bool {
 
 // resolve sets the flags that args did not set, from the environment and then from the
 // file. It reads the file with read.
-func resolve(flags *pflag.FlagSet, read func(name string) ([]byte, error)) error {
+func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) error {
 	c := configOf(flags)
 	if c == nil {
 		return applyEnv(flags)
@@ -135,24 +154,26 @@ func resolve(flags *pflag.FlagSet, read func(name string) ([]byte, error)) error
 			}
 		})
 	}
-	note("flag")
+	note(FromFlag)
 	if err := applyEnv(flags); err != nil {
 		return err
 	}
-	note("environment")
+	note(FromEnvironment)
 	defer flags.VisitAll(func(f *pflag.Flag) { c.values[f.Name] = f.Value.String() })
-	if c.path == "" {
+	if c.path != "" {
+		raw, err := read(c.path)
+		if err != nil {
+			return Exit(Usage, fmt.Errorf("--config: %w", err))
+		}
+		if c.empty, err = applyFile(flags, c.path, raw); err != nil {
+			return Exit(Usage, err)
+		}
+		note(FromFile)
+	}
+	if c.settle == nil {
 		return nil
 	}
-	raw, err := read(c.path)
-	if err != nil {
-		return Exit(Usage, fmt.Errorf("--config: %w", err))
-	}
-	if c.empty, err = applyFile(flags, c.path, raw); err != nil {
-		return Exit(Usage, err)
-	}
-	note("file")
-	return nil
+	return c.settle(ctx)
 }
 
 // applyFile sets the flags that were not given before from a file. It reports whether
@@ -280,7 +301,7 @@ func (c *Config) write(ctx context.Context, w io.Writer, flags *pflag.FlagSet) (
 		if !inFile(f) || err != nil {
 			return
 		}
-		origin := c.origin(f.Name)
+		origin := c.Source(f.Name)
 		key, value := &yaml.Node{Kind: yaml.ScalarNode, Value: f.Name}, nodeOf(f)
 		if value.Kind == yaml.ScalarNode {
 			value.Value = c.shown(f.Name, value.Value)

@@ -18,7 +18,8 @@ type reading func(typed string) (plain string, err error)
 
 // textReadings has the flags whose text has a normal form. A name means the same in all programs.
 var textReadings = map[string]reading{
-	"store": location.Location, "blobs": location.Location, "database": location.Location, "link": location.Location, "rabbitmq": location.Location,
+	"store": location.Location, "default-store": location.Location,
+	"blobs": location.Location, "database": location.Location, "link": location.Location, "rabbitmq": location.Location,
 	"auth": location.Path, "schedules": location.Path,
 	"migrate": lowerCase, "http-metrics": lowerCase, "tls-client-auth": lowerCase,
 }

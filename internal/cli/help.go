@@ -66,7 +66,7 @@ type flagGroup struct {
 // command's own, and come first.
 var flagGroups = []flagGroup{
 	{"Ports", words("grpc http"), words("http-* rpc rpc-* pprof channelz bypass-scheduler ready-file")},
-	{"Store", words("store blobs"), words("store-* checkpoints checkpoint-limit blobs-* blob-*")},
+	{"Store", words("store blobs"), words("default-store store-* checkpoints checkpoint-limit blobs-* blob-*")},
 	{"Schedules", nil, words("schedules schedule-* max-schedule*")},
 	{"Several balancers", nil, words("node cluster lease one-address pg-connections migrate outbox link link-grace handover-after")},
 	{

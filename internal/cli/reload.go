@@ -54,7 +54,7 @@ func (r *Reloader) Beside(ctx context.Context, do func(context.Context) error) e
 		for {
 			select {
 			case <-signals:
-				r.Reload()
+				r.Reload(waiting)
 			case <-waiting.Done():
 				return
 			}
@@ -69,13 +69,13 @@ func (r *Reloader) Beside(ctx context.Context, do func(context.Context) error) e
 // settings that may change at run time. An invalid configuration is logged and changes
 // nothing. The same holds for a file that has become empty, because it may be about to
 // be written.
-func (r *Reloader) Reload() {
+func (r *Reloader) Reload(ctx context.Context) {
 	running := configOf(r.Running.Flags())
 	c, apply := r.Fresh()
 	acceptTypedForms(c)
 	err := c.ParseFlags(running.args)
 	if err == nil {
-		err = resolve(c.Flags(), smallfile.ReadAgain)
+		err = resolve(ctx, c.Flags(), smallfile.ReadAgain)
 	}
 	if err == nil && configOf(c.Flags()).empty && !running.empty {
 		err = fmt.Errorf("%s: holds no key, and each setting would go back to its default; write {} into it if that is meant", running.path)

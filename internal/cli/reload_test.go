@@ -64,7 +64,7 @@ func TestReload_ChangedFile_AppliesReloadableKeys(t *testing.T) {
 		write(step.file)
 		log.Reset()
 		refuse = step.refuse
-		r.Reload()
+		r.Reload(t.Context())
 		if inForce != step.inForce {
 			t.Errorf("after %q %d is in force; want %d", step.file, inForce, step.inForce)
 		}
@@ -109,13 +109,13 @@ func TestReload_FileWasEmptyAtTheStart(t *testing.T) {
 			t.Error(err)
 		}
 		says("level=WARN msg=\"the configuration file holds no key")
-		r.Reload()
+		r.Reload(t.Context())
 		says("changed=0")
 		write("max-tasks: 2\n")
-		r.Reload()
+		r.Reload(t.Context())
 		says("from=7 to=2")
 		write(empty)
-		r.Reload()
+		r.Reload(t.Context())
 		says("holds no key")
 		if inForce != 2 {
 			t.Errorf("%d is in force", inForce)

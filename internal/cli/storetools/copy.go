@@ -3,12 +3,14 @@ package storetools
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"reparto/internal/cli"
 	"reparto/internal/host/location"
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
@@ -21,7 +23,10 @@ are paused. FROM and TO are as in a balancer's --store: file:DIRECTORY or
 postgres://HOST/DATABASE. FROM may also be a checkpoint.
 
 Stop all balancers of both stores first. TO must be empty, and may be missing.
-Until copy has succeeded, balancers refuse TO. If it fails, run it again.`
+Until copy has succeeded, balancers refuse TO. If it fails, run it again.
+
+With --move, FROM keeps its files, but a balancer that has it as --default-store
+no longer prefers it to the configured store.`
 
 func NewCopy() *cobra.Command {
 	cmd := &cobra.Command{
@@ -30,6 +35,8 @@ func NewCopy() *cobra.Command {
 		Example:           "  client store copy file:reparto-data postgres:///reparto\n  client store copy postgres:///reparto file:reparto-data",
 	}
 	cluster := ClusterFlag(cmd)
+	move := cmd.Flags().Bool("move", false, "afterwards mark the directory FROM as moved, so that it yields to the configured store")
+	cli.NoVariable(cmd.Flags(), "move")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for i := range args {
 			store, err := location.Location(args[i])
@@ -42,9 +49,12 @@ func NewCopy() *cobra.Command {
 			}
 			args[i] = store
 		}
+		if *move && IsPostgres(args[0]) {
+			return cli.Usagef("--move marks a directory, but FROM is a database: leave the flag out")
+		}
 		o := postgres.Options{Node: "copy", Cluster: *cluster, Log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
 		return transfer(cmd, "copied", func(progress func(archive.Counts)) (archive.Counts, error) {
-			return copyStore(cmd.Context(), o, args[0], args[1], progress)
+			return copyStore(cmd.Context(), o, route{from: args[0], to: args[1], move: *move}, progress)
 		})
 	}
 	return cmd
@@ -64,17 +74,23 @@ type emptyStore interface {
 	Discard() error
 }
 
-func copyStore(ctx context.Context, o postgres.Options, from, to string, progress func(archive.Counts)) (n archive.Counts, err error) {
-	source, closeSource, err := openSource(ctx, o, from)
+// route has the locations of the two stores of a copy.
+type route struct {
+	from, to string
+	move     bool // from is a directory, which gets movedFile
+}
+
+func copyStore(ctx context.Context, o postgres.Options, r route, progress func(archive.Counts)) (n archive.Counts, err error) {
+	source, closeSource, err := openSource(ctx, o, r.from)
 	if err != nil {
 		return n, err
 	}
 	defer func() { err = errors.Join(err, closeSource()) }()
 	var target emptyStore
-	if IsPostgres(to) {
-		target, err = postgres.Create(ctx, to, o)
+	if IsPostgres(r.to) {
+		target, err = postgres.Create(ctx, r.to, o)
 	} else {
-		target, err = file.Create(ctx, strings.TrimPrefix(to, "file:"), file.Options{Log: o.Log})
+		target, err = file.Create(ctx, strings.TrimPrefix(r.to, "file:"), file.Options{Log: o.Log})
 	}
 	if err != nil {
 		return n, err
@@ -82,7 +98,14 @@ func copyStore(ctx context.Context, o postgres.Options, from, to string, progres
 	if n, err = archive.Copy(ctx, source, target, progress); err != nil {
 		return n, errors.Join(err, target.Discard())
 	}
-	return n, target.Complete()
+	if err := target.Complete(); err != nil || !r.move {
+		return n, err
+	}
+	if err := markMoved(strings.TrimPrefix(r.from, "file:")); err != nil {
+		return n, fmt.Errorf("the copy is complete, but %s can't be marked as moved: %w: "+
+			"give the balancer the new store as the flag --store", r.from, err)
+	}
+	return n, nil
 }
 
 // openSource opens a store that no balancer uses.

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"reparto/internal/cli"
+	"reparto/internal/cli/storetools"
+	"reparto/internal/server"
+)
+
+// addStoreFlags defines --store, and --default-store for the command lines of the image and the systemd unit.
+func (o *settings) addStoreFlags(f *pflag.FlagSet, config *cli.Config) {
+	f.StringVar(&o.Store, "store", "file:reparto-data", "where durable tasks are kept: file:DIRECTORY, postgres://HOST/DATABASE for several balancers, or memory: for as long as the balancer runs")
+	f.StringVar(&o.defaultStore, "default-store", "", "for images and units: the file:DIRECTORY to use if no store is set; while it holds tasks, only the flag --store replaces it (docs/operate/configuration.md)")
+	config.Redact("store", server.RedactStore)
+	config.Redact("default-store", server.RedactStore)
+	config.Settle(func(ctx context.Context) error { return o.chooseStore(ctx, f, config) })
+}
+
+// chooseStore decides between --default-store and the user's store. Up to 0.9.0, the image and the unit wrote to their
+// directory although the user had set another store. So the directory stays in use while it holds tasks.
+func (o *settings) chooseStore(ctx context.Context, f *pflag.FlagSet, config *cli.Config) error {
+	if o.defaultStore == "" || config.Source("store") == cli.FromFlag {
+		return nil
+	}
+	dir, isDirectory := strings.CutPrefix(o.defaultStore, "file:")
+	if !isDirectory || dir == "" {
+		return cli.Usagef("--default-store is %q; give file:DIRECTORY", server.RedactStore(o.defaultStore))
+	}
+	// Compose sets an empty variable for ${NAME} if NAME is not set.
+	isConfigured := config.Source("store") != cli.FromDefault && o.Store != ""
+	switch {
+	case isConfigured && namesDirectory(o.Store, dir):
+		return nil
+	case !isConfigured && storetools.IsMoved(dir):
+		return cli.Usagef("the tasks in %s have been moved to another store: name that store in REPARTO_STORE or in "+
+			"the configuration file; --store %s would run the old copies again", dir, o.defaultStore)
+	case isConfigured && storetools.Inspect(ctx, dir) != storetools.Occupied:
+		return nil
+	case isConfigured:
+		o.unusedStore = o.Store
+	}
+	return config.SetDefault(f, "store", o.defaultStore)
+}
+
+// namesDirectory reports whether store is the directory dir, under any spelling or through a link.
+func namesDirectory(store, dir string) bool {
+	path, isDirectory := strings.CutPrefix(store, "file:")
+	one, oneErr := os.Stat(path)
+	other, otherErr := os.Stat(dir)
+	return isDirectory && oneErr == nil && otherErr == nil && os.SameFile(one, other)
+}
+
+// warnOfUnusedStore logs the steps for moving, if chooseStore has kept the default store in place of the user's.
+func (o *settings) warnOfUnusedStore() {
+	if o.unusedStore == "" {
+		return
+	}
+	const message = "the configured store is not used, because the default store still holds tasks"
+	configured := server.RedactStore(o.unusedStore)
+	fields := []any{"store", o.Store, "configured", configured}
+	const abandon = "to leave the tasks behind, give the store as the flag --store"
+	if o.unusedStore == "memory:" {
+		o.Log.Warn(message, append(fields, "remedy", abandon)...)
+		return
+	}
+	command := "reparto store copy --move " + shellWord(o.Store) + " " + shellWord(configured)
+	if o.Cluster.Name != defaults.Cluster.Name {
+		command += " --cluster " + shellWord(o.Cluster.Name)
+	}
+	run := "run the command"
+	if configured != o.unusedStore {
+		run += " with the real password"
+	}
+	remedy := fmt.Sprintf("stop the balancer, %s, and start the balancer again; or, %s", run, abandon)
+	o.Log.Warn(message, append(fields, "remedy", remedy, "command", command)...)
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// shellWord quotes s for a POSIX shell, if it needs that.
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

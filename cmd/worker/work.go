@@ -39,6 +39,10 @@ func (f *flags) work(c *cobra.Command) error {
 	if err := f.check(id); err != nil {
 		return cli.Exit(cli.Usage, err)
 	}
+	// No refusal: the built-in functions still work, and the tasks of commands are retried at other workers.
+	if err := functions.CheckShell(); err != nil && len(f.execs) > 0 {
+		log.Error("no command of --exec can run", "error", err)
+	}
 	conns, hangUp, err := f.dial(ctx, log)
 	if err != nil {
 		return err
@@ -55,7 +59,7 @@ func (f *flags) work(c *cobra.Command) error {
 		offered = strings.TrimSpace(offered + " " + strings.Join(slices.Sorted(maps.Keys(streams)), " "))
 	}
 	o := worker.Options{
-		ID: id, Slots: f.slots, Prefetch: f.prefetch, Labels: f.labels, Build: cli.ShortVersion(),
+		ID: id, Slots: f.slots, Prefetch: f.prefetch, MaxPayload: f.maxPayload, Labels: f.labels, Build: cli.ShortVersion(),
 		Log: log, DrainTimeout: f.drainTimeout, TracerProvider: traces.Tracers(), Streams: streams, NoSteps: true,
 	}
 	r := cli.LogReloader(c, f.log, log, func() (*cobra.Command, *cli.Log) {
@@ -227,6 +231,8 @@ func (f *flags) check(id string) error {
 		return fmt.Errorf("--drain-timeout is %v; give a time, or 0 for no limit", f.drainTimeout)
 	case f.killAfter < time.Millisecond:
 		return fmt.Errorf("--kill-after is %v; give at least 1ms", f.killAfter)
+	case f.maxPayload < 0:
+		return fmt.Errorf("--max-payload is %d; give at least 0", f.maxPayload)
 	case f.maxOutput < 0:
 		return fmt.Errorf("--max-output is %d; give at least 0", f.maxOutput)
 	}

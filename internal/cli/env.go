@@ -32,7 +32,7 @@ func CommandEnvironment(flags *pflag.FlagSet) []string {
 	stays := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(Peer).AddFlags(stays)
 	own := map[string]bool{TokenVariable: true}
-	flags.VisitAll(func(f *pflag.Flag) { own[envName(f.Name)] = stays.Lookup(f.Name) == nil })
+	flags.VisitAll(func(f *pflag.Flag) { own[variableOf(f)] = stays.Lookup(f.Name) == nil })
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
 		return own[name]

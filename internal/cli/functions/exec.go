@@ -242,11 +242,24 @@ func (o ExecOptions) executeGroup(ctx context.Context, command string, env []str
 	return cmd.ProcessState.ExitCode(), err
 }
 
+// CheckShell returns an error with a remedy if this machine has no shell to run commands, as in Reparto's image.
+func CheckShell() error {
+	_, err := exec.LookPath(shellProgram)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, exec.ErrNotFound) {
+		return fmt.Errorf("the shell %s is missing: copy the worker into an image that has a shell and your "+
+			"programs (docs/guides/exec.md)", shellProgram)
+	}
+	return nil
+}
+
 // notStarted requests another attempt: the cause may be temporary, or limited to this
 // machine.
 func notStarted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if missing := CheckShell(); missing != nil {
+		err = missing
 	}
 	return worker.Retry(worker.Fail(reasonExecFailed, fmt.Errorf("the command did not start: %w", err)), 0)
 }

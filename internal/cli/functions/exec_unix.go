@@ -12,8 +12,11 @@ import (
 	"time"
 )
 
+// shellProgram runs each command. Tests replace it.
+var shellProgram = "/bin/sh"
+
 func shell(ctx context.Context, command string) *exec.Cmd {
-	return exec.CommandContext(ctx, "/bin/sh", "-c", command)
+	return exec.CommandContext(ctx, shellProgram, "-c", command)
 }
 
 // group is the process group of one command, which is its leader.

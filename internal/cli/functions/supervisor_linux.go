@@ -44,12 +44,12 @@ func supervise(command string) (status int) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
 
-	shell, err := syscall.ForkExec("/bin/sh", []string{"/bin/sh", "-c", command}, &syscall.ProcAttr{
+	shell, err := syscall.ForkExec(shellProgram, []string{shellProgram, "-c", command}, &syscall.ProcAttr{
 		Env: os.Environ(), Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	})
 	if err != nil {
-		_, _ = fmt.Fprintf(report, "failed %v\n", err) // if it fails, the worker has gone
+		_, _ = fmt.Fprintf(report, "failed %s: %v\n", shellProgram, err) // if it fails, the worker has gone
 		return 1
 	}
 	_, _ = fmt.Fprintf(report, "started %d\n", shell)

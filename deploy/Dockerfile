@@ -32,8 +32,10 @@ USER 65532:65532
 WORKDIR /data
 # gRPC, text clients, text workers, HTTP
 EXPOSE 9090 8888 8889 8080
+# The check asks the balancer by a socket inside the container, so it needs no certificate, token or address.
+ENV REPARTO_LOCAL_HEALTH=true
 # A container with another program, such as a worker, is healthy for as long as that runs.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["client", "health", "--balancer", "localhost:9090", "--if-process", "balancer"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["client", "health", "--local", "--balancer", "localhost:9090", "--if-process", "balancer"]
 # TLS is off (--insecure): set up certificates, or use a private network.
 # REPARTO_STORE, or "store:" in the file of REPARTO_CONFIG, replaces the store in /data.
 # In a worker's pod of the Helm chart, exactly this command starts a worker: see cmd/balancer/image.go.

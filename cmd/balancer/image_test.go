@@ -8,13 +8,20 @@ import (
 	"testing"
 )
 
-func TestInheritedByWorker_CommandOfThisOrAnOlderImage_IsRecognised(t *testing.T) {
+// inDockerfile returns the first group of the pattern, which must match at the beginning of a line.
+func inDockerfile(t *testing.T, pattern string) string {
+	t.Helper()
 	dockerfile, err := os.ReadFile("../../deploy/Dockerfile")
-	if err != nil {
-		t.Fatal(err)
+	match := regexp.MustCompile(`(?m)^` + pattern).FindSubmatch(dockerfile)
+	if match == nil {
+		t.Fatalf("the Dockerfile has no %s: %v", pattern, err)
 	}
+	return string(match[1])
+}
+
+func TestInheritedByWorker_CommandOfThisOrAnOlderImage_IsRecognised(t *testing.T) {
 	var command []string
-	if err := json.Unmarshal(regexp.MustCompile(`(?m)^CMD (.*)`).FindSubmatch(dockerfile)[1], &command); err != nil {
+	if err := json.Unmarshal([]byte(inDockerfile(t, `CMD (.*)`)), &command); err != nil {
 		t.Fatal(err)
 	}
 	current, older := command[1:], slices.Clone(command[1:])

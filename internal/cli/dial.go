@@ -78,6 +78,8 @@ type Peer struct {
 	Target string
 	// Insecure allows sending a token unencrypted.
 	Insecure bool
+	// Anonymous makes Dial ignore the token.
+	Anonymous bool
 
 	tls       secure.ClientOptions
 	tokenFile string
@@ -152,7 +154,9 @@ func (p *Peer) read(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	p.token, err = openToken(ctx, p.tokenFile, os.Getenv(TokenVariable), log)
+	if !p.Anonymous {
+		p.token, err = openToken(ctx, p.tokenFile, os.Getenv(TokenVariable), log)
+	}
 	if err == nil {
 		p.client = client
 	}

@@ -65,7 +65,7 @@ type flagGroup struct {
 // flagGroups are the groups in the order of --help. Flags that none of them names are the
 // command's own, and come first.
 var flagGroups = []flagGroup{
-	{"Ports", words("grpc http"), words("http-* rpc rpc-* pprof channelz bypass-scheduler ready-file")},
+	{"Ports", words("grpc http"), words("http-* rpc rpc-* pprof channelz bypass-scheduler ready-file local-health")},
 	{"Store", words("store blobs"), words("default-store store-* checkpoints checkpoint-limit blobs-* blob-*")},
 	{"Schedules", nil, words("schedules schedule-* max-schedule*")},
 	{"Several balancers", nil, words("node cluster lease one-address pg-connections migrate outbox link link-grace handover-after")},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"sync"
@@ -23,7 +24,11 @@ func (s *Server) listenGRPC() (err error) {
 }
 
 // serveGRPC starts to serve the ports of listenGRPC, until the gRPC border is closed.
-func (s *Server) serveGRPC(serving *sync.WaitGroup, failed chan<- error) {
+// The socket for local health checks stays open until ctx ends.
+func (s *Server) serveGRPC(ctx context.Context, serving *sync.WaitGroup, failed chan<- error) {
+	if s.o.LocalHealth {
+		s.serveLocalHealth(ctx, serving)
+	}
 	if !s.o.portless() {
 		s.o.Log.Info("listening for gRPC", "address", s.listener.Addr().String())
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
@@ -23,6 +24,11 @@ type healthService struct {
 	services *api.Services
 	backend  api.Methods
 	draining <-chan struct{}
+}
+
+// RegisterHealth makes another gRPC server answer health checks for the balancer's own services, and nothing else.
+func (s *Server) RegisterHealth(other grpc.ServiceRegistrar) {
+	healthpb.RegisterHealthServer(other, s.health)
 }
 
 // ofWorkers returns the status of a service that is not the balancer's own.

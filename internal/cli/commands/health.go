@@ -3,14 +3,17 @@ package commands
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"reparto/internal/cli"
+	"reparto/internal/host/listen"
 )
 
 func newHealth() *cobra.Command {
@@ -25,8 +28,12 @@ reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
 	c.addFlags(cmd.Flags())
 	cmd.Flags().StringVar(&service, "service", "", "check one service, such as reparto.v1.TaskService")
 	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process has this `NAME`, for an image that also runs workers")
+	local := cmd.Flags().Bool("local", false, "if a balancer with --local-health runs in this container, ask that one, without TLS or a token")
+	cli.NoVariable(cmd.Flags(), "local")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if process != "" && !mayRun(process) {
+		if socket, listens := localBalancer(*local); listens {
+			c.balancer = cli.Peer{Target: "unix-abstract:" + socket[1:], Anonymous: true}
+		} else if process != "" && !mayRun(process) {
 			cmd.PrintErrf("not checked: no process is named %s\n", process)
 			return nil
 		}
@@ -49,6 +56,20 @@ reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
 		})
 	}
 	return cmd
+}
+
+// localBalancer returns the name of listen.HealthSocket, and whether it is wanted and a balancer listens there.
+func localBalancer(wanted bool) (socket string, listens bool) {
+	socket, err := listen.HealthSocket()
+	if !wanted || err != nil {
+		return "", false
+	}
+	conn, err := net.DialTimeout("unix", socket, time.Second)
+	if err != nil {
+		return "", false
+	}
+	_ = conn.Close() // no data was sent on it
+	return socket, true
 }
 
 // mayRun reports whether a process has this name, or the system does not list its processes.

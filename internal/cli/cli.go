@@ -77,7 +77,8 @@ func Usagef(format string, args ...any) error {
 
 // Run runs the command or subcommand that line names, and returns the exit code. A flag
 // that line does not set is taken from the environment (see envName), or else from the
-// file of --config if the command has that flag. An error is printed as one line on
+// file of --config if the command has that flag. A flag that overrides a different value
+// there causes a warning on stderr. An error is printed as one line on
 // stderr.
 //
 // An error from a command's RunE determines the code: the code given to Exit, else
@@ -97,6 +98,9 @@ func Run(ctx context.Context, root *cobra.Command, line []string, stdin io.Reade
 	root.InitDefaultVersionFlag()
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 
+	releaseHangups := catchHangups(root, line)
+	defer releaseHangups()
+
 	groupFlags(root)
 
 	started := false
@@ -111,15 +115,21 @@ func Run(ctx context.Context, root *cobra.Command, line []string, stdin io.Reade
 			return
 		}
 		c.RunE = func(c *cobra.Command, args []string) error {
-			if err := resolve(ctx, c.Flags(), func(name string) ([]byte, error) { return smallfile.Read(ctx, name) }); err != nil {
+			config := configOf(c.Flags())
+			if config != nil && config.print {
+				releaseHangups()
+			}
+			overrides, err := resolve(ctx, c.Flags(), func(name string) ([]byte, error) { return smallfile.Read(ctx, name) })
+			if err != nil {
 				return err
 			}
-			if config := configOf(c.Flags()); config != nil {
+			if config != nil {
 				config.args = line
 				if config.print {
 					return config.write(c.Context(), c.OutOrStdout(), c.Flags())
 				}
 			}
+			warnOfOverrides(c, overrides)
 			started = true
 			return run(c, args)
 		}

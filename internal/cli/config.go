@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,9 @@ type Config struct {
 	redact map[string]func(string) string
 	files  map[string]FileReader
 	settle func(context.Context) error // see Settle; may be nil
+
+	overrides []override       // found by resolve
+	hangups   <-chan os.Signal // receives each SIGHUP since Run began
 
 	mu      sync.Mutex        // guards what follows while the command runs
 	origins map[string]string // by flag name; missing: default
@@ -141,12 +145,18 @@ func inFile(f *pflag.Flag) bool {
 }
 
 // resolve sets the flags that args did not set, from the environment and then from the
-// file. It reads the file with read.
-func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) error {
-	c := configOf(flags)
+// file. It reads the file with read. It returns the values that args have overridden.
+func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) ([]override, error) {
+	c, overrides := configOf(flags), overriddenVariables(flags)
 	if c == nil {
-		return applyEnv(flags)
+		return overrides, applyEnv(flags)
 	}
+	c.overrides = overrides
+	err := c.resolve(ctx, flags, read)
+	return c.overrides, err
+}
+
+func (c *Config) resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) error {
 	note := func(origin string) {
 		flags.Visit(func(f *pflag.Flag) {
 			if c.origins[f.Name] == "" {
@@ -165,7 +175,7 @@ func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) (
 		if err != nil {
 			return Exit(Usage, fmt.Errorf("--config: %w", err))
 		}
-		if c.empty, err = applyFile(flags, c.path, raw); err != nil {
+		if c.empty, err = c.applyFile(flags, raw); err != nil {
 			return Exit(Usage, err)
 		}
 		note(FromFile)
@@ -178,7 +188,8 @@ func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) (
 
 // applyFile sets the flags that were not given before from a file. It reports whether
 // the file is empty.
-func applyFile(flags *pflag.FlagSet, path string, raw []byte) (empty bool, err error) {
+func (c *Config) applyFile(flags *pflag.FlagSet, raw []byte) (empty bool, err error) {
+	path := c.path
 	wrong := func(n *yaml.Node, format string, args ...any) error {
 		return fmt.Errorf("%s:%d: %s", path, n.Line, fmt.Sprintf(format, args...))
 	}
@@ -194,12 +205,12 @@ func applyFile(flags *pflag.FlagSet, path string, raw []byte) (empty bool, err e
 	if top.Kind != yaml.MappingNode {
 		return false, wrong(top, "want lines of KEY: VALUE")
 	}
-	return false, applyKeys(flags, top, wrong)
+	return false, c.applyKeys(flags, top, wrong)
 }
 
 // applyKeys sets the flags named by the keys of top, a mapping. wrong creates an error
 // with the position of a node.
-func applyKeys(flags *pflag.FlagSet, top *yaml.Node, wrong func(n *yaml.Node, format string, args ...any) error) error {
+func (c *Config) applyKeys(flags *pflag.FlagSet, top *yaml.Node, wrong func(n *yaml.Node, format string, args ...any) error) error {
 	first := map[string]int{}
 	for key, value := range yamlfile.Pairs(top) {
 		name := key.Value
@@ -215,10 +226,16 @@ func applyKeys(flags *pflag.FlagSet, top *yaml.Node, wrong func(n *yaml.Node, fo
 		if err != nil {
 			return wrong(value, "%s %v", name, err)
 		}
+		listed := value.Kind == yaml.SequenceNode
+		if c.Source(name) == FromFlag {
+			if same, _ := holds(f, values, listed); !same { // an invalid value differs too
+				c.overrides = append(c.overrides, override{"--" + name, fmt.Sprintf("%s:%d", c.path, key.Line)})
+			}
+		}
 		if f.Changed { // the command line or the environment takes precedence
 			continue
 		}
-		if err := setAll(flags, f, values, value.Kind == yaml.SequenceNode); err != nil {
+		if err := setAll(flags, f, values, listed); err != nil {
 			return wrong(value, "%s: %v", name, err)
 		}
 	}

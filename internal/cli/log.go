@@ -30,6 +30,17 @@ func AddLogFlags(flags *pflag.FlagSet, level slog.Level) *Log {
 	return l
 }
 
+// logOf returns a Log with the format and the level of a command's flags, or nil if it has no such flags.
+func logOf(flags *pflag.FlagSet) *Log {
+	form, level := flags.Lookup("log"), flags.Lookup("log-level")
+	if form == nil || level == nil {
+		return nil
+	}
+	l := &Log{form: Choice{Value: form.Value.String()}}
+	_ = (*logLevel)(&l.level).Set(level.Value.String()) // the flag has accepted this text
+	return l
+}
+
 // AddRateFlag adds --log-rate, for a command with peers that can cause log lines.
 func (l *Log) AddRateFlag(flags *pflag.FlagSet) {
 	flags.IntVar(&l.perSecond, "log-rate", 10, "maximum log lines a second with the same message, after a burst of 100 times as many; the next line counts those left out; 0: no limit")

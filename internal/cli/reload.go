@@ -40,20 +40,32 @@ func LogReloader(running *cobra.Command, flags *Log, log *slog.Logger, fresh fun
 	}}
 }
 
+// catchHangups keeps SIGHUP from ending the process, if line runs a command that reloads its configuration. The
+// signal then waits for Reloader.Beside, however long the start takes. Other commands still end with their terminal.
+// release may be called more than once.
+func catchHangups(root *cobra.Command, line []string) (release func()) {
+	c, _, err := root.Find(line)
+	if err != nil || configOf(c.Flags()) == nil {
+		return func() {}
+	}
+	configOf(c.Flags()).hangups, release = hangups()
+	return release
+}
+
 // Beside calls do and returns its error. Until do returns, each SIGHUP reloads the
-// configuration. Systems without SIGHUP do not reload.
+// configuration, and so does one that has arrived during the start. Systems without SIGHUP
+// do not reload.
 func (r *Reloader) Beside(ctx context.Context, do func(context.Context) error) error {
-	if c := configOf(r.Running.Flags()); c != nil && c.empty {
+	c := configOf(r.Running.Flags())
+	if c.empty {
 		r.Log.Warn("the configuration file holds no key: all settings are defaults, or from flags and environment", "file", c.path)
 	}
-	signals, stop := hangups()
-	defer stop()
 	waiting, end := context.WithCancel(ctx)
 	var reloading sync.WaitGroup
 	reloading.Go(func() {
 		for {
 			select {
-			case <-signals:
+			case <-c.hangups:
 				r.Reload(waiting)
 			case <-waiting.Done():
 				return
@@ -74,8 +86,9 @@ func (r *Reloader) Reload(ctx context.Context) {
 	c, apply := r.Fresh()
 	acceptTypedForms(c)
 	err := c.ParseFlags(running.args)
+	var overrides []override
 	if err == nil {
-		err = resolve(ctx, c.Flags(), smallfile.ReadAgain)
+		overrides, err = resolve(ctx, c.Flags(), smallfile.ReadAgain)
 	}
 	if err == nil && configOf(c.Flags()).empty && !running.empty {
 		err = fmt.Errorf("%s: holds no key, and each setting would go back to its default; write {} into it if that is meant", running.path)
@@ -88,6 +101,7 @@ func (r *Reloader) Reload(ctx context.Context) {
 		return
 	}
 	running.empty = configOf(c.Flags()).empty
+	logOverrides(r.Log, overrides)
 	changed := 0
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		before, now := running.values[f.Name], configOf(c.Flags()).values[f.Name]

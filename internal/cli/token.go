@@ -21,6 +21,8 @@ import (
 // TokenVariable names the environment variable for the token itself.
 const TokenVariable = "REPARTO_TOKEN"
 
+var tokenOverride = override{"--token-file", TokenVariable}
+
 // token sends a token with each call, as "authorization: Bearer TOKEN". Before each
 // call it checks its file, and reads it again if it has changed. It implements gRPC's
 // credentials.PerRPCCredentials.
@@ -29,6 +31,8 @@ type token struct {
 	secure bool   // TLS is in use, and the token must not be sent without it
 	file   string // empty: the value never changes
 	log    *slog.Logger
+	// overrides says that the file held another token than TokenVariable when it was first read.
+	overrides bool
 
 	mu     sync.Mutex
 	value  string
@@ -65,6 +69,9 @@ func openToken(ctx context.Context, file, value string, log *slog.Logger) (*toke
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
 	smallfile.CheckSecret(log, file)
+	if t.overrides = value != "" && strings.TrimSpace(value) != t.value; t.overrides {
+		logOverrides(log, []override{tokenOverride})
+	}
 	return t, nil
 }
 

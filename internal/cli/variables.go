@@ -68,36 +68,53 @@ func variableOf(f *pflag.Flag) string {
 	return envName(f.Name)
 }
 
-// applyVariable sets a flag from the environment, if that has a value for it.
-func applyVariable(flags *pflag.FlagSet, f *pflag.Flag) error {
-	if other, ok := annotation(f, variableNeeds); ok && !flags.Changed(other) {
-		return nil
-	}
-	if value, ok := lookupVariable(variableOf(f)); ok {
-		return setFromVariable(flags, f, variableOf(f), value)
-	}
-	if _, ok := annotation(f, readsShared); !ok {
-		return nil
-	}
-	placeholder, _ := pflag.UnquoteUsage(f)
-	if value, ok := lookupVariable(envName(f.Name)); ok && (placeholder != "FILE" || namesFile(value)) {
-		_ = setFromVariable(flags, f, envName(f.Name), value) // a value of another type is for another command
-	}
-	return nil
+// variable is an environment variable that is set.
+type variable struct {
+	name, text string
+	shared     bool // see PreferVariable: a text of another type than the flag's is for another command
 }
 
-func setFromVariable(flags *pflag.FlagSet, f *pflag.Flag, name, value string) error {
-	values := []string{value}
-	if repeatable(f) {
-		values = strings.FieldsFunc(value, func(r rune) bool { return r == '\n' || r == '\r' })
+// variableFor returns the variable that applies to a flag, if one is set.
+func variableFor(flags *pflag.FlagSet, f *pflag.Flag) (v variable, isSet bool) {
+	if other, ok := annotation(f, variableNeeds); ok && !flags.Changed(other) {
+		return v, false
 	}
-	for _, v := range values {
-		if setText(flags, f, v) != nil {
+	if text, ok := lookupVariable(variableOf(f)); ok {
+		return variable{name: variableOf(f), text: text}, true
+	}
+	if _, ok := annotation(f, readsShared); !ok {
+		return v, false
+	}
+	placeholder, _ := pflag.UnquoteUsage(f)
+	text, ok := lookupVariable(envName(f.Name))
+	return variable{name: envName(f.Name), text: text, shared: true}, ok && (placeholder != "FILE" || namesFile(text))
+}
+
+// values returns the values that v gives to a flag.
+func (v variable) values(f *pflag.Flag) []string {
+	if repeatable(f) {
+		return strings.FieldsFunc(v.text, func(r rune) bool { return r == '\n' || r == '\r' })
+	}
+	return []string{v.text}
+}
+
+// applyVariable sets a flag from the environment, if that has a value for it.
+func applyVariable(flags *pflag.FlagSet, f *pflag.Flag) error {
+	v, isSet := variableFor(flags, f)
+	if !isSet {
+		return nil
+	}
+	for _, value := range v.values(f) {
+		isValid := setText(flags, f, value) == nil
+		if !isValid && v.shared {
+			return nil
+		}
+		if !isValid {
 			// Set's error names the flag, but the value came from the variable: use the error of
 			// the value alone.
-			return fmt.Errorf("the environment variable %s is %q: %w", name, v, f.Value.Set(v))
+			return fmt.Errorf("the environment variable %s is %q: %w", v.name, value, f.Value.Set(value))
 		}
-		annotate(f, setByVariable, name)
+		annotate(f, setByVariable, v.name)
 	}
 	return nil
 }

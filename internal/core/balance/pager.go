@@ -49,10 +49,11 @@ type Pager struct {
 	// and those that the present write makes cold.
 	indexed int
 
-	wanted []*shelf  // for the next read; each has shelf.wanted
-	read   *coldRead // the one that is under way, or nil
-	byWake wakeIndex
-	holds  coldHolds
+	wanted    []*shelf  // for the next read; each has shelf.wanted
+	read      *coldRead // the one that is under way, or nil
+	readLimit int       // see LimitReads; 0: none
+	byWake    wakeIndex
+	holds     coldHolds
 
 	// While load restores a task, these are its task.Cold.Bytes, and whether it is from the shelf of a line.
 	// loadingBytes is 0 otherwise.

@@ -106,6 +106,10 @@ func (pg *Pager) WantsRead() bool {
 	return (len(pg.wanted) > 0 || pg.byWake.due) && pg.read == nil && !pg.unsure
 }
 
+// LimitReads makes the next queries ask for about so many tasks of the shelves, and as many by their times. That is
+// for a store that can't read more in time.
+func (pg *Pager) LimitReads(tasks int) { pg.readLimit = max(tasks, minPage) }
+
 // Query returns what must be read from the store, with the cold tasks among ids. It returns nil
 // if that is nothing, or if the last write has failed. Otherwise call Loaded or NotLoaded before
 // the next call.
@@ -114,7 +118,9 @@ func (pg *Pager) Query(ids []string) *task.ColdQuery {
 		return nil
 	}
 	rd := &coldRead{query: task.ColdQuery{IDs: ids}, gone: map[string]struct{}{}}
-	for tasks := 0; len(pg.wanted) > 0 && len(rd.shelves) < maxReadShelves && tasks < maxReadTasks; {
+	most := cmp.Or(pg.readLimit, math.MaxInt32)
+	maxShelves, maxTasks := min(most, maxReadShelves), min(most, maxReadTasks)
+	for tasks := 0; len(pg.wanted) > 0 && len(rd.shelves) < maxShelves && tasks < maxTasks; {
 		sh := pg.wanted[0]
 		pg.wanted[0], pg.wanted = nil, pg.wanted[1:]
 		tasksOfPage, reads := pg.rangeOf(sh, tasks)
@@ -122,13 +128,14 @@ func (pg *Pager) Query(ids []string) *task.ColdQuery {
 			sh.wanted = false
 			continue
 		}
+		tasksOfPage.Limit = min(tasksOfPage.Limit-1, most) + 1
 		sh.added = afterAll
 		tasks += tasksOfPage.Limit - 1
 		rd.shelves = append(rd.shelves, sh)
 		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: tasksOfPage})
 	}
 	if w := &pg.byWake; w.due {
-		w.added, rd.query.ByWake = afterAll, task.ColdRange{From: w.from, Limit: max(w.page, minPage) + 1}
+		w.added, rd.query.ByWake = afterAll, task.ColdRange{From: w.from, Limit: min(max(w.page, minPage), most) + 1}
 	}
 	if len(rd.shelves)+rd.query.ByWake.Limit+len(ids) == 0 {
 		return nil

@@ -105,6 +105,15 @@ type ColdQuery struct {
 	IDs     []string
 }
 
+// Tasks returns how many tasks the query asks for.
+func (q *ColdQuery) Tasks() int {
+	n := q.ByWake.Limit + len(q.IDs)
+	for i := range q.Shelves {
+		n += q.Shelves[i].Limit
+	}
+	return n
+}
+
 // RangeBytes returns the size of attempts with which a range is Cut, though not at its first task.
 func (q *ColdQuery) RangeBytes() int { return PageBytes / (len(q.Shelves) + 1) }
 

@@ -266,8 +266,6 @@ func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[s
 		slices.Sort(ids)
 		ids = slices.Compact(ids)
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
-	defer cancel()
 	began := d.now()
 	stored, err := d.getLasting(ctx, ids)
 	if err != nil {

@@ -202,14 +202,12 @@ func (d *Dispatcher) failBlob(f *fetch, err error) {
 	d.settle()
 }
 
-// Exist returns which of the tasks exist, here or in the store. It blocks for at most
+// Exist returns which of the tasks exist, here or in the store. Each read of the store takes at most
 // StoreLimit.
 func (d *Dispatcher) Exist(ctx context.Context, ids []string) (map[string]bool, error) {
 	exist := make(map[string]bool, len(ids))
 	if d.opt.Store != nil {
-		ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
-		defer cancel()
-		stored, err := d.opt.Store.GetMany(ctx, slices.Compact(slices.Sorted(slices.Values(ids))))
+		stored, err := d.lookups.GetMany(ctx, slices.Compact(slices.Sorted(slices.Values(ids))))
 		if err != nil {
 			return nil, &StoreError{err}
 		}

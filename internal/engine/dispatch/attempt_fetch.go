@@ -10,6 +10,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
+	"reparto/internal/wire/portion"
 )
 
 // Some payloads are only in the store. They are read after the task has been assigned,
@@ -70,6 +71,8 @@ type reader struct {
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 	results    chan struct{} // has a token for each of the resultReads
+	// adopted and marks are how many tasks of a node journal, and how many marks, are read at a time.
+	adopted, marks *portion.Size
 
 	queue         []*session // sessions with unread payloads and room for them
 	page          *notePage  // the latest
@@ -81,11 +84,13 @@ type reader struct {
 	suppressed int       // failures since then that were not logged
 }
 
-func newReader() reader {
+func newReader(o *Options) reader {
 	ctx, cancel := context.WithCancel(context.Background()) // reads last as long as the Dispatcher
 	return reader{
 		ctx: ctx, cancel: cancel, results: make(chan struct{}, resultReads),
 		links: blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true},
+		adopted: portion.NewSize(portion.LeastRows, adoptPage, o.ReadLimit),
+		marks:   portion.NewSize(portion.LeastRows, maxLookup, o.ReadLimit),
 	}
 }
 

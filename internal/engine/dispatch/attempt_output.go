@@ -135,19 +135,20 @@ func (o *Options) takesOutput() bool { return o.TakesOutput == nil || o.TakesOut
 
 // takeOutput returns the output for a write of these changes, or nil. The caller holds d.mu.
 func (d *Dispatcher) takeOutput(changes []task.Change) *output.Write {
+	size := d.committer.writer.size.Get()
 	if len(changes) > 0 {
-		return d.committer.outputs.Take(changes, writeBytes/4)
+		return d.committer.outputs.Take(changes, size/4)
 	}
-	return d.committer.outputs.Take(nil, writeBytes)
+	return d.committer.outputs.Take(nil, size)
 }
 
-// writeWithOutput is like write, and also stores w, which may be nil.
+// writeWithOutput is like storeWriter.write, and also stores w, which may be nil.
 func (c *committer) writeWithOutput(changes []task.Change, w *output.Write) ([]task.Verdict, error) {
 	if w == nil {
-		return c.write(changes)
+		return c.writer.write(c.ctx, changes)
 	}
 	notes := w.Changes()
-	verdicts, err := c.write(slices.Concat(notes, changes))
+	verdicts, err := c.writer.write(c.ctx, slices.Concat(notes, changes))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/portion"
 )
 
 // SharedIDError means that tasks could not be adopted yet, because submitted tasks here
@@ -178,7 +179,7 @@ func (d *Dispatcher) MakeRoom(n int) {
 const (
 	// adoptStep is how many tasks are adopted without releasing d.mu.
 	adoptStep = 100
-	// adoptPage is how many tasks are read at a time. A read keeps a second core busy.
+	// adoptPage is how many tasks are read at a time, unless reads time out. A read keeps a second core busy.
 	adoptPage = 1000
 )
 
@@ -190,7 +191,7 @@ func (d *Dispatcher) pages(ctx context.Context, journal uint32) iter.Seq2[[]task
 		var reading sync.WaitGroup
 		defer reading.Wait()
 		defer cancel()
-		p := task.Page{Limit: adoptPage, Journal: journal}
+		p := task.Page{Journal: journal}
 		page, next, err := d.loadPage(ctx, p)
 		for err == nil && next != "" {
 			current := page
@@ -207,9 +208,12 @@ func (d *Dispatcher) pages(ctx context.Context, journal uint32) iter.Seq2[[]task
 }
 
 func (d *Dispatcher) loadPage(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, d.opt.ReadLimit)
-	defer cancel()
-	if page, next, err = d.opt.Store.Load(ctx, p); err != nil {
+	err = d.reader.adopted.Do(ctx, func(ctx context.Context, size int) (_ int, err error) {
+		p.Limit = size
+		page, next, err = d.opt.Store.Load(ctx, p)
+		return portion.Amount(len(page), size, err), err
+	})
+	if err != nil {
 		return nil, "", &StoreError{err}
 	}
 	return page, next, nil

@@ -2,10 +2,12 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // forwarder delivers the results of connected workers for tasks that this balancer does not hold. It
@@ -13,6 +15,7 @@ import (
 type forwarder struct {
 	deliver func(context.Context, []LateResult) // sets their errors
 	ready   chan struct{}                       // wakes run
+	size    *portion.Size                       // the results of one call of deliver
 
 	mu      sync.Mutex // guards what follows
 	results []LateResult
@@ -34,8 +37,11 @@ func (s *session) forwarded(r *LateResult) (connected bool) {
 	return connected
 }
 
+// usualDelivery stands for the time limit of a delivery, which is the store's own.
+const usualDelivery = 10 * time.Second
+
 func newForwarder(deliver func(context.Context, []LateResult)) *forwarder {
-	return &forwarder{deliver: deliver, ready: make(chan struct{}, 1)}
+	return &forwarder{deliver: deliver, ready: make(chan struct{}, 1), size: portion.NewSize(1, maxLookup, usualDelivery)}
 }
 
 // add delivers a result soon. It does not block.
@@ -74,7 +80,7 @@ func (f *forwarder) deliverAll(ctx context.Context) (done bool) {
 	results, senders := f.results, f.senders
 	f.results, f.senders = nil, nil
 	f.mu.Unlock()
-	f.deliver(ctx, results)
+	f.deliverInParts(ctx, results)
 	done = true
 	for i, from := range senders {
 		if from.forwarded(&results[i]) && results[i].Err != nil {
@@ -83,4 +89,23 @@ func (f *forwarder) deliverAll(ctx context.Context) (done bool) {
 		}
 	}
 	return done
+}
+
+// deliverInParts delivers fewer results at a time after a timeout. It tries no further part after one has timed out.
+func (f *forwarder) deliverInParts(ctx context.Context, results []LateResult) {
+	for len(results) > 0 {
+		n, began := min(f.size.Get(), len(results)), time.Now()
+		part, rest := results[:n], results[n:]
+		f.deliver(ctx, part)
+		i := slices.IndexFunc(part, func(r LateResult) bool { return portion.TimedOut(r.Err) })
+		if i >= 0 {
+			f.size.Note(n, time.Since(began), part[i].Err)
+			for j := range rest {
+				rest[j].Err = part[i].Err
+			}
+			return
+		}
+		f.size.Note(n, time.Since(began), nil)
+		results = rest
+	}
 }

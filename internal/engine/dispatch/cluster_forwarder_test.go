@@ -39,3 +39,25 @@ func TestForwarder_DeliveryFails_RepeatsUntilItWorksOrTheWorkerLeaves(t *testing
 		})
 	}
 }
+
+func TestForwarder_ManyResultsTimeOut_DeliversFewerAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		delivered := 0
+		f := newForwarder(func(ctx context.Context, results []LateResult) {
+			err := readRows(ctx, len(results))
+			for i := range results {
+				if results[i].Err = err; err == nil {
+					delivered++
+				}
+			}
+		})
+		for range 2000 {
+			f.add(senderUntil(time.Now().Add(time.Hour)), LateResult{})
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if f.run(ctx); delivered != 2000 {
+			t.Errorf("%d results were delivered, want 2000", delivered)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 )
 
 // A drain starts no task, and may last long. So a draining balancer gives away each home in which
@@ -21,6 +22,7 @@ type MoveHomes func(ctx context.Context, functions []string) (journals map[strin
 // homeMove is a call of HandOverHomes that waits for the committer.
 type homeMove struct {
 	functions []string
+	tasks     int // how many they have
 	move      MoveHomes
 	done      chan error // has room for the result
 }
@@ -30,7 +32,8 @@ type homeMove struct {
 // may call it.
 func (d *Dispatcher) HandOverHomes(ctx context.Context, move MoveHomes) (functions []string, _ error) {
 	d.mu.Lock()
-	if functions = d.idleHomes(); len(functions) == 0 {
+	functions, tasks := d.idleHomes()
+	if len(functions) == 0 {
 		d.mu.Unlock()
 		return nil, nil
 	}
@@ -41,7 +44,7 @@ func (d *Dispatcher) HandOverHomes(ctx context.Context, move MoveHomes) (functio
 	if err := accepted.await(ctx); err != nil {
 		return nil, err
 	}
-	h := &homeMove{functions, move, make(chan error, 1)}
+	h := &homeMove{functions, tasks, move, make(chan error, 1)}
 	d.mu.Lock()
 	d.committer.homeMove = h
 	written := d.committer.join()
@@ -57,22 +60,24 @@ func (d *Dispatcher) HandOverHomes(ctx context.Context, move MoveHomes) (functio
 	}
 }
 
-// idleHomes returns the functions for the next hand-over. The caller holds d.mu.
-func (d *Dispatcher) idleHomes() (functions []string) {
+// idleHomes returns the functions for the next hand-over, and the number of their tasks. After a timeout these are
+// fewer, down to one home, which moves as a whole or not at all. The caller holds d.mu.
+func (d *Dispatcher) idleHomes() (functions []string, total int) {
 	if !d.phase.draining || !d.shelves.enabled || d.storeProblem() != nil { // the move needs the tables of cold tasks
-		return nil
+		return nil, 0
 	}
-	homes, room := d.Homes(), maxHandedOver
+	homes, room := d.Homes(), d.committer.handOver.Get()
 	for _, name := range slices.Sorted(maps.Keys(homes)) {
 		tasks, _ := d.state.Presence(name)
 		// The marks that overtake cold tasks under keep-latest hold only in their node journal.
 		needsItsJournal := d.state.KeepLatest.MustStore(name) && d.homes.departures[name] != leaving
 		movable := d.homes.mayLeave(name) && !d.state.Busy(name) && !needsItsJournal
-		if movable && tasks <= room {
-			functions, room = append(functions, name), room-tasks
+		fits := total+tasks <= room || len(functions) == 0 && tasks <= maxHandedOver
+		if movable && fits {
+			functions, total = append(functions, name), total+tasks
 		}
 	}
-	return functions
+	return functions, total
 }
 
 // moveHomesIfAsked is called by the committer after each successful write. So no write can address a
@@ -87,7 +92,9 @@ func (d *Dispatcher) moveHomesIfAsked() {
 	}
 	ctx, cancel := context.WithTimeout(d.reader.ctx, d.opt.StoreLimit)
 	defer cancel()
+	began := time.Now()
 	journals, err := h.move(ctx, h.functions)
+	d.committer.handOver.Note(h.tasks, time.Since(began), err)
 	if err != nil {
 		h.done <- &StoreError{err}
 		return

@@ -3,6 +3,8 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -94,4 +96,40 @@ func TestHomeTable_JournalIsLoaded_OpensItsHomesOnlyAfterACompleteLoad(t *testin
 			t.Errorf("%s: %+v, loading %v; want %+v, %v", step.name, h.all()["f"], loading, step.want, step.loading)
 		}
 	}
+}
+
+func TestHandOverHomes_MoveTimesOut_MovesOneHomeAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, ordered := memory.New(), task.FunctionLimits{KeyOrder: task.StrictOrder}
+		d := open(t, Options{
+			Store: store, Cold: store, Peers: idlePeers{}, FileLimits: map[string]task.FunctionLimits{"f": ordered, "g": ordered},
+		})
+		defer d.Close()
+		journals, err := store.Beat(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := journals[0].Journal
+		d.SetHomes(map[string]uint32{"f": own.ID, "g": own.ID})
+		d.SetJournals([]task.Journal{own})
+		batch := make([]Enqueuing, 100)
+		for i := range batch {
+			batch[i].Task = durableTask(backlogID(i), "x")
+			batch[i].Task.Function = []string{"f", "g"}[i%2]
+		}
+		d.Enqueue(t.Context(), batch)
+		d.mu.Lock()
+		d.phase.draining = true
+		d.mu.Unlock()
+		var tried []string
+		for range 4 {
+			_, err = d.HandOverHomes(t.Context(), func(ctx context.Context, functions []string) (map[string]uint32, error) {
+				tried = append(tried, strings.Join(functions, ""))
+				return map[string]uint32{functions[0]: 9}, readRows(ctx, 60*len(functions))
+			})
+		}
+		if want := []string{"fg", "f", "g"}; err != nil || !slices.Equal(tried, want) {
+			t.Errorf("tried to move %q, then %v; want %q", tried, err, want)
+		}
+	})
 }

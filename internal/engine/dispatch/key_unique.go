@@ -88,9 +88,7 @@ func (c duplicates) read(ctx context.Context, batch []Enqueuing) (all uniqueGrou
 	c.d.mu.Lock()
 	readAt := c.retractions()
 	c.d.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, c.d.opt.StoreLimit)
-	defer cancel()
-	originals, err := c.d.opt.Store.Originals(ctx, names)
+	originals, err := c.d.lookups.Originals(ctx, names)
 	if err != nil {
 		for i := range batch {
 			if all[i] != nil {

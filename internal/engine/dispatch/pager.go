@@ -50,7 +50,7 @@ func (d *Dispatcher) Recall(ctx context.Context, ids ...string) {
 		}
 	}
 	d.mu.Unlock()
-	for part := range slices.Chunk(missing, maxRecalls) {
+	for part := range slices.Chunk(missing, min(d.cold.size.Get(), maxRecalls)) {
 		if _, err := d.cold.recall(ctx, part...); err != nil {
 			return // the caller then finds the outcomes in the store
 		}
@@ -60,9 +60,10 @@ func (d *Dispatcher) Recall(ctx context.Context, ids ...string) {
 // coldState implements coldHolder.
 type coldState struct{ d *Dispatcher }
 
-func (h coldState) query(ids []string) (*task.ColdQuery, error) {
+func (h coldState) query(ids []string, size int) (*task.ColdQuery, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
+	h.d.state.Pager.LimitReads(size)
 	if q := h.d.state.Pager.Query(ids); q != nil || len(ids) == 0 {
 		return q, nil
 	}

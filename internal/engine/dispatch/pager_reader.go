@@ -10,6 +10,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // maxRecalls is after how many IDs a read takes no further request.
@@ -19,8 +20,8 @@ const maxRecalls = 2000
 // notLoaded.
 type coldHolder interface {
 	// query returns what must be read, with the cold tasks among ids; nil if that is nothing. It
-	// returns an error if these tasks can't be read now.
-	query(ids []string) (*task.ColdQuery, error)
+	// returns an error if these tasks can't be read now. size is about the most tasks of each kind of range.
+	query(ids []string, size int) (*task.ColdQuery, error)
 	// lookUpStarts reads the marks that loaded needs for the pages. Call end after loaded.
 	lookUpStarts(ctx context.Context, pages *task.ColdPages) (end func(), _ error)
 	// loaded adds the tasks. It returns those of the IDs that are neither in memory nor cold, and
@@ -34,7 +35,7 @@ type coldHolder interface {
 type coldReader struct {
 	store  ColdStore
 	holder coldHolder
-	limit  time.Duration // of one read
+	size   *portion.Size // of one read, in tasks
 	log    *slog.Logger
 	stalls *stall.Board
 	stop   <-chan struct{} // ends run and all calls of recall
@@ -54,7 +55,8 @@ type recall struct {
 
 func newColdReader(o *Options, h coldHolder, stalls *stall.Board, stop <-chan struct{}) *coldReader {
 	return &coldReader{
-		store: o.Cold, holder: h, limit: o.ReadLimit, log: o.Log.With("store", o.StoreName),
+		store: o.Cold, holder: h, log: o.Log.With("store", o.StoreName),
+		size:   portion.NewSize(portion.LeastRows, maxLookup, o.ReadLimit),
 		stalls: stalls, stop: stop, wanted: make(chan struct{}, 1),
 	}
 }
@@ -108,16 +110,19 @@ func (c *coldReader) run(ctx context.Context) {
 
 // read does one read, and waits until there is room for the next. It returns the store's error.
 func (c *coldReader) read(ctx context.Context) error {
-	recalls, ids := c.takeRecalls()
-	q, refusal := c.holder.query(ids)
+	size := c.size.Get()
+	recalls, ids := c.takeRecalls(min(size, maxRecalls))
+	q, refusal := c.holder.query(ids, size)
 	if q == nil {
 		c.stalls.Set(stall.Backlog)
 		answerRecalls(recalls, nil, refusal)
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, c.limit)
-	defer cancel()
-	pages, err := c.store.ReadCold(limited, q)
+	var pages *task.ColdPages
+	err := c.size.Do(ctx, func(ctx context.Context, _ int) (_ int, err error) {
+		pages, err = c.store.ReadCold(ctx, q)
+		return q.Tasks(), err
+	})
 	var endLookup func()
 	if err == nil {
 		endLookup, err = c.holder.lookUpStarts(ctx, pages)
@@ -139,11 +144,12 @@ func (c *coldReader) read(ctx context.Context) error {
 	return nil
 }
 
-// takeRecalls returns the requests for the next read, and their IDs without repetitions.
-func (c *coldReader) takeRecalls() (taken []*recall, ids []string) {
+// takeRecalls returns the requests for the next read, and their IDs without repetitions. It takes no
+// further request once it has so many IDs.
+func (c *coldReader) takeRecalls(enough int) (taken []*recall, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for len(c.recalls) > 0 && len(ids) < maxRecalls {
+	for len(c.recalls) > 0 && len(ids) < enough {
 		r := c.recalls[0]
 		c.recalls[0], c.recalls = nil, c.recalls[1:]
 		taken, ids = append(taken, r), append(ids, r.ids...)

@@ -31,7 +31,7 @@ func (s *coldScript) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.Col
 	}
 }
 
-func (s *coldScript) query(ids []string) (*task.ColdQuery, error) {
+func (s *coldScript) query(ids []string, _ int) (*task.ColdQuery, error) {
 	return &task.ColdQuery{IDs: ids}, nil
 }
 func (s *coldScript) notLoaded() {}

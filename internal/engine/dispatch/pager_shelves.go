@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/portion"
 )
 
 // shelvesRetry is how often a store without the index of cold tasks is asked whether it has got one.
@@ -17,6 +18,8 @@ type shelfCounting struct {
 	enabled  bool         // the store has the index
 	triedAt  time.Time    // when Shelves last returned task.ErrNoShelves
 	recounts []chan error // wait for the committer to call Shelves
+	// timeouts is how many of the committer's calls in a row have timed out. Only the committer uses it.
+	timeouts int
 }
 
 // readShelves returns the counts of the cold tasks, and lets tasks become cold. It returns nil
@@ -79,9 +82,16 @@ func (d *Dispatcher) recountIfAsked() {
 	if len(asked) == 0 && !retry {
 		return
 	}
-	ctx, cancel := context.WithTimeout(d.reader.ctx, d.opt.StoreLimit)
+	// A count can't be divided, so its repeats get more time. All writes wait for it, so that is limited too.
+	const maxDoublings = 2
+	ctx, cancel := context.WithTimeout(d.reader.ctx, d.opt.StoreLimit<<min(d.shelves.timeouts, maxDoublings))
 	defer cancel()
 	err := d.countShelves(ctx)
+	if portion.TimedOut(err) {
+		d.shelves.timeouts++
+	} else {
+		d.shelves.timeouts = 0
+	}
 	for _, done := range asked {
 		done <- err
 	}

@@ -231,9 +231,7 @@ func (l *launch) readDigests(ctx context.Context, children []*Child) {
 	if len(existed) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.d.opt.StoreLimit)
-	defer cancel()
-	stored, err := l.d.opt.Store.GetMany(ctx, slices.Sorted(maps.Keys(existed)))
+	stored, err := l.d.lookups.GetMany(ctx, slices.Sorted(maps.Keys(existed)))
 	if err != nil {
 		for _, c := range existed {
 			c.Err = &StoreError{err}

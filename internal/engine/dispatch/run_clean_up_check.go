@@ -115,7 +115,7 @@ func (r *runs) childHandlersRun(ctx context.Context, t *task.Record) (bool, erro
 
 // someChildRuns is for children of a task that has ended. An unfinished one is about to be cancelled.
 func (r *runs) someChildRuns(ctx context.Context, ids []string) (bool, error) {
-	children, err := r.d.opt.Store.GetMany(ctx, ids)
+	children, err := r.d.lookups.GetMany(ctx, ids)
 	for i := range children {
 		switch child := &children[i]; {
 		case !child.EndsWithParent():

@@ -143,7 +143,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	if writes {
 		verdicts, err = d.committer.writeWithOutput(changes, notes)
 	} else if checks {
-		err = d.committer.checkIdle(d.opt.InspectStore)
+		err = d.committer.writer.checkIdle(d.committer.ctx, d.opt.InspectStore)
 	}
 	d.committer.page.await()
 	defer d.committer.page.drop()

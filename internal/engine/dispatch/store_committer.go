@@ -2,28 +2,28 @@ package dispatch
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/output"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // committer holds what is on its way to the store, and writes it. Dispatcher.runCommitter drives
 // it. Dispatcher.mu guards the fields from next on.
 type committer struct {
-	store   Store
-	limit   writeLimit
-	ctx     context.Context
-	cancel  context.CancelFunc // ends ctx, and so the running write
-	dirty   chan struct{}      // wakes the goroutine when a group is open
-	stop    chan struct{}
-	running sync.WaitGroup
-	unsure  unsureCallbacks
-	page    payloadPage
-	outputs *output.Streams // has its own lock
+	writer   storeWriter
+	ctx      context.Context
+	cancel   context.CancelFunc // ends ctx, and so the running write
+	dirty    chan struct{}      // wakes the goroutine when a group is open
+	stop     chan struct{}
+	running  sync.WaitGroup
+	unsure   unsureCallbacks
+	page     payloadPage
+	outputs  *output.Streams // has its own lock
+	handOver *portion.Size   // the tasks of one homeMove; has its own lock
 
 	next           *group                  // the group for the next write; nil if there is none
 	writing        *group                  // the group that is being written
@@ -40,8 +40,8 @@ type committer struct {
 func newCommitter(o *Options) committer {
 	ctx, cancel := context.WithCancel(context.Background()) // writes last as long as the Dispatcher
 	return committer{
-		store: completingStore{o.Store, o.MaxReads, o.Log}, limit: writeLimit{o.StoreLimit, o.StoreProgress},
-		ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{}),
+		writer: newStoreWriter(o), ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{}),
+		handOver: portion.NewSize(portion.LeastRows, maxHandedOver, o.StoreLimit),
 	}
 }
 
@@ -90,53 +90,4 @@ func (c *committer) halt() {
 			close(g.done)
 		}
 	}
-}
-
-// writeBytes limits the task.Change.Cost of one call of Store.Write, so that a slow
-// store can write them within the time limit. Without it, a store that is slower than its
-// tasks come in, or that was away for long, would fail each time that a large group is
-// tried again.
-const writeBytes = task.WriteCost
-
-// write writes the changes to the store, in parts if they are large.
-func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err error) {
-	for from := 0; ; {
-		to, bytes := from, 0
-		for ; to < len(changes) && (to == from || bytes < writeBytes); to++ {
-			bytes += changes[to].Cost() + completionBytes(&changes[to])
-		}
-		some, err := c.writePart(changes[from:to])
-		if err != nil {
-			return nil, err
-		}
-		if some != nil && verdicts == nil {
-			verdicts = make([]task.Verdict, len(changes))
-		}
-		copy(verdicts[min(from, len(verdicts)):], some)
-		if from = to; from == len(changes) {
-			return verdicts, nil
-		}
-	}
-}
-
-// writePart writes changes to the store, within the time limit.
-func (c *committer) writePart(changes []task.Change) ([]task.Verdict, error) {
-	ctx, timer := c.limit.start(c.ctx)
-	defer timer.stop()
-	verdicts, err := c.store.Write(ctx, changes)
-	if err == nil && verdicts != nil && len(verdicts) != len(changes) {
-		err = fmt.Errorf("the store has %d verdicts on %d changes", len(verdicts), len(changes))
-	}
-	return verdicts, err
-}
-
-// checkIdle tests a store that has nothing to write, within the time limit. inspect is Options.InspectStore.
-func (c *committer) checkIdle(inspect func(context.Context) error) error {
-	if inspect == nil {
-		_, err := c.writePart(nil)
-		return err
-	}
-	ctx, timer := c.limit.start(c.ctx)
-	defer timer.stop()
-	return inspect(ctx)
 }

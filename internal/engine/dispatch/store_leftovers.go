@@ -22,7 +22,7 @@ func (d *Dispatcher) getLasting(ctx context.Context, ids []string) ([]task.Recor
 	leftovers := d.state.Writes.Leftovers()
 	before := leftovers.Deletions()
 	d.mu.Unlock()
-	stored, err := d.opt.Store.GetMany(ctx, ids)
+	stored, err := d.lookups.GetMany(ctx, ids)
 	if err != nil || len(stored) == 0 {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (d *Dispatcher) getLasting(ctx context.Context, ids []string) ([]task.Recor
 	for i := range stored {
 		seqs[stored[i].ID] = stored[i].Seq
 	}
-	stored, err = d.opt.Store.GetMany(ctx, ids)
+	stored, err = d.lookups.GetMany(ctx, ids)
 	return slices.DeleteFunc(stored, func(r task.Record) bool {
 		seq, seen := seqs[r.ID]
 		return !r.State.Terminal() && (!seen || seq != r.Seq)

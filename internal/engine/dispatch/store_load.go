@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/portion"
 )
 
 // loadPage is how many tasks are read from the store at a time, and restored without
@@ -32,8 +34,9 @@ func (d *Dispatcher) load() error {
 	if _, err := d.readShelves(d.reader.ctx); err != nil {
 		return fmt.Errorf("load: %w", err)
 	}
-	for p := (task.Page{Limit: loadPage}); ; {
-		page, next, err := d.opt.Store.Load(d.reader.ctx, p)
+	size := portion.NewSize(portion.LeastRows, loadPage, d.opt.ReadLimit)
+	for p := (task.Page{}); ; {
+		page, next, err := loadAtStart(d.reader.ctx, d.opt.Store, size, p)
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
@@ -87,6 +90,17 @@ func (d *Dispatcher) load() error {
 	d.committer.running.Go(d.runCommitter)
 	d.committer.running.Go(func() { d.runRetention(d.reader.ctx) })
 	return nil
+}
+
+// loadAtStart reads a page without a time limit, since nothing else can be done meanwhile. If a limit of the store ends
+// the read, it tries a smaller page: the next start would begin with the same size again.
+func loadAtStart(ctx context.Context, s Store, size *portion.Size, p task.Page) (page []task.Record, next string, err error) {
+	err = size.Insist(ctx, func(_ context.Context, most int) (_ int, err error) {
+		p.Limit = most
+		page, next, err = s.Load(ctx, p)
+		return portion.Amount(len(page), most, err), err
+	})
+	return page, next, err
 }
 
 // loading is the state of one load.

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // marks reads the marks that the state writes, and deletes old ones; see task.OrphanMark.
@@ -24,7 +25,8 @@ const (
 
 // each calls use with each page of the marks of a kind.
 func (m marks) each(ctx context.Context, kind task.SettingKind, use func([]task.Setting) error) error {
-	for r := (task.SettingRange{Kind: kind, Limit: markPage}); ; {
+	for r := (task.SettingRange{Kind: kind}); ; {
+		r.Limit = min(m.d.reader.marks.Get(), markPage)
 		page, err := m.read(ctx, r)
 		if err == nil {
 			err = use(page)
@@ -36,14 +38,27 @@ func (m marks) each(ctx context.Context, kind task.SettingKind, use func([]task.
 	}
 }
 
-func (m marks) read(ctx context.Context, r task.SettingRange) ([]task.Setting, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.d.opt.ReadLimit)
-	defer cancel()
-	page, err := m.d.opt.Store.ReadSettings(ctx, r)
+// read returns a page of marks. The error is a *StoreError.
+func (m marks) read(ctx context.Context, r task.SettingRange) (page []task.Setting, _ error) {
+	err := m.d.reader.marks.Do(ctx, func(ctx context.Context, _ int) (_ int, err error) {
+		page, err = m.d.opt.Store.ReadSettings(ctx, r)
+		return portion.Amount(len(page), r.Limit, err), err
+	})
 	if err != nil {
 		return nil, &StoreError{err}
 	}
 	return page, nil
+}
+
+// readStarts returns those of the named marks of starts that exist. The error is a *StoreError.
+func (m marks) readStarts(ctx context.Context, names ...string) ([]task.Setting, error) {
+	found, err := portion.Collect(ctx, m.d.reader.marks, names, func(ctx context.Context, names []string) ([]task.Setting, error) {
+		return m.d.opt.Store.ReadSettings(ctx, task.SettingRange{Kind: task.StartMark, Names: names})
+	})
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return found, nil
 }
 
 func (m marks) orphans(ctx context.Context) (all []task.Orphan, _ error) {
@@ -122,7 +137,7 @@ func (m marks) lookUpStarts(ctx context.Context, page []*task.Record) (end func(
 	if len(lookup.Names) == 0 {
 		return end, nil
 	}
-	found, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, Names: lookup.Names})
+	found, err := m.readStarts(ctx, lookup.Names...)
 	if err != nil {
 		end()
 		return nil, err
@@ -147,7 +162,7 @@ func pointersTo(page []task.Record) []*task.Record {
 func (m marks) start(ctx context.Context, name string) (task.Start, error) {
 	mark := m.unwritten(name)
 	if mark == nil {
-		page, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, Names: []string{name}})
+		page, err := m.readStarts(ctx, name)
 		if err != nil || len(page) == 0 {
 			return task.Start{}, err
 		}

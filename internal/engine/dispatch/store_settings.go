@@ -156,9 +156,7 @@ func (d *Dispatcher) storeProblem() error {
 // StoredStates returns the states of those among the tasks that the store has, or a
 // *StoreError. ids must not contain duplicates.
 func (d *Dispatcher) StoredStates(ctx context.Context, ids []string) (map[string]task.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
-	defer cancel()
-	stored, err := d.opt.Store.GetMany(ctx, ids)
+	stored, err := d.lookups.GetMany(ctx, ids)
 	if err != nil {
 		return nil, &StoreError{err}
 	}

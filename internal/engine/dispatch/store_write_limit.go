@@ -2,8 +2,13 @@ package dispatch
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/wire/remedy"
 )
 
 // writeLimit is the time limit of one write to the store. On an overloaded processor, a large write could exceed any
@@ -27,6 +32,23 @@ func (l writeLimit) start(ctx context.Context) (context.Context, *writeTimer) {
 	w.timer = time.AfterFunc(l.span, w.check)
 	return ctx, w
 }
+
+// explain returns the error of a write whose context came from start. It names the limit if that has ended the write.
+func (l writeLimit) explain(ctx context.Context, err error) error {
+	if err == nil || errors.Is(err, task.ErrFenced) || !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+		return err
+	}
+	return &lateWriteError{l.span}
+}
+
+// lateWriteError means that a write has reached its time limit. It may have been stored all the same.
+type lateWriteError struct{ limit time.Duration }
+
+func (e *lateWriteError) Error() string {
+	return remedy.Fit(fmt.Sprintf("a write has taken longer than %v (--store-limit)", e.limit))
+}
+
+func (e *lateWriteError) Unwrap() error { return context.DeadlineExceeded }
 
 // writeTimer applies a writeLimit to one write.
 type writeTimer struct {

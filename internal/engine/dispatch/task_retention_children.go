@@ -45,14 +45,12 @@ func (r retained) retainingAncestors(ctx context.Context, lapsed ...*task.Record
 
 // parentsOf reads the parents of the children from the store, and returns them by the parent's ID.
 func (r retained) parentsOf(ctx context.Context, children map[string]*task.Record) (map[string]*task.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
-	defer cancel()
 	parents := map[string]*task.Record{}
 	for _, c := range children {
 		parents[c.ParentID()] = nil
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(parents)), lookStep) {
-		stored, err := r.d.opt.Store.GetMany(ctx, ids)
+		stored, err := r.d.lookups.GetMany(ctx, ids)
 		if err != nil {
 			return nil, &StoreError{err}
 		}

@@ -85,10 +85,8 @@ func (r retained) completeChildren(ctx context.Context, page []task.Record) erro
 			places[page[i].ID] = i
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
-	defer cancel()
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(places)), lookStep) {
-		found, err := r.d.opt.Store.GetMany(ctx, ids)
+		found, err := r.d.lookups.GetMany(ctx, ids)
 		if err != nil {
 			return err
 		}
@@ -119,9 +117,7 @@ func (r retained) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge
 	if r.d.opt.Store == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
-	defer cancel()
-	edges, err := r.d.opt.Store.Dependents(ctx, q)
+	edges, err := r.d.lookups.Dependents(ctx, q)
 	if err != nil && !errors.Is(err, task.ErrNoEdges) {
 		return nil, &StoreError{err}
 	}
@@ -129,9 +125,7 @@ func (r retained) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge
 }
 
 func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
-	defer cancel()
-	found, err := r.d.opt.Store.GetMany(ctx, ids)
+	found, err := r.d.lookups.GetMany(ctx, ids)
 	if err != nil {
 		return nil, &StoreError{err}
 	}

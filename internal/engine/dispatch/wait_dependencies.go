@@ -240,9 +240,7 @@ func (h holder) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.
 	if len(q.TaskIDs) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.d.opt.StoreLimit)
-	defer cancel()
-	notes, err := h.d.opt.Store.Notes(ctx, q)
+	notes, err := h.d.lookups.Notes(ctx, q)
 	if err != nil {
 		return nil, &StoreError{err}
 	}
@@ -277,9 +275,7 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 	if len(unknown) == 0 {
 		return seen, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.d.opt.StoreLimit)
-	defer cancel()
-	stored, err := h.d.opt.Store.GetMany(ctx, unknown)
+	stored, err := h.d.lookups.GetMany(ctx, unknown)
 	if err != nil {
 		return nil, &StoreError{err}
 	}

@@ -36,7 +36,7 @@ func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
 	if len(others) == 0 {
 		return nil
 	}
-	stored, err := d.opt.Store.GetMany(ctx, others) // another balancer sends only the IDs
+	stored, err := d.lookups.GetMany(ctx, others) // another balancer sends only the IDs
 	if err != nil {
 		return &StoreError{err}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/portion"
 )
 
 // fewChildren is the size of the first page of children. A store may allocate a whole page.
@@ -14,6 +15,7 @@ const fewChildren = 8
 // delivery handles the marks of one round or sweep.
 type delivery struct {
 	Options
+	size *portion.Size // that of the Relay
 
 	// pending has the tasks to alert, each with the marks that need that.
 	pending map[string][]string
@@ -25,8 +27,8 @@ type delivery struct {
 	err  error // the last one
 }
 
-func newDelivery(o Options) *delivery {
-	return &delivery{Options: o, pending: map[string][]string{}, kept: map[string]bool{}}
+func newDelivery(o Options, size *portion.Size) *delivery {
+	return &delivery{Options: o, size: size, pending: map[string][]string{}, kept: map[string]bool{}}
 }
 
 // round gives each queue a turn. It returns the ranges in which marks remain that have had theirs.
@@ -35,7 +37,7 @@ func (d *delivery) round(ctx context.Context, q *queues) (left []markRange) {
 	defer q.endRound()
 	var handled []markRange
 	for _, m := range turns {
-		share := roundSize / len(turns)
+		share := min(roundSize/len(turns), d.size.Get())
 		names, ok := d.readMarks(ctx, m.from, share)
 		if !ok {
 			return turns
@@ -54,9 +56,11 @@ func (d *delivery) round(ctx context.Context, q *queues) (left []markRange) {
 }
 
 func (d *delivery) readMarks(ctx context.Context, from string, limit int) (names []string, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, d.ReadLimit)
-	defer cancel()
-	page, err := d.Store.ReadSettings(ctx, task.SettingRange{Kind: task.EndMark, From: from, Limit: limit})
+	var page []task.Setting
+	err := d.size.Do(ctx, func(ctx context.Context, _ int) (_ int, err error) {
+		page, err = d.Store.ReadSettings(ctx, task.SettingRange{Kind: task.EndMark, From: from, Limit: limit})
+		return portion.Amount(len(page), limit, err), err
+	})
 	if err != nil {
 		d.err = err
 		return nil, false
@@ -107,9 +111,13 @@ func (d *delivery) finish(ctx context.Context) (remaining []string) {
 // addChildren includes those that the store has as watching, since their check may be under way.
 func (d *delivery) addChildren(ctx context.Context, parent, mark string) (children int, _ error) {
 	for q := (task.Query{Parent: parent, Among: task.UnfinishedStates, Limit: fewChildren}); ; {
-		limited, cancel := context.WithTimeout(ctx, d.ReadLimit)
-		page, next, err := d.Store.List(limited, q)
-		cancel()
+		var page []task.Record
+		var next string
+		err := d.size.Do(ctx, func(ctx context.Context, size int) (_ int, err error) {
+			q.Limit = min(q.Limit, size)
+			page, next, err = d.Store.List(ctx, q)
+			return portion.Amount(len(page), q.Limit, err), err
+		})
 		children += len(page)
 		for i := range page {
 			if child := &page[i]; child.NeedsParentsEnd() {
@@ -146,9 +154,7 @@ func (d *delivery) alert(ctx context.Context, ids []string) (missed []string) {
 	if len(others) == 0 {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, d.ReadLimit)
-	defer cancel()
-	stored, err := d.Store.GetMany(limited, others)
+	stored, err := portion.Collect(ctx, d.size, others, d.Store.GetMany)
 	if err != nil {
 		d.err = err
 		return others

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // Store is described in dispatch.Store.
@@ -65,6 +66,7 @@ const (
 // left, and what other processes have.
 type Relay struct {
 	opt             Options
+	size            *portion.Size // the marks or tasks of one call of the Store
 	fresh, forPeers *queues
 	left            chan struct{} // wakes sweep
 }
@@ -72,6 +74,7 @@ type Relay struct {
 // NewRelay returns a Relay that begins with a sweep. Call Run.
 func NewRelay(o Options) *Relay {
 	r := &Relay{opt: o, fresh: newQueues(), forPeers: newQueues(), left: make(chan struct{}, 1)}
+	r.size = portion.NewSize(portion.LeastRows, 2*pageSize, o.ReadLimit) // the tasks to alert may exceed a page
 	r.Sweep()
 	return r
 }
@@ -104,7 +107,7 @@ func (r *Relay) Run(ctx context.Context) {
 
 func (r *Relay) follow(ctx context.Context) {
 	for r.fresh.await(ctx) {
-		here := newDelivery(r.opt)
+		here := newDelivery(r.opt, r.size)
 		here.AlertPeer = nil
 		for _, left := range here.round(ctx, r.fresh) {
 			r.forPeers.add(left)
@@ -114,7 +117,7 @@ func (r *Relay) follow(ctx context.Context) {
 
 func (r *Relay) forward(ctx context.Context) {
 	for r.forPeers.await(ctx) {
-		d := newDelivery(r.opt)
+		d := newDelivery(r.opt, r.size)
 		left := d.round(ctx, r.forPeers)
 		if d.err != nil { // each further round could wait for the same balancer, and a sweep does so only once
 			r.forPeers.clear()
@@ -137,7 +140,7 @@ func (r *Relay) sweep(ctx context.Context) {
 		case <-ticks:
 		case <-r.left:
 		}
-		all := newDelivery(r.opt)
+		all := newDelivery(r.opt, r.size)
 		if r.sweepOnce(ctx, all) {
 			pause = min(2*pause, longestPause)
 			r.Sweep()
@@ -152,11 +155,12 @@ func (r *Relay) sweep(ctx context.Context) {
 func (r *Relay) sweepOnce(ctx context.Context, d *delivery) (remain bool) {
 	queued := func(name string) bool { return r.fresh.has(name) || r.forPeers.has(name) }
 	for from, more := "", true; more; {
-		names, ok := d.readMarks(ctx, from, pageSize)
+		limit := min(r.size.Get(), pageSize)
+		names, ok := d.readMarks(ctx, from, limit)
 		if len(names) == 0 {
 			return remain || !ok
 		}
-		from, more = after(names), len(names) == pageSize
+		from, more = after(names), len(names) == limit
 		d.add(ctx, slices.DeleteFunc(names, queued), math.MaxInt)
 		if len(d.finish(ctx)) > 0 {
 			remain = true

@@ -1,6 +1,7 @@
 package ends
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type scene struct {
 	atPeer  map[string]bool
 	alerted []string
 	broken  string // the name of the call that fails
+	slow    string // that of the call that times out if it asks for more than 100 rows
 }
 
 func play(t *testing.T, shared bool, script func(*scene)) {
@@ -62,15 +64,24 @@ func (s *scene) errorOf(call string) error {
 	return nil
 }
 
+func (s *scene) timeoutOf(call string, rows int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.slow == call && rows > 100 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
 func (s *scene) ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error) {
-	if err := s.errorOf("ReadSettings"); err != nil {
+	if err := cmp.Or(s.errorOf("ReadSettings"), s.timeoutOf("ReadSettings", r.Limit)); err != nil {
 		return nil, err
 	}
 	return s.Store.ReadSettings(ctx, r)
 }
 
 func (s *scene) GetMany(ctx context.Context, ids []string) ([]task.Record, error) {
-	if err := s.errorOf("GetMany"); err != nil {
+	if err := cmp.Or(s.errorOf("GetMany"), s.timeoutOf("GetMany", len(ids))); err != nil {
 		return nil, err
 	}
 	return s.Store.GetMany(ctx, ids)
@@ -79,6 +90,9 @@ func (s *scene) GetMany(ctx context.Context, ids []string) ([]task.Record, error
 // List fails only after the first page.
 func (s *scene) List(ctx context.Context, q task.Query) ([]task.Record, string, error) {
 	if err := s.errorOf("List"); err != nil && q.Before != "" {
+		return nil, "", err
+	}
+	if err := s.timeoutOf("List", q.Limit); err != nil {
 		return nil, "", err
 	}
 	return s.Store.List(ctx, q)
@@ -268,6 +282,21 @@ func TestRelay_ManyRunsOfOneFunctionEnd_AnotherFunctionWaitsOneRound(t *testing.
 			if ahead := slices.Index(s.alertedAfter(0), order); ahead > 2*roundSize {
 				s.t.Errorf("the order has waited for %d of %d other tasks", ahead, len(all))
 			}
+		})
+	}
+}
+
+func TestRelay_LargeReadsTimeOut_AlertsAllInSmallOnes(t *testing.T) {
+	for _, call := range []string{"ReadSettings", "List", "GetMany"} {
+		t.Run(call, func(t *testing.T) {
+			play(t, true, func(s *scene) {
+				s.mu.Lock()
+				s.slow = call
+				s.mu.Unlock()
+				ids := s.children(task.Parent{ID: "p"}, 600, true)
+				s.mark(task.End{ForChildren: true}, "p")
+				s.wantDelivered(ids)
+			})
 		})
 	}
 }

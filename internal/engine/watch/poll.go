@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/engine/mail"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // Pace says how a task is polled. Each has its own polls, so that many waiting tasks delay no client.
@@ -117,9 +118,7 @@ func (w *Watcher) read(ctx context.Context, all []*Subscription) (map[string]Eve
 	if len(ids) == 0 {
 		return events, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeLimit)
-	defer cancel()
-	records, err := w.store.GetMany(ctx, ids)
+	records, err := portion.Collect(ctx, w.size, ids, w.store.GetMany)
 	if err != nil {
 		for _, id := range ids {
 			events[id] = Event{Kind: Unreadable}

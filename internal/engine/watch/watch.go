@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/mail"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // Event is what has become known about a task. Events may repeat, and may overtake each other.
@@ -68,6 +69,7 @@ func Letters(from uint32, ids map[uint32][]string) (letters []mail.Letter) {
 // Watcher holds the subscriptions of one balancer. Its methods may be called concurrently, and only
 // Run blocks.
 type Watcher struct {
+	size  *portion.Size // the tasks of one query
 	store Store
 	box   *mail.Box
 	here  func(id string) bool
@@ -101,6 +103,7 @@ type Subscription struct {
 // in memory. Call Run.
 func New(s Store, box *mail.Box, here func(id string) bool, log *slog.Logger) *Watcher {
 	w := &Watcher{store: s, box: box, here: here, log: log, ready: make(chan struct{}, 1), tasks: map[string]*watched{}}
+	w.size = portion.NewSize(portion.LeastRows, paces[Foreground].step, storeLimit)
 	mail.Handle(box, mail.Finished, func(_ context.Context, _ uint32, m *Message) error {
 		w.reported(m.IDs)
 		return nil

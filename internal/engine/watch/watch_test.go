@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,6 +30,7 @@ type world struct {
 	here    bool
 	asked   []string
 	queries int
+	most    int // unless 0, a query for more tasks times out
 	events  []Kind
 }
 
@@ -58,6 +60,9 @@ func (w *world) GetMany(_ context.Context, ids []string) (found []task.Record, _
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queries++
+	if w.most > 0 && len(ids) > w.most {
+		return nil, context.DeadlineExceeded
+	}
 	for _, id := range ids {
 		if w.state != task.None {
 			found = append(found, task.Record{Task: task.Task{ID: id}, State: w.state, Journal: task.Journal{ID: 2}})
@@ -164,5 +169,20 @@ func TestSubscription_Stop_EndsOnlyItsOwnEvents(t *testing.T) {
 		if w.Len() != 0 {
 			t.Error("the task is still watched")
 		}
+	})
+}
+
+func TestWatcher_LargeQueriesTimeOut_FindsAllTasksInSmallOnes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.do(func() { w.most = 100 })
+		for i := range 500 {
+			w.subscribe(strconv.Itoa(i), 2, Background)
+		}
+		w.polls(10, func() { w.events = nil })
+		w.polls(1, func() {
+			if len(w.events) < 500 || slices.Contains(w.events, Unreadable) {
+				t.Errorf("%d events, want each task to be found", len(w.events))
+			}
+		})
 	})
 }

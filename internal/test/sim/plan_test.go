@@ -76,8 +76,9 @@ const (
 	repeatedSteps feature = "repeated steps" // retries that call a failed step again
 	rushes        feature = "rushes"         // of tasks with priorities and deadlines, beyond a quota
 	slowDisk      feature = "slow disk"
-	replicas      feature = "replicas" // see plan.Replicas
-	deploys       feature = "deploys"  // see deploys_test.go
+	smallWrites   feature = "small writes" // as after timeouts: each write is divided as far as its changes allow
+	replicas      feature = "replicas"     // see plan.Replicas
+	deploys       feature = "deploys"      // see deploys_test.go
 )
 
 // featureShares has the percentage of the plans that draw each feature. Themes add to that. Each feature has dice of
@@ -87,7 +88,7 @@ var featureShares = map[feature]int{
 	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
 	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
 	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
-	deploys: 15,
+	deploys: 15, smallWrites: 60,
 }
 
 // The functions. Each of the last five has the limits that its name says.
@@ -198,6 +199,9 @@ func (p *plan) fitFeatures(d dice) {
 	}
 	if p.has(slowDisk) {
 		p.StoreLatency = pick(d, 100*time.Millisecond, 200*time.Millisecond)
+	}
+	if p.StoreLatency > 0 { // the checks of times allow a write the time of one call
+		p.remove(smallWrites)
 	}
 	if p.has(replicas) {
 		p.moveWorkersInside(d)
@@ -343,6 +347,9 @@ func (p *plan) options() (o server.Options) {
 	d, b := &o.Dispatch, &o.Dispatch.Balance
 	d.Heartbeat, d.ClaimWindow, d.DefaultRetention, d.MaxPayload, d.MaxReads = p.Heartbeat, p.ClaimWindow, p.Retention, p.MaxPayload, p.MaxReads
 	d.ReconnectWindow = p.ReconnectWindow
+	if p.has(smallWrites) {
+		d.MaxWriteCost = 1
+	}
 	d.Output.MaxTask, d.Output.MaxMemory = p.MaxTaskOutput, p.MaxOutputMemory
 	b.MaxWarmTasks, b.MaxDurableTasks, b.MaxFunctionQueuedTasks = p.MaxWarm, p.MaxDurable, p.MaxQueued
 	b.MaxMemory, b.SharedFate = p.MaxMemory, p.Replicas

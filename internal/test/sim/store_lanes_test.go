@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"reparto/internal/core/lanes"
 	"reparto/internal/core/task"
-	"reparto/internal/store/lanes"
 )
 
 // betweenLanes is in no plan: faults that are aimed behind a write may strike here instead.

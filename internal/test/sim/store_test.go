@@ -21,6 +21,10 @@ type storeFaults struct {
 	failNotes, failLooks, failReceive, failBeats atomic.Bool
 	// perNoteByte is how long a write takes for each byte of its notes, in nanoseconds.
 	perNoteByte atomic.Int64
+	// perChange is how long a write takes for each change, in nanoseconds. With storesLate, one that times out meanwhile
+	// is stored all the same.
+	perChange  atomic.Int64
+	storesLate atomic.Bool
 	// lag is how long each request and each answer takes while the store is not slow, in nanoseconds.
 	lag atomic.Int64
 
@@ -116,6 +120,12 @@ func (s *sharedStore) writeWhole(ctx context.Context, changes []task.Change) ([]
 		for i := range changes {
 			sleep(ctx, time.Duration(each*int64(task.NoteBytes(changes[i].Notes))))
 		}
+	}
+	if each := s.faults.perChange.Load(); each > 0 && !sleep(ctx, time.Duration(each*int64(len(changes)))) {
+		if s.faults.storesLate.Load() {
+			_, _ = s.Store.Write(context.WithoutCancel(ctx), changes) // the answer is lost
+		}
+		return nil, context.Cause(ctx)
 	}
 	verdicts, err := call(ctx, s, func() ([]task.Verdict, error) { return s.Store.Write(ctx, changes) })
 	if s.faults.strikes(&s.faults.loseAnswers) {

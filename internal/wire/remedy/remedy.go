@@ -77,6 +77,7 @@ var forApplication = strings.NewReplacer(
 	"as --max-schedules allows", "as it allows",
 	"--max-schedules", fixed,
 	"--send-limit", fixed,
+	"--store-limit", fixed,
 	"the balancer's --max-payload", "the balancer's limit for payloads",
 	"exceeds --max-retention", "exceeds the longest retention",
 	"after --lease", "after its lease",

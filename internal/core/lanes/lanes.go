@@ -61,3 +61,21 @@ func rowsOf(c *task.Change) int {
 	}
 	return 1 + len(c.Notes) + bytes/bytesPerRow
 }
+
+// Related returns the indexes of the changes, in the smallest sets that must share a lane. The sets are in the order
+// of their first changes, and each is in ascending order. If a change may be related to any other, there is one set.
+func Related(changes []task.Change) (sets [][]int) {
+	g, known := relate(changes)
+	setOf := make([]int, len(changes))
+	for i := range changes {
+		first := 0
+		if known {
+			first = g.first(i)
+		}
+		if first == i {
+			setOf[i], sets = len(sets), append(sets, nil)
+		}
+		sets[setOf[first]] = append(sets[setOf[first]], i)
+	}
+	return sets
+}

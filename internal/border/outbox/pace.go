@@ -25,11 +25,7 @@ type progress struct {
 // transaction's overhead equals the cost of dozens of rows, so larger batches are cheaper. If the read has reached its
 // limit, there is a backlog, and the relay does not pause.
 func restAfter(rows []row, limit int) time.Duration {
-	bytes := 0
-	for i := range rows {
-		bytes += len(rows[i].Payload) + len(rows[i].Options)
-	}
-	behind := len(rows) >= limit || bytes > maxBytes/2
+	behind := len(rows) >= limit || bytesOf(rows) > maxBytes/2
 	if behind || len(rows) == 0 {
 		return 0
 	}

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -93,7 +92,7 @@ const neededOutcome = `EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o
 
 // sweepEdges deletes the edges of deleted tasks, some at a time. It looks at each edge once a day. Each
 // statement begins where the one before has ended, since an old snapshot keeps the entries before that.
-func sweepEdges(ctx context.Context, db querier) error {
+func (s *Store) sweepEdges(ctx context.Context) error {
 	const sweep = `WITH due AS (
 	SELECT task, number, check_at,
 		EXISTS (SELECT FROM reparto.task WHERE id = e.task` + hasRecord + `)
@@ -102,10 +101,5 @@ func sweepEdges(ctx context.Context, db querier) error {
 deleted AS (DELETE FROM reparto.edge e USING due WHERE (e.task, e.number) = (due.task, due.number) AND NOT stored),
 kept AS (UPDATE reparto.edge e SET check_at = DEFAULT FROM due WHERE (e.task, e.number) = (due.task, due.number) AND stored)
 SELECT max(check_at) FROM due`
-	for from := new(time.Time); from != nil; {
-		if err := db.QueryRow(ctx, sweep, *from, rangeRows).Scan(&from); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.sweepByTime(ctx, sweep)
 }

@@ -36,7 +36,7 @@ func TestDependents_TablesOfVersionThree_AreIndexedAndKeepWhatIsNeeded(t *testin
 
 	storetest.Write(t, s, task.Change{Forget: "y"})
 	execute(t, url, "UPDATE reparto.edge SET check_at = now() - interval '1 day'")
-	if err := errors.Join(s.partition(t.Context(), 2), s.deleteOutcomes(t.Context()), sweepEdges(t.Context(), s.reads)); err != nil {
+	if err := errors.Join(s.partition(t.Context(), 2), s.deleteOutcomes(t.Context()), s.sweepEdges(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	const left = "SELECT string_agg(id, ' ' ORDER BY id) FROM (SELECT id FROM reparto.outcome UNION ALL SELECT task FROM reparto.edge) rest"

@@ -63,7 +63,7 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 			if pg.Code == "3D000" || pg.Code == "42501" {
 				advice = fmt.Sprintf(advice, v.Database)
 			}
-			return fmt.Errorf("%s: %w: %s", attempt, err, remedy.Fit(advice))
+			return fmt.Errorf("%s: %w: %s", attempt, markTimeout(err), remedy.Fit(advice))
 		}
 	}
 	if errors.Is(err, pgconn.ErrReadOnlyConnection) {
@@ -74,6 +74,21 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 		return fmt.Errorf("%s: %w: check that PostgreSQL runs and listens there", attempt, err)
 	}
 	return fmt.Errorf("%s: %w", attempt, err)
+}
+
+// timeoutError is an error of a statement that the server has cancelled; see portion.TimedOut.
+type timeoutError struct{ error }
+
+func (e timeoutError) Unwrap() error { return e.error }
+func (e timeoutError) Timeout() bool { return true }
+
+// markTimeout returns err, as a timeoutError if the server has cancelled the statement. It does so after the lease,
+// which may be shorter than the caller's limit.
+func markTimeout(err error) error {
+	if isCode(err, cancelled) {
+		return timeoutError{err}
+	}
+	return err
 }
 
 // refuses reports whether the server refuses the data of a statement, so that a retry

@@ -57,7 +57,7 @@ func cursorOf(conn *pgx.Conn, journals []int32) *mailCursor {
 
 // read returns a page of each journal's messages, and moves the cursor past the transactions that have ended
 // and have none left.
-func (c *mailCursor) read(ctx context.Context, conn *pgx.Conn) (messages []task.Message, err error) {
+func (c *mailCursor) read(ctx context.Context, conn *pgx.Conn, most, maxBytes int) (messages []task.Message, err error) {
 	type page struct {
 		messages, bytes int
 		lastSender      int64
@@ -65,7 +65,7 @@ func (c *mailCursor) read(ctx context.Context, conn *pgx.Conn) (messages []task.
 	next, pages := mailCursor{journals: c.journals}, map[uint32]page{}
 	var b pgx.Batch
 	b.Queue(selectOpen).QueryRow(func(row pgx.Row) error { return row.Scan(&next.from, &next.earlier) })
-	b.Queue(selectNewMail, c.journals, mailPage, mailBytes, c.from, c.earlier).Query(func(rows pgx.Rows) (err error) {
+	b.Queue(selectNewMail, c.journals, most, maxBytes, c.from, c.earlier).Query(func(rows pgx.Rows) (err error) {
 		messages, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (task.Message, error) {
 			var sender int64
 			m, err := scanMessage(row, &sender)
@@ -80,7 +80,7 @@ func (c *mailCursor) read(ctx context.Context, conn *pgx.Conn) (messages []task.
 		return nil, err
 	}
 	for _, p := range pages {
-		if p.messages >= mailPage || p.bytes >= mailBytes { // more may follow
+		if p.messages >= most || p.bytes >= maxBytes { // more may follow
 			next.from = min(next.from, p.lastSender)
 		}
 	}

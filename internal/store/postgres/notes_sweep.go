@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
+
+	"reparto/internal/wire/portion"
 )
 
 // A row of reparto.note is an orphan if its task is gone, or has an outcome without arrays. Dropping a
@@ -58,16 +59,24 @@ func (t *transaction) queueOrphans(entries []*entry) {
 
 // sweepNotes deletes all orphans, some at a time. Each statement begins where the one before has ended, since
 // an old snapshot keeps the entries before that.
-func sweepNotes(ctx context.Context, db *pgxpool.Pool) error {
+func (s *Store) sweepNotes(ctx context.Context) error {
+	tasks := portion.NewSize(portion.LeastRows, orphanStep, s.o.Lease)
+	notes := portion.NewSize(portion.LeastRows, orphanStep, s.o.Lease)
 	for after := ""; ; {
 		var ids []string
-		if err := db.QueryRow(ctx, selectNoted, after, orphanStep).Scan(&ids); err != nil || len(ids) == 0 {
+		err := tasks.Insist(ctx, func(ctx context.Context, most int) (int, error) {
+			return most, markTimeout(s.reads.QueryRow(ctx, selectNoted, after, most).Scan(&ids))
+		})
+		if err != nil || len(ids) == 0 {
 			return err
 		}
 		after = ids[len(ids)-1]
 		for id, name := ids[0], ""; ; {
 			ids = ids[slices.Index(ids, id):]
-			err := db.QueryRow(ctx, deleteOrphans, ids, orphanStep, name).Scan(&id, &name)
+			from := name
+			err := notes.Insist(ctx, func(ctx context.Context, most int) (int, error) {
+				return most, markTimeout(s.reads.QueryRow(ctx, deleteOrphans, ids, most, from).Scan(&id, &name))
+			})
 			if errors.Is(err, pgx.ErrNoRows) {
 				break
 			}

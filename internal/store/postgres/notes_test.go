@@ -28,7 +28,7 @@ func TestSweep_OlderBalancerFinishedATask_DeletesOnlyItsNotes(t *testing.T) {
 	}
 	storetest.Write(t, s, storetest.Later(storetest.Small("left", task.Succeeded), task.Running)) // as if it had no notes
 	storetest.WantNotes(t, s, "left", "n1", "one")
-	if err := sweepNotes(t.Context(), s.reads); err != nil {
+	if err := s.sweepNotes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	storetest.WantNotes(t, s, "left")
@@ -96,7 +96,7 @@ func TestNotes_TooLargeToFold_LastAsLongAsTheirTask(t *testing.T) {
 	execute(t, url, "DELETE FROM reparto.outcome WHERE id = 'deleted-by-older'")
 	wantNoteCount(t, s, "deleted-by-older", 0)
 	execute(t, url, "DELETE FROM reparto.note n WHERE NOT EXISTS (SELECT FROM reparto.task t WHERE t.id = n.task)") // the sweep of 0.3.0
-	if err := sweepNotes(t.Context(), s.reads); err != nil {
+	if err := s.sweepNotes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wantNoteCount(t, s, "reused", 20)
@@ -105,7 +105,7 @@ func TestNotes_TooLargeToFold_LastAsLongAsTheirTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	withOutput(t, s, "reused", 1)
-	if err := sweepNotes(t.Context(), s.reads); err != nil {
+	if err := s.sweepNotes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wantNoteCount(t, s, "reused", 1)
@@ -128,7 +128,7 @@ func TestWrite_EndingsOfAllKindsTogether_KeepTheirNotes(t *testing.T) {
 		if err := s.reads.QueryRow(t.Context(), "SELECT count(*) FROM reparto.note").Scan(&rows); err != nil || rows != notes["large"] {
 			t.Errorf("%d notes are not folded, want only those of the large task; error %v", rows, err)
 		}
-		if err := sweepNotes(t.Context(), s.reads); err != nil {
+		if err := s.sweepNotes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for id, n := range notes {

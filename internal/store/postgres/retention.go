@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/portion"
 )
 
 // countShare is how many times as long as it took a count is good for, if that is more than a minute. A count
@@ -38,10 +39,10 @@ func (s *Store) runMaintenance(postponed bool) {
 	for pause := time.Minute; loop.Sleep(s.life, pause); pause = time.Hour {
 		err := cmp.Or(s.partition(s.life, 0), s.deleteOutcomes(s.life))
 		if s.HasNotes() {
-			err = cmp.Or(err, sweepNotes(s.life, s.reads))
+			err = cmp.Or(err, s.sweepNotes(s.life))
 		}
 		if s.linked.Load() {
-			err = cmp.Or(err, sweepEdges(s.life, s.reads))
+			err = cmp.Or(err, s.sweepEdges(s.life))
 		}
 		s.warn(failure, err)
 	}
@@ -78,7 +79,8 @@ WHERE holder = $1`
 
 // deleteOutcomes deletes the outcomes without a partition of their day whose time has passed, some at a time. It
 // looks at a needed child again after a day. Each statement begins where the one before has ended: before
-// that are the needed outcomes, and the entries that an old snapshot keeps.
+// that are the needed outcomes, and the entries that an old snapshot keeps. If very many outcomes have the same
+// time, a statement takes only some, and the next one begins just before that time.
 func (s *Store) deleteOutcomes(ctx context.Context) error {
 	unneeded := ""
 	if s.linked.Load() {
@@ -88,15 +90,23 @@ func (s *Store) deleteOutcomes(ctx context.Context) error {
 	SELECT forget_at FROM reparto.outcome_rest WHERE forget_at > $1 AND forget_at < now()
 	ORDER BY forget_at LIMIT $2) page),
 due AS (SELECT ctid AS place, ` + neededChild + ` AS needed FROM reparto.outcome_rest o
-	WHERE forget_at > $1 AND forget_at <= (SELECT at FROM last)` + unneeded + `),
+	WHERE forget_at > $1 AND forget_at <= (SELECT at FROM last)` + unneeded + ` ORDER BY forget_at LIMIT 2 * $2),
 kept AS (UPDATE reparto.outcome_rest SET forget_at = now() + interval '1 day'
 	WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE needed))),
 deleted AS (DELETE FROM reparto.outcome_rest WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE NOT needed)))
-SELECT at FROM last`
-	for after := new(time.Time); after != nil; {
-		if err := s.reads.QueryRow(ctx, sql, *after, rangeRows).Scan(&after); err != nil {
-			return err
-		}
+SELECT CASE WHEN (SELECT count(*) FROM due) < 2 * $2 THEN at ELSE at - interval '1 microsecond' END FROM last`
+	return s.sweepByTime(ctx, sql)
+}
+
+// sweepByTime repeats a statement that handles $2 rows from the time $1 on, and returns the time of the last one, until
+// it returns NULL. A statement that times out is repeated with fewer rows.
+func (s *Store) sweepByTime(ctx context.Context, sql string) (err error) {
+	size := portion.NewSize(portion.LeastRows, rangeRows, s.o.Lease)
+	for from := new(time.Time); from != nil && err == nil; {
+		at := *from
+		err = size.Insist(ctx, func(ctx context.Context, rows int) (int, error) {
+			return rows, markTimeout(s.reads.QueryRow(ctx, sql, at, rows).Scan(&from))
+		})
 	}
-	return nil
+	return err
 }

@@ -131,11 +131,11 @@ SELECT n, 1, 'f', '', 4, now() - random() * interval '1 hour', 'infinity', '\x00
 		},
 		"edge": {
 			"SELECT n, 0, 'gone', now() - random() * interval '1 hour'",
-			func(d *dumped) error { return sweepEdges(d.t.Context(), d.reads) },
+			func(d *dumped) error { return d.sweepEdges(d.t.Context()) },
 		},
 		"note": {
 			"SELECT n % 3, md5(n::text), 'body'",
-			func(d *dumped) error { return sweepNotes(d.t.Context(), d.reads) },
+			func(d *dumped) error { return d.sweepNotes(d.t.Context()) },
 		},
 	} {
 		t.Run(table, func(t *testing.T) {

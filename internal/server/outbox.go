@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +14,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"reparto/client"
+	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/border/httpport"
 	"reparto/internal/border/outbox"
 	"reparto/internal/store/postgres/pgdial"
@@ -58,7 +60,9 @@ func (o *Options) checkOutbox() error {
 // rows, it borrows a database connection from the store.
 type relay struct {
 	*outbox.Relay
-	close func()
+	close   func()
+	turn    *outboxTurn // nil: the relay never leaves the rows to another
+	running atomic.Bool
 }
 
 // openRelay creates the relay, if the options ask for one.
@@ -81,17 +85,29 @@ func (s *Server) openRelay(ctx context.Context) error {
 	caller := httpport.Caller{Remote: "outbox", Local: s.o.Outbox.Principal}
 	c := client.New(httpport.NewFront(s.services, s.o.Log).As(caller))
 	written, unsubscribe := dial.OutboxWrites.Subscribe()
-	s.relay = &relay{
-		Relay: outbox.NewRelay(c, outbox.Options{
-			Lend: s.postgres.Lend, Poll: outboxPoll, Written: written, Log: s.o.Log.With("part", "outbox"),
-			Stalls: s.dispatch.Stalls(),
-		}),
-		close: func() {
-			unsubscribe()
-			_ = c.Close() // this client has no network connection, and its calls have ended
-		},
+	s.relay = &relay{close: func() {
+		unsubscribe()
+		_ = c.Close() // this client has no network connection, and its calls have ended
+	}}
+	o := outbox.Options{
+		Lend: s.postgres.Lend, Poll: outboxPoll, Written: written, Log: s.o.Log.With("part", "outbox"),
+		Stalls: s.dispatch.Stalls(),
 	}
+	if s.o.replacedAsOne() {
+		s.relay.turn = newOutboxTurn(o.Log, s.cluster.Mail(), func() bool { return s.dispatch.Info().Sessions > 0 })
+		o.Yields = s.relay.turn.yields
+	}
+	s.relay.Relay = outbox.NewRelay(c, o)
+	askRelay.Serve(s.cluster.Mail(), s.describeRelay)
 	return nil
+}
+
+// describeRelay answers the outboxTurn of another balancer.
+func (s *Server) describeRelay(context.Context, *linkpb.AskRelay) (*linkpb.RelayState, error) {
+	info := s.dispatch.Info()
+	accepts := !info.Draining && info.StoreError == nil
+	relays := accepts && s.relay.running.Load() && s.relayError() == nil
+	return &linkpb.RelayState{Relays: relays, HasWorkers: info.Sessions > 0}, nil
 }
 
 // prepareOutbox creates or upgrades the outbox's tables. With Cluster.KeepTables, it only checks their version.
@@ -118,10 +134,15 @@ func (o *Options) prepareOutbox(ctx context.Context, conn *pgx.Conn) error {
 func (s *Server) runRelay(ctx context.Context) (wait func()) {
 	var running sync.WaitGroup
 	if s.relay != nil {
+		s.relay.running.Store(true)
 		running.Go(func() {
 			defer s.relay.close()
+			defer s.relay.running.Store(false)
 			s.relay.Run(ctx)
 		})
+		if s.relay.turn != nil {
+			running.Go(func() { s.relay.turn.run(ctx) })
+		}
 		if s.link == nil {
 			running.Go(func() { s.watchStranded(ctx) })
 		}

@@ -31,3 +31,9 @@ func (s *Server) warnIfNeverReplaced() {
 			"a stop waits for running tasks")
 	}
 }
+
+// replacedAsOne reports whether the balancer works alone, except beside its replacement; see Cluster.OneAddress.
+func (o *Options) replacedAsOne() bool {
+	linked := o.Link.URL != "" || o.Link.Transport != nil
+	return o.Cluster.OneAddress && !linked && !o.embedded()
+}

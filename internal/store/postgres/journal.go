@@ -209,7 +209,8 @@ func (s *Store) takeJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(all, func(j task.JournalInfo) bool { return j.HolderName == s.o.Node && j.Connected }); i >= 0 {
+	i := slices.IndexFunc(all, func(j task.JournalInfo) bool { return j.HolderName == s.o.Node && j.Connected })
+	if i >= 0 && !s.o.SharesName {
 		s.o.Log.Warn("another process has the name of this balancer; each needs its own", "node", s.o.Node, "address", all[i].Address, "since", all[i].Since)
 	}
 	seen := slices.Clone(all)

@@ -837,6 +837,98 @@ func (x *ReplacementDecided) GetObstacle() string {
 	return ""
 }
 
+// AskRelay asks whether the receiver enqueues the rows of the outbox, and has workers for them. The sender has none.
+type AskRelay struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskRelay) Reset() {
+	*x = AskRelay{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskRelay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskRelay) ProtoMessage() {}
+
+func (x *AskRelay) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskRelay.ProtoReflect.Descriptor instead.
+func (*AskRelay) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{14}
+}
+
+// RelayState answers AskRelay.
+type RelayState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The receiver's relay runs and works.
+	Relays bool `protobuf:"varint,1,opt,name=relays,proto3" json:"relays,omitempty"`
+	// The receiver has at least one worker.
+	HasWorkers    bool `protobuf:"varint,2,opt,name=has_workers,json=hasWorkers,proto3" json:"has_workers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayState) Reset() {
+	*x = RelayState{}
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayState) ProtoMessage() {}
+
+func (x *RelayState) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_mail_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayState.ProtoReflect.Descriptor instead.
+func (*RelayState) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_mail_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RelayState) GetRelays() bool {
+	if x != nil {
+		return x.Relays
+	}
+	return false
+}
+
+func (x *RelayState) GetHasWorkers() bool {
+	if x != nil {
+		return x.HasWorkers
+	}
+	return false
+}
+
 var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
@@ -897,7 +989,14 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\x12ProposeReplacement\x12!\n" +
 	"\fpinned_bytes\x18\x01 \x01(\x03R\vpinnedBytes\"0\n" +
 	"\x12ReplacementDecided\x12\x1a\n" +
-	"\bobstacle\x18\x01 \x01(\tR\bobstacleB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\bobstacle\x18\x01 \x01(\tR\bobstacle\"\n" +
+	"\n" +
+	"\bAskRelay\"E\n" +
+	"\n" +
+	"RelayState\x12\x16\n" +
+	"\x06relays\x18\x01 \x01(\bR\x06relays\x12\x1f\n" +
+	"\vhas_workers\x18\x02 \x01(\bR\n" +
+	"hasWorkersB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_mail_proto_rawDescOnce sync.Once
@@ -911,7 +1010,7 @@ func file_reparto_link_v1_mail_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_mail_proto_rawDescData
 }
 
-var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_reparto_link_v1_mail_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*AnswerTask)(nil),         // 0: reparto.link.v1.AnswerTask
 	(*TaskAnswered)(nil),       // 1: reparto.link.v1.TaskAnswered
@@ -927,6 +1026,8 @@ var file_reparto_link_v1_mail_proto_goTypes = []any{
 	(*TasksCancelled)(nil),     // 11: reparto.link.v1.TasksCancelled
 	(*ProposeReplacement)(nil), // 12: reparto.link.v1.ProposeReplacement
 	(*ReplacementDecided)(nil), // 13: reparto.link.v1.ReplacementDecided
+	(*AskRelay)(nil),           // 14: reparto.link.v1.AskRelay
+	(*RelayState)(nil),         // 15: reparto.link.v1.RelayState
 }
 var file_reparto_link_v1_mail_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -947,7 +1048,7 @@ func file_reparto_link_v1_mail_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_mail_proto_rawDesc), len(file_reparto_link_v1_mail_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

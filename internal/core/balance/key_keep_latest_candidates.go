@@ -83,7 +83,8 @@ func (r *candidate) precedes(other *candidate) bool {
 	if sameJournal && a.d.journal.ID == 0 {
 		sameJournal = r.adopted == other.adopted
 	}
-	return sameJournal || other.retried || !a.accepted.After(b.accepted)
+	sameCounter := sameJournal && !a.d.journal.Merged && !b.d.journal.Merged
+	return sameCounter || other.retried || !a.accepted.After(b.accepted)
 }
 
 // add inserts the task e into the table, among the tasks with the same key, and returns its list node.

@@ -197,3 +197,24 @@ func TestDebounce_ConstantTraffic_RunsAfterTheLongestWait(t *testing.T) {
 		t.Errorf("runs at %v after %v", starts, start)
 	}
 }
+
+// Two balancers have numbered the tasks before their node journals were merged.
+func TestKeepLatest_NewerTaskOfAMergedJournalHasTheLowerNumber_IsNotReplaced(t *testing.T) {
+	for _, merged := range []bool{true, false} {
+		r := newRig(t, Options{}, latest)
+		older, newer := stored("older", start.Add(-time.Minute)), stored("newer", start.Add(-time.Second))
+		older.Seq, newer.Seq = 9, 2
+		older.Journal.Merged, newer.Journal.Merged = merged, merged
+		adoption := r.s.Adopt(r.now)
+		adoption.Add(r.now, []task.Record{newer, older})
+		adoption.End()
+		r.settle()
+
+		r.join("w", 1)
+
+		ref, held := r.s.Find("newer")
+		if stays := held && !r.s.Record(ref).State.Terminal(); stays != merged {
+			t.Errorf("in a merged journal: %v; the newer task stays: %v", merged, stays)
+		}
+	}
+}

@@ -35,6 +35,9 @@ type JournalInfo struct {
 	Holder, HolderName, Address, Build string
 	// Connected means that the database still has the session of the holder's process.
 	Connected bool
+	// FollowsMerges means that the holder's mail about a task arrives even if a merge moves the task meanwhile. That is
+	// false up to 0.9.0.
+	FollowsMerges bool
 	// Mine means that this balancer holds the node journal.
 	Mine bool
 	// Since is when the holder took the node journal.
@@ -44,6 +47,13 @@ type JournalInfo struct {
 	// Session identifies this balancer's connection to the server. Whatever broke the last
 	// one may have broken those of the other balancers too.
 	Session string
+}
+
+// Merge moves unfinished tasks between node journals that one balancer holds. The tasks stay as they are otherwise.
+type Merge struct {
+	Into uint32
+	// From has the IDs of the tasks to move, by their present node journal.
+	From map[uint32][]string
 }
 
 // Message is sent through a shared store to the balancer that holds a node journal, whichever

@@ -46,6 +46,16 @@ func (o *Orphan) Mark() *Setting {
 	return newMark(OrphanMark, fmt.Sprintf("%s%x %s", OrphanPrefix(o.TaskID), o.Token, o.WorkerID), o)
 }
 
+// Orphans returns the contents of marks of the kind OrphanMark, except for damaged ones.
+func Orphans(marks []Setting) (all []Orphan) {
+	for i := range marks {
+		if o := (Orphan{}); json.Unmarshal(marks[i].Body, &o) == nil {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
 // OrphanPrefix returns what the names of the marks of a task's orphans begin with.
 func OrphanPrefix(taskID string) string { return taskID + " " }
 

@@ -13,7 +13,7 @@ type Record struct {
 	Task
 	// PayloadBytes is the size of the Payload, even if that is nil.
 	PayloadBytes int
-	// Seq orders the tasks of a Journal by when they were accepted.
+	// Seq orders the tasks of a Journal by when they were accepted; but see Journal.Merged.
 	Seq      uint64
 	Journal  Journal
 	Enqueued time.Time
@@ -49,11 +49,15 @@ type Record struct {
 //
 // The zero Journal means the balancer's own; a shared store fills it in.
 type Journal struct {
-	// ID changes only if the task is retried by hand, or its home is handed over while it waits.
+	// ID changes only while the task is not running: if it is retried by hand, if its home is handed over, or if its
+	// node journal is merged into another.
 	ID uint32
 	// Epoch counts the balancers that have held the node journal. A shared store rejects the
 	// Write of a balancer with an outdated epoch.
 	Epoch uint32
+	// Merged means that the node journal has received the tasks of others. Several balancers have numbered its tasks,
+	// so Record.Seq alone does not say which of two is older.
+	Merged bool `json:",omitempty"`
 }
 
 // ReplacedMark is added to Record.CountedLost if a newer task of the key has started while this one

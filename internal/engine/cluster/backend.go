@@ -27,7 +27,7 @@ func (b *Backend) CancelTask(ctx context.Context, id string) (*task.Record, erro
 	if err != nil || r.State.Terminal() {
 		return r, err
 	}
-	if err := b.c.send(ctx, r.Journal.ID, mail.CancelTask, message{ID: id}); err != nil {
+	if err := b.c.sendCancel(ctx, r); err != nil {
 		return nil, &dispatch.StoreError{Cause: err}
 	}
 	limited, cancel := context.WithTimeout(ctx, b.c.opt.AnswerLimit)
@@ -45,13 +45,18 @@ func (b *Backend) CancelTask(ctx context.Context, id string) (*task.Record, erro
 	return nil, b.HolderUnavailable(fmt.Errorf("balancer %s holds the task and has not confirmed within %v that it is cancelled; ask again", holder, b.c.opt.AnswerLimit))
 }
 
-func (c *Cluster) cancelForPeer(ctx context.Context, _ uint32, m *message) error {
+// sendCancel stores a message that makes the holder of an unfinished task cancel it.
+func (c *Cluster) sendCancel(ctx context.Context, r *task.Record) error {
+	return c.sendAbout(ctx, mail.CancelTask, []taskLetter{{taskID: r.ID, journal: r.Journal.ID, body: message{ID: r.ID}}})
+}
+
+func (c *Cluster) cancelForPeer(ctx context.Context, journal uint32, m *message) error {
 	r, err := c.local.CancelTask(ctx, m.ID)
 	switch {
 	case errors.Is(err, dispatch.ErrTaskNotFound):
 		return nil
-	case err == nil && c.isElsewhere(r):
-		return c.send(ctx, r.Journal.ID, mail.CancelTask, message{ID: m.ID})
+	case err == nil && (c.isElsewhere(r) || hasLeft(r, journal)): // this balancer may have yet to load the new journal
+		return c.sendCancel(ctx, r)
 	}
 	return err
 }

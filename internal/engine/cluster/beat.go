@@ -124,6 +124,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	limited, cancel = context.WithTimeout(ctx, c.opt.Lease/2)
 	defer cancel()
 	adopt, pinned := c.room.choose(adopt)
+	urgencies := c.sortByUrgency(limited, adopt)
 	for i, j := range adopt {
 		adopted, err := c.store.Adopt(limited, j)
 		outOfTime := errors.Is(err, context.DeadlineExceeded)
@@ -135,18 +136,18 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 		}
 		if adopted {
 			c.room.adopted(j.ID, pinned[j.ID])
-			c.adopting(j)
+			c.adopting(j, urgencies[j.ID])
 		}
 	}
 	return next, nil
 }
 
 // adopting records that this balancer has adopted a journal and must load its tasks.
-func (c *Cluster) adopting(j task.JournalInfo) {
+func (c *Cluster) adopting(j task.JournalInfo, u urgency) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held[j.ID] = false
-	c.previous[j.ID] = j
+	c.previous[j.ID], c.urgency[j.ID] = j, u
 	c.witnesses.adopted(j)
 	c.company.adopted(j.ID)
 	c.log.Info("adopting the tasks of another balancer", "balancer", cmp.Or(j.HolderName, j.Name), "journal", j.ID) // reading many takes seconds
@@ -163,10 +164,12 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 	first := c.own == 0
 	c.journals = journals
 	c.company.see(journals)
+	mine := map[uint32]bool{}
 	for _, j := range journals {
 		if !j.Mine {
 			continue
 		}
+		mine[j.ID] = true
 		if c.own == 0 {
 			c.own = j.ID
 		}
@@ -175,6 +178,8 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 			loop.Wake(c.loader.ready) // the answer to an Adopt may have been lost
 		}
 	}
+	// The store drops empty journals. After a failover, one may return with the tasks that a lost merge had moved.
+	maps.DeleteFunc(c.held, func(id uint32, loaded bool) bool { return loaded && !mine[id] })
 }
 
 // retryPause is the wait before a failed step is tried again.
@@ -196,6 +201,10 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 		case <-c.loader.ready:
 		}
 		for _, id := range c.toLoad() {
+			if c.isOvertaken(id, failed) {
+				loop.Wake(c.loader.ready)
+				break
+			}
 			began := time.Now()
 			if n := c.expectedTasks(id); n > 0 && failed[id] == nil {
 				c.local.MakeRoom(n)
@@ -239,7 +248,7 @@ func (c *Cluster) reportAdoptions(failed map[uint32]error) {
 	c.local.Stalls().Set(stall.Adoption, all...)
 }
 
-// toLoad returns the journals that have yet to be loaded.
+// toLoad returns the journals that have yet to be loaded, the most urgent first.
 func (c *Cluster) toLoad() (ids []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -255,7 +264,20 @@ func (c *Cluster) toLoad() (ids []uint32) {
 			ids = append(ids, id)
 		}
 	}
+	slices.SortFunc(ids, urgentFirst(c.urgency))
 	return ids
+}
+
+// isOvertaken reports whether a more urgent journal than this one has yet to get its first try at loading.
+func (c *Cluster) isOvertaken(journal uint32, failed map[uint32]error) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, u := range c.urgency {
+		if u < c.urgency[journal] && failed[id] == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // expectedTasks returns how many tasks the previous holder last counted in a journal; 0 or
@@ -272,6 +294,7 @@ func (c *Cluster) loaded(journal uint32, tasks int, took time.Duration) {
 	c.held[journal] = true
 	from, adopted := c.previous[journal]
 	delete(c.previous, journal)
+	delete(c.urgency, journal)
 	c.mu.Unlock()
 	c.room.loaded(journal)
 	c.watcher.Loaded(journal)

@@ -8,6 +8,7 @@
 //	b := c.Join(d)       // serves clients in place of d
 //	err = c.Run(ctx)     // task.ErrFenced: the process must end
 //	d.Close()
+//	c.MergeJournals(ctx) // so that deploys don't pile up journals
 //	err = c.Release(ctx) // another balancer adopts the tasks at once
 package cluster
 
@@ -45,12 +46,25 @@ type Journals interface {
 	MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error)
 }
 
+// JournalContents reads and moves the tasks of whole journals.
+type JournalContents interface {
+	// SampleJournals returns at most `each` unfinished tasks of each journal, whichever balancer holds it. They have
+	// the same fields as in a listing. Warm tasks come first, and then the cold ones that wake first.
+	SampleJournals(ctx context.Context, journals []uint32, each int) (map[uint32][]task.Record, error)
+	// MergeJournals moves tasks in one write, and returns how many. It leaves a journal as it is if that has mail. The
+	// emptied journals still receive mail, until their next holder drops them. After an error, the tasks may have moved.
+	MergeJournals(ctx context.Context, m task.Merge) (moved int, _ error)
+}
+
 // Store is a store that several balancers share.
 type Store interface {
 	Journals
+	JournalContents
 	mail.Store
 	// GetMany is described in dispatch.StoredTasks.
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
+	// ReadSettings returns a page of the settings of one kind, in the order of their names.
+	ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error)
 }
 
 // Options configure a Cluster. The zero value of each field means its default.
@@ -115,9 +129,10 @@ type Cluster struct {
 	held     map[uint32]bool    // the journals that this balancer holds, and whether their tasks are loaded
 	// previous holds each adopted journal's state before adoption, until its tasks are loaded.
 	previous map[uint32]task.JournalInfo
-	renewed  time.Time        // start of the last beat that the store confirmed
-	hurried  time.Time        // until then, beats come at hurriedInterval
-	counts   dispatch.Sharing // without what follows from the other fields
+	urgency  map[uint32]urgency // of the adopted journals, until their tasks are loaded
+	renewed  time.Time          // start of the last beat that the store confirmed
+	hurried  time.Time          // until then, beats come at hurriedInterval
+	counts   dispatch.Sharing   // without what follows from the other fields
 }
 
 // DefaultLease is the default of Options.Lease.
@@ -142,6 +157,7 @@ func New(s Store, o Options) (*Cluster, error) {
 	}
 	c := &Cluster{
 		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{},
+		urgency:  map[uint32]urgency{},
 		joined:   make(chan struct{}),
 		beatNow:  make(chan struct{}, 1),
 		loader:   loader{ready: make(chan struct{}, 1)},

@@ -15,6 +15,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/loop"
 )
 
 func TestMain(m *testing.M) {
@@ -34,6 +35,14 @@ type sharedStore struct {
 	queries    atomic.Int64 // calls of GetMany
 	others     atomic.Int64 // calls of Write and Get
 	sent       atomic.Int64 // messages
+
+	besideOlder       atomic.Bool                 // the other balancers appear not to follow merges
+	slowLoad          atomic.Bool                 // Load takes a second
+	unloadableJournal atomic.Uint32               // Load fails for it
+	staleRead         atomic.Pointer[task.Record] // the next GetMany returns it
+
+	mu              sync.Mutex // guards what follows
+	adopted, loaded []uint32   // journals, in the order of the calls
 }
 
 var errCut = errors.New("no connection to the database")
@@ -67,6 +76,9 @@ func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record,
 	if err := s.reach(); err != nil {
 		return nil, err
 	}
+	if stale := s.staleRead.Swap(nil); stale != nil {
+		return []task.Record{*stale}, nil
+	}
 	return s.Store.GetMany(ctx, ids)
 }
 
@@ -74,7 +86,25 @@ func (s *sharedStore) Load(ctx context.Context, p task.Page) ([]task.Record, str
 	if s.unloadable.Load() {
 		return nil, "", errCut
 	}
+	if p.Journal != 0 {
+		if s.slowLoad.Load() {
+			loop.Sleep(ctx, time.Second)
+		}
+		if p.Journal == s.unloadableJournal.Load() {
+			return nil, "", errCut
+		}
+		s.mu.Lock()
+		s.loaded = append(s.loaded, p.Journal)
+		s.mu.Unlock()
+	}
 	return s.Store.Load(ctx, p)
+}
+
+func (s *sharedStore) Adopt(ctx context.Context, seen task.JournalInfo) (bool, error) {
+	s.mu.Lock()
+	s.adopted = append(s.adopted, seen.ID)
+	s.mu.Unlock()
+	return s.Store.Adopt(ctx, seen)
 }
 
 func (s *sharedStore) Done(ctx context.Context, ids []uint64) error {
@@ -88,7 +118,13 @@ func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	if err := s.reach(); err != nil || s.mute.Load() {
 		return nil, cmp.Or(err, errCut)
 	}
-	return s.Store.Beat(ctx)
+	journals, err := s.Store.Beat(ctx)
+	for i := range journals {
+		if !journals[i].Mine && s.besideOlder.Load() {
+			journals[i].FollowsMerges = false
+		}
+	}
+	return journals, err
 }
 
 func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error) {

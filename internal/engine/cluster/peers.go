@@ -49,7 +49,7 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 	if err != nil {
 		return err
 	}
-	var letters []mail.Letter
+	var letters []taskLetter
 	for i := range records {
 		r := &records[i]
 		if r.State.Terminal() {
@@ -62,10 +62,10 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 			continue // it has left the dispatcher since
 		}
 		for _, result := range byID[r.ID] {
-			letters = append(letters, mail.Letter{To: r.Journal.ID, Body: message{Result: result}})
+			letters = append(letters, taskLetter{taskID: r.ID, journal: r.Journal.ID, body: message{Result: result}})
 		}
 	}
-	return c.mail.Send(ctx, mail.LateResult, letters...)
+	return c.sendAbout(ctx, mail.LateResult, letters)
 }
 
 // takeResult accepts a result that another balancer has forwarded.

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -63,11 +62,7 @@ func (m marks) readStarts(ctx context.Context, names ...string) ([]task.Setting,
 
 func (m marks) orphans(ctx context.Context) (all []task.Orphan, _ error) {
 	err := m.each(ctx, task.OrphanMark, func(page []task.Setting) error {
-		for i := range page {
-			if o := (task.Orphan{}); json.Unmarshal(page[i].Body, &o) == nil {
-				all = append(all, o)
-			}
-		}
+		all = append(all, task.Orphans(page)...)
 		return nil
 	})
 	return all, err

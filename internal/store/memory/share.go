@@ -16,6 +16,8 @@ type journal struct {
 	task.JournalInfo
 	holder *Store // nil: none
 	mail   []task.Message
+	// emptied means that a merge has taken its tasks. Its next holder drops it, but its number stays in use.
+	emptied, dropped bool
 }
 
 // inbox holds what wakes Receive. content.mu guards its fields, except wake.
@@ -78,6 +80,9 @@ func (s *Store) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	var all []task.JournalInfo
 	for id := uint32(1); int(id) <= len(s.journals); id++ {
 		j := s.journals[id]
+		if s.dropIfUnused(j, tasks[id]); j.dropped {
+			continue
+		}
 		if j.holder == s {
 			j.Beat++
 		}
@@ -85,7 +90,7 @@ func (s *Store) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 		i.Mine, i.Tasks = j.holder == s, tasks[id]
 		if h := j.holder; h != nil {
 			i.Holder, i.HolderName, i.Address, i.Build = strconv.Itoa(int(h.journal.ID)), h.Name, h.Address, h.Build
-			i.Connected = !h.disconnected
+			i.Connected, i.FollowsMerges = !h.disconnected, true
 		}
 		all = append(all, i)
 	}
@@ -103,7 +108,7 @@ func (s *Store) Adopt(ctx context.Context, seen task.JournalInfo) (bool, error) 
 		return false, s.fenced
 	}
 	j := s.journals[seen.ID]
-	if j == nil || j.Epoch != seen.Epoch || j.Beat != seen.Beat || j.holder == s {
+	if j == nil || j.dropped || j.Epoch != seen.Epoch || j.Beat != seen.Beat || j.holder == s {
 		return false, nil
 	}
 	s.take(j)
@@ -164,7 +169,7 @@ func (s *Store) Send(ctx context.Context, messages []task.Message) error {
 // send stores a message, unless its journal does not exist. The caller holds s.mu.
 func (s *Store) send(m task.Message) {
 	j := s.journals[m.Journal]
-	if j == nil {
+	if j == nil || j.dropped {
 		return
 	}
 	s.lastMail++

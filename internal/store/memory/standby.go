@@ -53,7 +53,8 @@ func (c *content) clone() *content {
 		copied.edges[id] = maps.Clone(edges)
 	}
 	for id, j := range c.journals {
-		copied.journals[id] = &journal{JournalInfo: j.JournalInfo, holder: j.holder, mail: slices.Clone(j.mail)}
+		copied.journals[id] = new(*j)
+		copied.journals[id].mail = slices.Clone(j.mail)
 	}
 	return copied
 }

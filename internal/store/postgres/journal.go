@@ -50,6 +50,7 @@ SELECT count(*) FROM renewed WHERE id = ANY($1)`, held, s.holder).QueryRow(func(
 	if renewed < int64(len(held)) {
 		return nil, s.explain(ctx, "renew the journals", s.fenceForLoss(ctx, s.session))
 	}
+	s.noteMerged(all)
 	return s.dropEmpty(ctx, all), nil
 }
 
@@ -125,10 +126,12 @@ FROM reparto.journal j ORDER BY j.id`
 func (s *Store) journalInfo(row pgx.CollectableRow) (j task.JournalInfo, err error) {
 	var holder *int64
 	err = row.Scan(&j.ID, &j.Epoch, &j.Name, &j.Beat, &holder, &j.HolderName, &j.Address, &j.Build, &j.Since, &j.Tasks, &j.Connected, &j.Session)
+	j.Merged = j.Name == mergedName
 	if err != nil || holder == nil {
 		return j, err
 	}
 	j.Holder, j.Mine = strconv.FormatInt(*holder, 36), *holder == s.holder
+	j.FollowsMerges = followsMerges(*holder)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.held[j.ID]; j.Mine && !known { // the answer to Adopt was lost

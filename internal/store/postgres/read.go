@@ -45,7 +45,7 @@ func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record,
 	}
 	if !r.State.Terminal() { // a finished task is no longer anybody's
 		s.mu.Lock()
-		r.Journal = task.Journal{ID: w.journal, Epoch: s.held[w.journal]}
+		r.Journal = task.Journal{ID: w.journal, Epoch: s.held[w.journal], Merged: s.merged[w.journal]}
 		s.mu.Unlock()
 	}
 	return r, nil

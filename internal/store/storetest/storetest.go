@@ -148,6 +148,9 @@ var Cases = []Case{
 	{"a late retry leaves the work of another balancer", revivedElsewhere},
 	{"a repeated outcome leaves the retry of another balancer", endedAgain},
 	{"an adopted journal", adoption},
+	{"samples of journals", samples},
+	{"merged journals", merged},
+	{"a merge after an adoption by another balancer", mergeFenced},
 	{"attempts are written as they change", attempts},
 	{"what may be forgotten, page by page", pagesForgettable},
 }

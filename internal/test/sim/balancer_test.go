@@ -117,6 +117,14 @@ func (s observedSharedStore) Write(ctx context.Context, changes []task.Change) (
 	return s.b.observeWrite(ctx, s.life, changes, s.boundedStore.Write)
 }
 
+func (s observedSharedStore) MergeJournals(ctx context.Context, m task.Merge) (int, error) {
+	moved, err := s.boundedStore.MergeJournals(ctx, m)
+	if moved > 0 {
+		s.b.w.history.count("a merge has moved tasks")
+	}
+	return moved, err
+}
+
 // ReadCold records the reads for the backlog that fail. Those of single tasks are for a call, which gets the error.
 func (s observedSharedStore) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
 	pages, err := s.boundedStore.ReadCold(ctx, q)

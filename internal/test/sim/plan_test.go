@@ -79,6 +79,7 @@ const (
 	smallWrites   feature = "small writes" // as after timeouts: each write is divided as far as its changes allow
 	replicas      feature = "replicas"     // see plan.Replicas
 	deploys       feature = "deploys"      // see deploys_test.go
+	merges        feature = "merges"       // see merges_test.go
 )
 
 // featureShares has the percentage of the plans that draw each feature. Themes add to that. Each feature has dice of
@@ -88,7 +89,7 @@ var featureShares = map[feature]int{
 	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
 	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
 	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
-	deploys: 15, smallWrites: 60,
+	deploys: 15, smallWrites: 60, merges: 8,
 }
 
 // The functions. Each of the last five has the limits that its name says.
@@ -184,6 +185,9 @@ func (p *plan) fitFeatures(d dice) {
 		p.addSetbacks(d)
 		p.remove(newLives) // their check needs every acknowledged signal
 	}
+	if p.has(merges) {
+		p.addMerges(diceOf(p.Seed, string(merges)))
+	}
 	if p.has(signals) {
 		p.Features = append(p.Features, runs)
 		p.Actions = append(p.Actions, cancelAll) // so that it meets clean-ups
@@ -206,7 +210,7 @@ func (p *plan) fitFeatures(d dice) {
 	if p.has(replicas) {
 		p.moveWorkersInside(d)
 	}
-	if p.has(replicas) || p.has(setbacks) || p.has(ballast) { // they need their balancers
+	if p.has(replicas) || p.has(setbacks) || p.has(ballast) || p.has(merges) { // they need their balancers
 		p.remove(deploys)
 	}
 	if p.has(deploys) {

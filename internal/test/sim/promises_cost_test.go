@@ -96,6 +96,11 @@ func (s boundedStore) Load(ctx context.Context, p task.Page) ([]task.Record, str
 	return s.sharedStore.Load(ctx, p)
 }
 
+func (s boundedStore) SampleJournals(ctx context.Context, journals []uint32, each int) (map[uint32][]task.Record, error) {
+	s.check("SampleJournals", len(journals)*each, 0)
+	return s.sharedStore.SampleJournals(ctx, journals, each)
+}
+
 func (s boundedStore) List(ctx context.Context, q task.Query) ([]task.Record, string, error) {
 	s.check("List", q.Limit, 0)
 	return s.sharedStore.List(ctx, q)

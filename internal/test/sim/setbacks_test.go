@@ -31,16 +31,31 @@ func (w *world) setStoreBack(ctx context.Context) {
 
 // loseWrites fails over to a standby that lacks the writes from now until the end of its lag.
 func (w *world) loseWrites(lag, downtime time.Duration) {
-	h := w.history
-	var promote func()
-	var copied span
-	w.amidWrite(func() { copied = h.during(func() { promote = w.store.Standby() }) })
+	var s standby
+	w.amidWrite(func() { s = w.copyStore() })
 	sleep(w.ctx, lag)
+	w.failOver(s, downtime)
+}
+
+// A standby is a copy of the store that receives no further write.
+type standby struct {
+	promote func()
+	copied  span
+}
+
+func (w *world) copyStore() (s standby) {
+	s.copied = w.history.during(func() { s.promote = w.store.Standby() })
+	return s
+}
+
+// failOver replaces the store by a standby, and returns after the downtime.
+func (w *world) failOver(s standby, downtime time.Duration) {
+	h := w.history
 	h.count("fault: " + string(storeGoesBack))
 	_, stop := w.storeFaultOf(stopStore, w.balancers[0])
 	f, mend := h.begin(storeGoesBack, ""), stop()
-	promoted := h.during(promote)
-	h.locked(func() { h.setbacks = append(h.setbacks, span{copied.from, promoted.to}) })
+	promoted := h.during(s.promote)
+	h.locked(func() { h.setbacks = append(h.setbacks, span{s.copied.from, promoted.to}) })
 	sleep(w.ctx, downtime)
 	mend()
 	h.heal(f)

@@ -27,6 +27,8 @@ type storeFaults struct {
 	storesLate atomic.Bool
 	// lag is how long each request and each answer takes while the store is not slow, in nanoseconds.
 	lag atomic.Int64
+	// aroundMerge, if it is set, gets each write that merges node journals, and must call it.
+	aroundMerge atomic.Pointer[func(write func())]
 
 	mu   sync.Mutex // guards dice
 	dice dice
@@ -177,6 +179,26 @@ func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[st
 		return nil, errStore
 	}
 	return journals, err
+}
+
+func (s *sharedStore) SampleJournals(ctx context.Context, journals []uint32, each int) (map[uint32][]task.Record, error) {
+	if s.faults.failReads.Load() > 0 {
+		return nil, errStore
+	}
+	return call(ctx, s, func() (map[uint32][]task.Record, error) { return s.Store.SampleJournals(ctx, journals, each) })
+}
+
+func (s *sharedStore) MergeJournals(ctx context.Context, m task.Merge) (moved int, err error) {
+	write := func() { moved, err = call(ctx, s, func() (int, error) { return s.Store.MergeJournals(ctx, m) }) }
+	if around := s.faults.aroundMerge.Load(); around != nil {
+		(*around)(write)
+	} else {
+		write()
+	}
+	if s.faults.strikes(&s.faults.loseAnswers) {
+		return 0, errStore
+	}
+	return moved, err
 }
 
 func (s *sharedStore) Get(ctx context.Context, id string) (*task.Record, error) {

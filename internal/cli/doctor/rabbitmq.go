@@ -67,6 +67,7 @@ func (e *examination) cluster(ctx context.Context) {
 	defer cancel()
 	if resp, err := pb.NewAdminServiceClient(e.conn).ListNodes(limited, &pb.ListNodesRequest{}); err == nil && len(resp.Nodes) > 0 {
 		e.found(clusterFinding(resp))
+		e.journalsOfNodes(resp.GetNodes())
 	}
 }
 

@@ -303,8 +303,12 @@ func noVerdict(o *task.Outcome) *refusal {
 		if o.WasRunning {
 			where, state = "while a worker ran it", task.Running
 		}
+		message := "the time limit passed " + where
+		if o.Failure != nil {
+			message = o.Failure.Message
+		}
 		return &refusal{
-			code: codes.DeadlineExceeded, reason: task.ReasonTaskExpired, message: "the time limit passed " + where,
+			code: codes.DeadlineExceeded, reason: task.ReasonTaskExpired, message: message,
 			metadata: map[string]string{"state": state.String(), "attempts": strconv.Itoa(o.Attempt)},
 		}
 	}

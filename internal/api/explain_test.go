@@ -33,7 +33,8 @@ func TestExplain_EachCause_HasText(t *testing.T) {
 			Record: record(task.Queued), Paused: true, Workers: 1, Slots: 4, FreeSlots: 3, Position: 10000},
 		"It waits for a worker; it is the next of its queue. The store is unavailable, so no durable task is given out: no space left. No connected worker offers the function sum.": {
 			Record: record(task.Queued), StoreDown: errors.New("no space left")},
-		"It waits for a worker; it is the next of its queue. Connected workers that offer it and accept less than its 998 bytes: 2.": {
+		"It waits for a worker; it is the next of its queue. Connected workers that offer it and accept less than its 998 bytes: 2. " +
+			"No connected worker accepts a payload of that size: " + task.RaiseWorkerLimit + ".": {
 			Record: &task.Record{Task: in, State: task.Queued, Due: base, PayloadBytes: 998}, TooSmall: 2},
 		"It is RUNNING. Balancer b holds it and has not answered, so no more is known. If that balancer is gone, another one adopts the task.": {
 			Record: record(task.Running), Holder: "b"},

@@ -25,7 +25,8 @@ const (
 )
 
 // unserved warns if a function has had queued tasks but no worker for a long time. For example, an application renames
-// a job while tasks are still queued under the old name.
+// a job while tasks are still queued under the old name. It also warns if the workers accept only smaller payloads
+// than that of a queued task.
 type unserved struct {
 	log  *slog.Logger
 	here functionPages
@@ -42,6 +43,8 @@ type unservedFunction struct {
 	queued   int
 	waited   time.Duration
 	warnFrom time.Time
+	// oversized is set if the function has workers, none of which accepts this task.
+	oversized task.Oversized
 }
 
 func (s *Server) newUnserved() unserved {
@@ -87,10 +90,19 @@ func (v unserved) watch(ctx context.Context) {
 			continue
 		}
 		f.warnFrom = time.Now().Add(unservedPause)
-		v.log.Warn("tasks wait for a function that no worker offers",
-			"function", f.name, "task_id", v.example(ctx, f.name), "count", f.queued, "waited", f.waited.Round(time.Second),
-			"reason", reason.NoWorker, "do", "start a worker with a handler for exactly this name, or cancel the tasks")
+		v.warn(ctx, f)
 	}
+}
+
+func (v unserved) warn(ctx context.Context, f *unservedFunction) {
+	if t := f.oversized; t.TaskID != "" {
+		v.log.Warn("a task waits because no connected worker accepts a payload of its size",
+			"function", f.name, "task_id", t.TaskID, "bytes", t.Bytes, "limit", t.Most, "do", task.RaiseWorkerLimit)
+		return
+	}
+	v.log.Warn("tasks wait for a function that no worker offers",
+		"function", f.name, "task_id", v.example(ctx, f.name), "count", f.queued, "waited", f.waited.Round(time.Second),
+		"reason", reason.NoWorker, "do", "start a worker with a handler for exactly this name, or cancel the tasks")
 }
 
 // look returns the functions whose tasks lack a worker now. The argument is the result of the previous call.
@@ -101,14 +113,17 @@ func (v unserved) look(before []*unservedFunction) (found []*unservedFunction) {
 	}
 	linked := v.linked()
 	for f := range v.here.all {
-		if _, isOffered := linked[f.Name]; isOffered || !lacksWorker(f) {
+		_, isOffered := linked[f.Name]
+		hasNoWorker := lacksWorker(f) && !isOffered
+		hasOversized := f.Oversized.TaskID != "" && !f.Paused
+		if !hasNoWorker && !hasOversized {
 			continue
 		}
 		from, known := warnFrom[f.Name]
 		if !known {
 			from = time.Now().Add(unservedWait)
 		}
-		found = append(found, &unservedFunction{f.Name, f.Queued, f.OldestAge, from})
+		found = append(found, &unservedFunction{f.Name, f.Queued, f.OldestAge, from, f.Oversized})
 	}
 	return found
 }

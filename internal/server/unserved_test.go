@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -50,4 +51,21 @@ func TestUnserved_AQuarterOfAnHour_WarnsOnlyOfLastingWaits(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnserved_TaskIsTooLargeForAllWorkers_WarnsEveryTenMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Output
+		v := unserved{log: log.Logger(slog.LevelWarn), linked: func() map[string]int { return map[string]int{"f": 1} }}
+		v.here = func(string) []dispatch.FunctionInfo {
+			oversized := task.Oversized{TaskID: "t", Bytes: 20, Most: 3}
+			return []dispatch.FunctionInfo{{Name: "f", Queued: 1, Workers: 2, Oversized: oversized}}
+		}
+		go v.watch(t.Context())
+		time.Sleep(15 * time.Minute)
+		const want = `payload of its size" function=f task_id=t bytes=20 limit=3 do="start a worker that accepts more (reparto-worker --max-payload`
+		if strings.Count(log.String(), want) != 2 {
+			t.Errorf("want two lines with %s in\n%s", want, &log)
+		}
+	})
 }

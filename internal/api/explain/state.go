@@ -91,7 +91,10 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 		say("Workers at other balancers offer it; their free slots: %d.", x.PeerSlots)
 	}
 	if x.TooSmall > 0 {
-		say("Connected workers that offer it and accept less than its %d bytes: %d.", r.PayloadBytes+r.InputBytes(), x.TooSmall)
+		say("Connected workers that offer it and accept less than its %d bytes: %d.", payloadBytes(r), x.TooSmall)
+		if x.Workers+x.Peers+x.NoInputs == 0 {
+			say("No connected worker accepts a payload of that size: %s.", task.RaiseWorkerLimit)
+		}
 	}
 	if x.NoInputs > 0 && r.Repeats() {
 		say("Connected workers that offer the function %s but can't repeat failed steps, as its retry asks for: %d. "+
@@ -105,6 +108,14 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 		say("Connected workers that offer the function %s but can't take the task's inputs: %d. Start a worker with a newer SDK; text workers and older ones run only tasks with pipe or omit_results.", r.Function, x.NoInputs)
 	}
 	return strings.Join(says, " ")
+}
+
+// payloadBytes returns the size that counts against a worker's limit.
+func payloadBytes(r *task.Record) int64 {
+	if r.Blob != nil {
+		return r.Blob.Size + int64(r.InputBytes())
+	}
+	return int64(r.PayloadBytes + r.InputBytes())
 }
 
 // End describes how a task ended. f is why it has not succeeded, or nil.

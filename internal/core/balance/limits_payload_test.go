@@ -2,6 +2,8 @@ package balance
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,5 +131,45 @@ func TestRegistration_NegativeLimit_IsRefused(t *testing.T) {
 	r := Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1, MaxPayload: -1}
 	if invalid, ok := r.Check().(*task.InvalidError); !ok || invalid.Field != "max_payload_bytes" {
 		t.Errorf("got %v", r.Check())
+	}
+}
+
+func TestBlob_AboveEveryWorkersLimit_IsListedAndItsExpirySaysWhy(t *testing.T) {
+	for _, limits := range [][]int{nil, {10, 20}, {10, 21}} {
+		s := New(Options{})
+		for i, limit := range limits {
+			s.Join(start, Registration{WorkerID: fmt.Sprint("w", i), Functions: []string{"f"}, Slots: 1, MaxPayload: limit})
+		}
+		var deadline time.Time
+		for _, id := range []string{"first", "second"} {
+			k := newTask(id, 0)
+			k.Payload, k.Blob, deadline = nil, &task.Blob{Size: 21}, k.Deadline
+			if err := submitError(s, k); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var want task.Oversized
+		if slices.Contains(limits, 20) {
+			want = task.Oversized{TaskID: "first", Bytes: 21, Most: 20}
+		}
+		if got := s.Functions(start, "", 1)[0].Oversized; got != want {
+			t.Errorf("with the limits %v: got %+v, want %+v", limits, got, want)
+		}
+		s.Tick(deadline)
+		expired := 0
+		for _, x := range s.Take() {
+			if x.Kind != Finish || x.Outcome.State != task.Expired {
+				continue
+			}
+			expired++
+			f := x.Outcome.Failure
+			saysWhy := f != nil && strings.Contains(f.Message, "has 21 bytes") && strings.Contains(f.Message, "--max-payload")
+			if saysWhy != (want.TaskID != "") {
+				t.Errorf("with the limits %v, the failure is %+v", limits, f)
+			}
+		}
+		if err := s.Check(); err != nil || expired != 2 {
+			t.Errorf("with the limits %v, %d tasks expired: %v", limits, expired, err)
+		}
 	}
 }

@@ -12,7 +12,11 @@ func (b *model) tick() {
 	for _, j := range slices.Clone(b.jobs) {
 		switch {
 		case !j.t.Deadline.After(b.now):
-			b.end(j, task.Outcome{State: task.Expired, Attempt: j.attempt}, task.CancelDeadline)
+			o := task.Outcome{State: task.Expired, Attempt: j.attempt}
+			if j.state == task.Queued && b.tooLarge(j) {
+				o.Failure = &task.Failure{Reason: task.ReasonTaskExpired}
+			}
+			b.end(j, o, task.CancelDeadline)
 		case j.state == task.Scheduled && !j.runAt.After(b.now):
 			due = append(due, j)
 		case j.state == task.Running && j.t.AttemptTimeout > 0 && !j.since.Add(j.t.AttemptTimeout).After(b.now):

@@ -15,6 +15,7 @@ from django.db import Error, connections, reset_queries
 from django.utils.module_loading import import_string
 
 from .._client import environment as _environment
+from .._processes import limits
 from .._worker.context import Context
 from .._worker.handler import Handler
 from .._worker.hooks import PlainNext
@@ -89,6 +90,25 @@ def without_handlers(config: Config, flags: dict[str, Any]) -> Worker:
     if not (options := options | flags).get("processes"):
         options.setdefault("slots", _SLOTS)
     return Worker(config.address, **options)
+
+
+def warn_of_overrides(config: Config, flags: dict[str, Any]) -> None:
+    """Log each of the command's flags that hides a different value."""
+    sources = {"REPARTO_SLOTS": _from_environment(), "the setting TASKS": config.worker}
+    for name in "slots", "processes", "max_tasks", "max_memory":
+        for source, values in sources.items():
+            if name in flags and name in values and not _is_same(name, flags[name], values[name]):
+                message = "--%s overrides a different value in %s: remove one of the two"
+                logging.getLogger("reparto").warning(message, name.replace("_", "-"), source)
+
+
+def _is_same(name: str, one: Any, other: Any) -> bool:
+    if name != "max_memory":
+        return bool(one == other)
+    try:
+        return limits.checked(1, None, one) == limits.checked(1, None, other)
+    except (TypeError, ValueError):
+        return False
 
 
 def _from_environment() -> dict[str, Any]:

@@ -78,6 +78,14 @@ def test_worker_serves_its_queues_by_priority(shop, sync):
     assert "unknown queue 'mial'" in shop.run(*WORKER, "--queue=mial", status=2)
 
 
+@pytest.mark.parametrize("slots", ["2", "3"])
+def test_flag_beside_its_variable_warns_if_they_differ(shop, sync, slots):
+    shop.env["REPARTO_SLOTS"] = "2"
+    shop.start(*WORKER, "--slots", slots)
+    assert sync.run("shop.tasks.mail.send") == b'"sent"'
+    assert ("--slots overrides a different value in REPARTO_SLOTS" in shop.log()) == (slots == "3")
+
+
 def test_worker_reloads_in_development(shop, sync):
     shop.append("settings.py", "DEBUG = True")
     shop.start(*WORKER)

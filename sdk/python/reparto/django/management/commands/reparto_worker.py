@@ -66,6 +66,7 @@ class Command(BaseCommand):
         if warning := backend.config.warning():
             logging.getLogger("reparto").warning("%s", warning)
         start = self._start(backend, options)
+        _worker.warn_of_overrides(backend.config, start.flags)
         start.pass_on()
         try:
             worker, offers = _worker.for_command(start)

@@ -65,12 +65,16 @@ func (r *runner) finish(err error) error {
 	r.pool.cancelAll(errStopping)
 	r.pool.close()
 	stuck := r.pool.wait(limit)
+	lost := r.reportUndelivered(err)
 	r.log.Info("disconnected")
 	switch {
 	case errors.Is(err, errDrainTimeout) && unanswered == 0:
 		return nil
 	case errors.Is(err, errDrainTimeout), errors.Is(err, errUndeliverable):
 		err = fmt.Errorf("worker %s: %w; %d tasks were left unanswered", r.opt.ID, err, unanswered)
+		if lost != "" {
+			err = fmt.Errorf("%w; %s", err, lost)
+		}
 	}
 	if stuck > 0 {
 		err = fmt.Errorf("%w; %d handlers did not stop, their goroutines are left behind", err, stuck)

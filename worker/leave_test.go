@@ -2,6 +2,9 @@ package worker
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +12,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"reparto/internal/test/testkit"
 )
 
 func TestDrain_AssignedTasks_Finish(t *testing.T) {
@@ -153,8 +158,43 @@ func TestLeave_NoConnection_GivesUp(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "1 tasks were left unanswered") {
 				t.Errorf("Run returned %v", err)
 			}
+			const lost = "the results of 1 finished tasks were not delivered, so these may run again: no connection to the"
+			if !strings.Contains(fmt.Sprint(err), lost) {
+				t.Errorf("Run returned %v", err)
+			}
 			if took := time.Since(began); took < 10*time.Second || took > 22*time.Second {
 				t.Errorf("with DrainTimeout %v it took %v", drainTimeout, took)
+			}
+		})
+	}
+}
+
+func TestRun_EndsWithoutConnection_LogsOnlyFinishedTasksAsUndelivered(t *testing.T) {
+	for name, want := range map[string]string{"stopped": "no connection to the balancer", "refused": "reconnecting can't help"} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testkit.Output
+			b, finishes, hangs := newBalancer(t), newGate(), newGate()
+			handlers := Handlers{"finishes": finishes.handle, "hangs": hangs.handle}
+			w := start(t, b, handlers, Options{Slots: 2, DrainTimeout: time.Second, Log: log.Logger(slog.LevelError)})
+			k := b.accept(t)
+			k.assign("finishes", 1)
+			k.assign("hangs", 2)
+			<-finishes.entered
+			<-hangs.entered
+			b.hold(k)
+			synctest.Wait()
+			close(finishes.open)
+			synctest.Wait()
+			if name == "stopped" {
+				w.stop()
+			} else {
+				b.awaitRegistration(t).end <- refused(codes.PermissionDenied, "FUNCTION")
+			}
+			if w.result() == nil {
+				t.Errorf("%s: Run returned nil", name)
+			}
+			if !regexp.MustCompile(`undelivered results; their tasks may run again.* count=1 why=.*` + want).MatchString(log.String()) {
+				t.Errorf("%s: the log has\n%s", name, &log)
 			}
 		})
 	}

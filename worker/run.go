@@ -37,6 +37,8 @@ type runner struct {
 	// leaveConnection is set if the last session has ended at a balancer that stops. Its connection may stay open
 	// for long, while a new one reaches another balancer.
 	leaveConnection bool
+	// connectErr is why the last session has ended or could not begin; nil while the worker is registered.
+	connectErr error
 	// runID and registrations let the balancer recognize a registration that was abandoned.
 	runID         string
 	registrations uint64
@@ -93,6 +95,9 @@ func (r *runner) serve(ctx, base context.Context) error {
 			deliverBy = time.Now().Add(deliveryTimeout)
 		}
 		end := r.session(ctx, base, deliverBy)
+		if end.registered {
+			r.connectErr = nil
+		}
 		if err := r.pool.abandoned(); err != nil {
 			return err
 		}
@@ -102,6 +107,7 @@ func (r *runner) serve(ctx, base context.Context) error {
 		if r.done(ctx) {
 			return nil
 		}
+		r.connectErr = end.err
 		if ends.Final(end.registered, end.err) {
 			return fmt.Errorf("worker %s: reconnecting can't help: %w", r.opt.ID, end.err)
 		}

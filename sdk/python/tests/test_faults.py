@@ -9,7 +9,7 @@ import grpc
 import pytest
 from conftest import PATIENCE, output, until
 
-from reparto import Client, Context, NoVerdict, TaskFateUnknown, Worker, testing
+from reparto import Client, Context, NoVerdict, TaskFateUnknown, Worker, WorkerError, testing
 from reparto.v1 import task_pb2
 
 
@@ -24,6 +24,27 @@ def holding_worker(address):
         return ctx.task_id
 
     return worker, begun, release
+
+
+async def test_stop_without_a_balancer_counts_the_undelivered_results(proxy):
+    worker, begun, release = Worker(proxy.address, drain_timeout=0.1), [], asyncio.Event()
+
+    @worker.task("hold")
+    async def hold(ctx: Context) -> None:
+        begun.append(ctx.task_id)
+        await (release if ctx.task_id == "finishes" else asyncio.Event()).wait()
+
+    lost = "the results of 1 finished tasks were not delivered, so these may run again: no conn"
+    with testing.balancer() as balancer, pytest.raises(WorkerError, match=lost):
+        proxy.target = balancer.address
+        async with worker, Client(balancer.address, connect_timeout=PATIENCE) as client:
+            for id in "finishes", "hangs":
+                await client.enqueue("hold", id=id)
+            await until(lambda: len(begun) == 2)
+            proxy.target = None
+            balancer.process.kill()
+            await until(lambda: not worker.connected)
+            release.set()
 
 
 async def test_killed_balancer_loses_no_stored_task(proxy, tmp_path):

@@ -94,6 +94,11 @@ class Answers:
                 task_id=task.task_id, attempt=task.attempt, token=token, finished=True
             )
 
+    def count_results(self) -> int:
+        """Count the answers, except those of tasks that were cancelled or given back."""
+        answers = (pb.WorkRequest.FromString(each).task_results[0] for each in self._frames.values())
+        return sum(answer.failure.reason != "CANCELLED" for answer in answers)
+
     def fit(self, frame: bytes) -> tuple[bytes, Failure | None]:
         """Replace a result that is too large for this balancer with a failure. Also return that."""
         answer = pb.WorkRequest.FromString(frame).task_results[0]

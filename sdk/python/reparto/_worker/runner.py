@@ -176,6 +176,7 @@ class Runner:
 
     async def _serve(self) -> None:
         redial, refusals, name = Redial(), Refusals(self._proven), f"worker {self._settings.id}"
+        unreachable: NoVerdict | None = None  # why the worker is not registered
         while not self._finished():
             # A stopping worker takes no tasks, and may still have results to deliver.
             if self._settings.is_intercepted and not self._stopping.done():
@@ -183,10 +184,14 @@ class Runner:
                 await asyncio.wait([self._stopping], timeout=_TICK)
                 continue
             session, error = await self._work()
+            if session and session.ack:
+                unreachable = None
             if self._finished():
                 break
+            unreachable = error
             if refusals.is_final(error, accepted=bool(session and session.ack)):
-                raise WorkerError(f"the balancer refused {name}: {error}") from error
+                lost = self._describe_undelivered("the balancer refuses the worker")
+                raise WorkerError(f"the balancer refused {name}: {error}{lost}") from error
             if error.code == Code.RESOURCE_EXHAUSTED and not error.reason:
                 answers = self._pool.answers  # the claims may be too many for this balancer
                 answers.max_message = max(answers.max_message // 2, 64 << 10)
@@ -199,10 +204,20 @@ class Runner:
             else:
                 await asyncio.wait([self._stopping], timeout=wait)
         if self._pool.held:
+            why = "the balancer has not acknowledged them in time"
+            if unreachable:
+                why = f"no connection to {self.address}: {unreachable}"
             raise WorkerError(
                 f"{name} did not drain in time: {self._pool.unfinished} handlers still run, "
                 f"and {len(self._pool.answers)} answers are not acknowledged"
+                + self._describe_undelivered(why)
             )
+
+    def _describe_undelivered(self, why: str) -> str:
+        """Return the end of an error's message, if the worker ends with results."""
+        count = self._pool.answers.count_results()
+        lost = f"the results of {count} finished tasks were not delivered, so these may run again"
+        return f"; {lost}: {why}" if count else ""
 
     async def _work(self) -> tuple[Session | None, NoVerdict]:
         """Run a session, and return why it ended or could not begin."""

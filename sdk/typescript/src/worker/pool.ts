@@ -89,6 +89,14 @@ export class Pool implements Host {
     return this.#unfinished;
   }
 
+  /** The number of unacknowledged answers, except those of jobs that were cancelled or given back. */
+  get undelivered(): number {
+    const results = [...this.#jobs.values()].filter(
+      ({ answer }) => answer && answer.failure?.reason !== "CANCELLED",
+    );
+    return results.length;
+  }
+
   /** Queues the tasks of a frame. Throws if the balancer violates the protocol. */
   add(tasks: AssignTask[]): void {
     const now = performance.now();

@@ -34,6 +34,8 @@ export class Runner {
   readonly #runId = randomUUID();
   #registrations = 0n;
   #session?: Session;
+  /** Why the worker is not registered; undefined while it is. */
+  #unreachable?: Error;
   /** The worker is registered at this moment. */
   connected = false;
   onRegistered = () => {};
@@ -79,6 +81,7 @@ export class Runner {
     } finally {
       serving.delete(this.#pool);
       await this.#endHandlers();
+      this.#logUndelivered();
       await Promise.all([stopWatchdog(), dialer.close?.()]);
       stopCatching?.();
     }
@@ -119,6 +122,7 @@ export class Runner {
       const ending = await this.#session.run(dialer);
       this.connected = false;
       if (this.#drained || this.#ended.signal.aborted) continue;
+      this.#unreachable = ending.error;
       if (this.#refusals.isFinal(ending, performance.now())) throw ending.error;
       if (ending.error.code === Code.ResourceExhausted && !ending.error.reason && !ending.ack)
         this.#pool.shrinkClaims();
@@ -175,6 +179,7 @@ export class Runner {
   #onAck(ack: Ack): void {
     const { id, endpoint, logger } = this.settings;
     this.connected = true;
+    this.#unreachable = undefined;
     this.onRegistered();
     this.#watchdog.heartbeatMs = heartbeatMs(ack);
     logger.info(`worker ${id} is registered at ${nameOf(endpoint)} for ${this.#watchdog.names.join(", ")}`);
@@ -184,6 +189,18 @@ export class Runner {
     const { held, unfinished } = this.#pool;
     return new Error(
       `worker ${this.settings.id} left ${held} tasks unanswered, ${unfinished} still running: ${why}`,
+    );
+  }
+
+  #logUndelivered(): void {
+    const { id, endpoint, logger } = this.settings;
+    const count = this.#pool.undelivered;
+    if (count === 0) return;
+    const why = this.#unreachable
+      ? `no connection to ${nameOf(endpoint)}: ${this.#unreachable.message}`
+      : "the balancer has not acknowledged them in time";
+    logger.warn(
+      `worker ${id} ends: the results of ${count} finished tasks were not delivered, so these may run again: ${why}`,
     );
   }
 

@@ -87,7 +87,8 @@ func listFiles(dir string) (string, error) {
 		}
 		info, err := e.Info()
 		if err != nil {
-			return "", fmt.Errorf("%s has changed meanwhile: %v", dir, err) //nolint:errorlint // the directory does exist
+			// err is not wrapped, since fs.ErrNotExist would mean that the directory is missing.
+			return "", fmt.Errorf("%s has changed meanwhile: %s", dir, err.Error())
 		}
 		fmt.Fprintln(&list, e.Name(), info.Size())
 	}

@@ -96,8 +96,8 @@ class Answers:
 
     def count_results(self) -> int:
         """Count the answers, except those of tasks that were cancelled or given back."""
-        answers = (pb.WorkRequest.FromString(each).task_results[0] for each in self._frames.values())
-        return sum(answer.failure.reason != "CANCELLED" for answer in answers)
+        frames = map(pb.WorkRequest.FromString, self._frames.values())
+        return sum(frame.task_results[0].failure.reason != "CANCELLED" for frame in frames)
 
     def fit(self, frame: bytes) -> tuple[bytes, Failure | None]:
         """Replace a result that is too large for this balancer with a failure. Also return that."""

@@ -197,16 +197,18 @@ func TestBacklog_PagesTimeOut_AllColdTasksExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memory.New()
 		o := Options{Store: m, Cold: m, Contents: m, Balance: balance.Options{Window: 2000, MaxWarmTasks: 8000}}
-		fillStore(t, o, 5000, func(_ int, tk *task.Task) { tk.Deadline = time.Now().Add(time.Hour) })
+		fillStore(t, o, 3000, func(_ int, tk *task.Task) { tk.Deadline = time.Now().Add(3 * time.Minute) })
 		o.Cold = slowReads{m}
 		d := open(t, o)
 		defer d.Close()
 		if d.Info().Cold == 0 {
 			t.Fatal("no task is cold")
 		}
-		time.Sleep(2 * time.Hour)
-		if n := d.Info().Queued; n != 0 {
-			t.Errorf("%d tasks have not expired", n)
+		for minutes := 0; minutes < 20 && d.Info().Queued > 0; minutes++ {
+			time.Sleep(time.Minute)
+		}
+		if n, timedOut := d.Info().Queued, d.cold.size.Get() < maxLookup; n != 0 || !timedOut {
+			t.Errorf("%d tasks have not expired; a read has timed out: %t", n, timedOut)
 		}
 	})
 }

@@ -77,7 +77,7 @@ func program(t *testing.T, name string) string {
 // good.
 func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 	analyze := program(t, "systemd-analyze")
-	units, err := filepath.Glob(deploy + "systemd/*.service")
+	units, err := filepath.Glob(deploy + "systemd/reparto-*.service")
 	if err != nil || len(units) != 5 {
 		t.Fatal(units, err)
 	}
@@ -108,6 +108,9 @@ func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 // The programs read keys and passwords again when they change, which a copy by systemd never does.
 func TestUnits_Each_NamesItsManualPageAndCopiesNoCredential(t *testing.T) {
 	for _, unit := range must(filepath.Glob(deploy + "systemd/*"))(t) {
+		if filepath.Base(unit) == orderingUnit {
+			continue
+		}
 		text := string(must(os.ReadFile(unit))(t))
 		if strings.Contains(text, "LoadCredential") {
 			t.Errorf("%s copies a credential", unit)
@@ -116,5 +119,64 @@ func TestUnits_Each_NamesItsManualPageAndCopiesNoCredential(t *testing.T) {
 		if filepath.Ext(unit) == ".service" && !strings.Contains(text, "Documentation=man:"+program+"(1)\n") {
 			t.Errorf("%s does not name the manual page of %s", unit, program)
 		}
+	}
+}
+
+const orderingUnit = "after-reparto-balancer.service"
+
+// setting returns the words of all lines of a unit that set the key.
+func setting(t *testing.T, unit, key string) (words []string) {
+	t.Helper()
+	for line := range strings.Lines(string(must(os.ReadFile(deploy + "systemd/" + unit))(t))) {
+		value, isSet := strings.CutPrefix(line, key+"=")
+		if isSet {
+			words = append(words, strings.Fields(value)...)
+		}
+	}
+	return words
+}
+
+// The stage containers runs the units. This test keeps their settings between releases.
+func TestUnits_Settings_AreThoseThatDeploysNeed(t *testing.T) {
+	const balancer, worker = "reparto-balancer.service", "reparto-worker@.service"
+	type rule struct {
+		unit, key, word string
+		want            bool
+		otherwise       string
+	}
+	rules := []rule{
+		{orderingUnit, "After", balancer, true, "a reboot repeats finished jobs"},
+		{orderingUnit, "RemainAfterExit", "yes", true, "it has no part in a shutdown"},
+		{balancer, "After", "postgresql.service", true, "the last results can't be stored"},
+		{balancer, "After", "rabbitmq-server.service", true, "the last results can't pass the link"},
+		{balancer, "ExecStart", "--store", false, "the store of balancer.yaml is ignored"},
+		{balancer, "ExecStart", "file:/var/lib/reparto", true, "an upgrade leaves jobs behind"},
+		{balancer, "RequiresMountsFor", "/var/lib/private/reparto", true, "an empty mount point becomes a new store"},
+		{balancer, "Type", "exec", true, "an early reload fails"},
+		{balancer, "RestartForceExitStatus", "SIGHUP", true, "an early reload ends the service"},
+		{"shared-store.conf", "ExecStart", "--store", true, "old copies in the directory would run again"},
+		{worker, "MemoryDenyWriteExecute", "yes", false, "Node and Java crash"},
+		{worker, "OOMPolicy", "continue", true, "one command that runs out of memory stops all"},
+		{worker, "User", "reparto-w-%i", true, "all workers share one user"},
+	}
+	for _, unit := range []string{worker, "reparto-adapter.service", "reparto-amqp.service", "reparto-outbox.service"} {
+		rules = append(rules,
+			rule{unit, "Wants", orderingUnit, true, "a reboot repeats finished jobs"},
+			rule{unit, "After", orderingUnit, true, "a reboot repeats finished jobs"},
+			rule{unit, "After", balancer, false, "a restart of both keeps the balancer down during the drain"},
+			rule{unit, "Type", "exec", true, "an early reload fails"},
+			rule{unit, "RestartForceExitStatus", "SIGHUP", true, "an early reload ends the service"})
+	}
+	for _, r := range rules {
+		if slices.Contains(setting(t, r.unit, r.key), r.word) != r.want {
+			t.Errorf("%s: %s= has %s: want %v; otherwise %s", r.unit, r.key, r.word, r.want, r.otherwise)
+		}
+	}
+}
+
+func TestUnits_OrderingUnit_IsAccepted(t *testing.T) {
+	out := verify(t, program(t, "systemd-analyze"), deploy+"systemd/"+orderingUnit, "")
+	if strings.Contains(out, orderingUnit) {
+		t.Errorf("systemd says\n%s", out)
 	}
 }

@@ -42,7 +42,7 @@ func TestMakeInstall_PrefixAndDestdir_InstallsProgramsUnderTheirNames(t *testing
 	if want := []string{"reparto", "reparto-adapter", "reparto-amqp", "reparto-balancer", "reparto-outbox", "reparto-worker"}; !slices.Equal(names, want) {
 		t.Errorf("installed are %q, want %q", names, want)
 	}
-	units, err := filepath.Glob("../../../deploy/systemd/*.service")
+	units, err := filepath.Glob("../../../deploy/systemd/reparto-*.service")
 	if err != nil || len(units) == 0 {
 		t.Fatal(units, err)
 	}

@@ -4,14 +4,18 @@
 #   docker compose -f deploy/compose-shared.yaml up --build --detach
 #   docker compose -f deploy/compose-shared.yaml exec balancer-a client nodes
 #
-# Clients know only the proxy, and each worker serves both balancers. The balancers share their
-# durable tasks through PostgreSQL, and free slots through RabbitMQ. To run without RabbitMQ,
-# remove it and REPARTO_LINK.
+# Clients know only the proxy, at localhost:9090. That port takes gRPC, and also the HTTP of web
+# pages, phones and curl. Each worker serves both balancers. The balancers share their durable
+# tasks through PostgreSQL, and free slots through RabbitMQ. To run without RabbitMQ, remove it,
+# its entry in depends_on, and REPARTO_LINK.
 #
 # Payloads and results above 256 KiB go directly to S3 and from there, at s3.localhost:7070.
 # If a client on this machine can't find that host, add "127.0.0.1 s3.localhost" to /etc/hosts.
 #
 # Traffic is not encrypted. It stays on the private network that this file defines.
+# compose-shared-tls.yaml adds TLS.
+#
+# To deploy a new image, replace one service at a time: see docs/operate/deploys.md.
 name: reparto-shared
 
 x-balancer: &balancer
@@ -23,9 +27,15 @@ x-balancer: &balancer
     REPARTO_BLOBS: s3://tasks/reparto?endpoint=http://s3:7070&public-endpoint=http://s3.localhost:7070&path-style=1
     AWS_ACCESS_KEY_ID: reparto
     AWS_SECRET_ACCESS_KEY: reparto-secret
+    REPARTO_HTTP_ORIGIN: ${REPARTO_HTTP_ORIGIN:-} # of your web page; see docs/guides/browser.md
+  # Compose stops a service before those that it depends on.
   depends_on:
     postgres:
       condition: service_healthy
+    rabbitmq:
+      condition: service_started
+    s3:
+      condition: service_started
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
@@ -51,8 +61,10 @@ services:
     restart: always
 
   # The balancers start without it, and connect as soon as it answers.
+  # The link stores nothing here. Give it no hostname: each new container then is a new node, which
+  # ignores the files of the last one. RabbitMQ can't read the files of a much older version.
   rabbitmq:
-    image: rabbitmq:3.10
+    image: rabbitmq:4.3
     environment:
       RABBITMQ_DEFAULT_USER: reparto
       RABBITMQ_DEFAULT_PASS: reparto
@@ -102,7 +114,8 @@ services:
 
   worker:
     image: reparto
-    command: [worker, --balancer, "balancer-a:9090", --balancer, "balancer-b:9090", --insecure]
+    # The built-in functions hold a payload in memory. Without --max-payload, they take 3 MiB.
+    command: [worker, --balancer, "balancer-a:9090", --balancer, "balancer-b:9090", --insecure, --max-payload, 100MiB]
     depends_on: [balancer-a, balancer-b]
     healthcheck:
       disable: true
@@ -122,6 +135,7 @@ configs:
       global
           log stdout format raw local0 notice
           tune.h2.max-concurrent-streams 1000
+          tune.bufsize 32768
       defaults
           log global
           mode http
@@ -134,12 +148,27 @@ configs:
           retries 2
           retry-on conn-failure
           option redispatch 1
+          default-server check port 8080 inter 1s fall 2 rise 2 resolvers docker resolve-prefer ipv4 init-addr libc,none
+          .if defined(WITH_TLS)
+          default-server ssl check-ssl check-alpn http/1.1 verify required ca-file /tls/ca.pem verifyhost localhost
+          .endif
       resolvers docker
           parse-resolv-conf
       frontend reparto
-          bind :9090 proto h2
+          .if defined(WITH_TLS)
+          bind :9090 ssl crt /tls/balancer.pem alpn h2,http/1.1
+          .else
+          bind :9090 # HAProxy recognizes HTTP/2 by its first bytes
+          .endif
+          # All but gRPC goes to the HTTP ports: JSON, Connect, gRPC-Web and the console.
+          acl grpc req.hdr(content-type) -m str application/grpc
+          acl grpc req.hdr(content-type) -m beg application/grpc+ application/grpc;
           acl needs_store path_beg /reparto.v1.TaskService/ /reparto.v1.ScheduleService/ /reparto.v1.PayloadService/PrepareDownload
           acl submits path_beg /reparto.v1.TaskService/Submit
+          # The console counts failed sign-ins for each visitor.
+          http-request set-header X-Forwarded-For %[src] if { path /console/signin }
+          use_backend web_durable if !grpc { nbsrv(web_durable) gt 0 }
+          use_backend web if !grpc
           use_backend durable if needs_store !submits { nbsrv(durable) gt 0 }
           default_backend balancers
       backend balancers
@@ -147,16 +176,25 @@ configs:
           # A balancer that stops gets no new calls. One whose database is away still does.
           option httpchk GET /readyz
           http-check expect ! rstring ^draining
-          default-server check port 8080 inter 1s fall 2 rise 2 proto h2 resolvers docker resolve-prefer ipv4 init-addr libc,none
-          server balancer-a balancer-a:9090 check-proto h1
-          server balancer-b balancer-b:9090 check-proto h1
+          server balancer-a balancer-a:9090 proto h2 alpn h2 check-proto h1
+          server balancer-b balancer-b:9090 proto h2 alpn h2 check-proto h1
       backend durable
           balance leastconn
           # Only balancers that reach the database.
           option httpchk GET /readyz
-          default-server check port 8080 inter 1s fall 2 rise 2 proto h2 resolvers docker resolve-prefer ipv4 init-addr libc,none
-          server balancer-a balancer-a:9090 check-proto h1
-          server balancer-b balancer-b:9090 check-proto h1
+          server balancer-a balancer-a:9090 proto h2 alpn h2 check-proto h1
+          server balancer-b balancer-b:9090 proto h2 alpn h2 check-proto h1
+      backend web
+          balance leastconn
+          option httpchk GET /readyz
+          http-check expect ! rstring ^draining
+          server balancer-a balancer-a:8080
+          server balancer-b balancer-b:8080
+      backend web_durable
+          balance leastconn
+          option httpchk GET /readyz
+          server balancer-a balancer-a:8080
+          server balancer-b balancer-b:8080
 
 volumes:
   database:

@@ -3,7 +3,8 @@
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml exec balancer reparto submit sum 1,2,3
 #
-# Grafana is at http://localhost:3000. Import deploy/grafana/dashboard.json there.
+# Grafana is at http://localhost:3000, with the dashboard Reparto.
+# To deploy a new image, replace one service at a time: see docs/operate/deploys.md.
 # Traffic is not encrypted. It stays on the private network that this file defines.
 name: reparto
 
@@ -59,6 +60,10 @@ services:
     configs:
       - source: datasource
         target: /etc/grafana/provisioning/datasources/prometheus.yml
+      - source: dashboards
+        target: /etc/grafana/provisioning/dashboards/reparto.yml
+    volumes:
+      - ./grafana/dashboard.json:/etc/grafana/dashboards/reparto.json:ro
     depends_on: [prometheus]
 
 configs:
@@ -74,6 +79,11 @@ configs:
       apiVersion: 1
       datasources:
         - {name: Prometheus, type: prometheus, url: "http://prometheus:9090", isDefault: true}
+  dashboards:
+    content: |
+      apiVersion: 1
+      providers:
+        - {name: reparto, type: file, allowUiUpdates: true, options: {path: /etc/grafana/dashboards}}
 
 volumes:
   store:

@@ -75,11 +75,21 @@ func TestImage_Contents_HaveNoExtras(t *testing.T) {
 	}
 }
 
-// loadCompose reads a file as Docker does. Everything that it refers to must exist, and its
+// loadCompose reads files as Docker does. Everything that they refer to must exist, and their
 // ports must be closed to other machines.
-func loadCompose(t *testing.T, file string) *types.Project {
+func loadCompose(t *testing.T, files ...string) *types.Project {
 	t.Helper()
-	o, err := cli.NewProjectOptions([]string{deploy + file}, cli.WithWorkingDirectory(deploy))
+	var paths []string
+	for _, file := range files {
+		paths = append(paths, deploy+file)
+	}
+	certificates := t.TempDir()
+	for _, name := range []string{"ca.pem", "balancer.pem", "balancer.key"} {
+		if err := os.WriteFile(filepath.Join(certificates, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o, err := cli.NewProjectOptions(paths, cli.WithWorkingDirectory(deploy), cli.WithEnv([]string{"CERTIFICATES=" + certificates}))
 	if err != nil {
 		t.Fatal(err)
 	}

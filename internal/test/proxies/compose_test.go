@@ -1,6 +1,8 @@
 package proxies
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -63,7 +65,7 @@ func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 		b.WaitLine("listening for gRPC")
 		_, port, _ := strings.Cut(web, ":")
 		addresses, balancers = append(addresses, address), append(balancers, b)
-		change = append(change, " "+name+":9090", " "+address+" port "+port)
+		change = append(change, " "+name+":9090", " "+address+" port "+port, " "+name+":8080", " "+web+" port "+port)
 	}
 	p := startComposed(t, change...)
 	for _, name := range []string{"balancer-a", "balancer-b"} {
@@ -84,6 +86,8 @@ func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 		}
 	}
 
+	wantSumByHTTP(t, p.address)
+
 	submit(t, dialSDK(t, addresses[0]), client.Task{Function: "sleep", Payload: []byte("1m")}) // keeps it from ending
 	testkit.Eventually(t, "the long task was submitted", func() bool { return submitted(t, addresses[0]) > 2 })
 	balancers[0].Signal(syscall.SIGTERM)
@@ -96,5 +100,19 @@ func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 		if r := testkit.Receive(t, "the outcome", submit(t, dialSDK(t, p.address), client.Task{Function: "sum", Payload: []byte("1,2")})); r.err != nil {
 			t.Errorf("Submit without a database: %v", r.err)
 		}
+	}
+}
+
+// wantSumByHTTP calls as a web page does, on the port that also takes gRPC.
+func wantSumByHTTP(t *testing.T, address string) {
+	t.Helper()
+	response, err := http.Post("http://"+address+"/v1/functions/sum", "text/plain", strings.NewReader("1,2"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || string(body) != "3" {
+		t.Errorf("POST: %s, %q, %v", response.Status, body, err)
 	}
 }

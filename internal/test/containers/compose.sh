@@ -7,23 +7,18 @@ inspect() { docker compose ps --all --quiet "$1" | xargs podman inspect --format
 # has_workers ADDRESS succeeds if the balancer there has both workers.
 has_workers() { [ "$(reparto workers --balancer "$1" --output json | grep -c worker_id)" = 2 ]; }
 
-# begin_jobs NAME enqueues six jobs that end within a drain, and returns once they run.
+# begin_jobs NAME enqueues six jobs that end within a drain, and returns once they have started.
 begin_jobs() {
-  local i
-  for i in {1..6}; do reparto enqueue --id "$1-$i" sleep 10s >/dev/null; done
-  for i in {1..6}; do eventually prints RUNNING state "$1-$i"; done
+  printf '%s\n' "$1"-{1..6} | xargs -P 6 -I ID reparto enqueue --id ID sleep 20s >/dev/null
+  eventually have_started "$1"-{1..6}
 }
-state() { reparto get --output json "$1" | jq -r '.state | sub("^TASK_STATE_"; "")'; }
+have_started() { reparto get --output json "$@" | jq --exit-status --slurp 'all(.attempt > 0)'; }
 
 # repeated NAME waits for the jobs with that prefix, and prints how many of them have started more than once.
 repeated() {
-  local id count=0 ids
-  ids=$(reparto list --limit 0 --output json | jq -r .task_id | grep "^$1-") || return
-  for id in $ids; do
-    timeout 120 reparto wait "$id" >/dev/null || return
-    [ "$(reparto get --output json "$id" | jq .attempt)" = 1 ] || count=$((count + 1))
-  done
-  echo $count
+  listed "$1-.*" >ids &&
+    timeout 120 reparto wait - <ids >/dev/null &&
+    reparto get --output json - <ids | jq --slurp 'map(select(.attempt != 1)) | length'
 }
 
 # keep_enqueuing enqueues a job of 8 s each second until the file "deployed" exists. It logs each exit code.

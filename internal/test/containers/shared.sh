@@ -23,7 +23,7 @@ check_shared() {
   follow operate/tls.md 'issue()' 2>/dev/null
   follow start/containers.md 'issue balancer' 2>/dev/null
   follow start/containers.md compose-shared-tls.yaml
-  export REPARTO_TLS_CA=$PWD/ca.pem CURL_CA_BUNDLE=$PWD/ca.pem
+  export REPARTO_TLS_CA=ca.pem CURL_CA_BUNDLE=ca.pem
   await_cluster
   expect "the manual's calls with TLS" '6 6' follow start/containers.md 'curl --cacert'
   check_clients https://localhost:9090

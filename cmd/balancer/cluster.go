@@ -13,7 +13,7 @@ import (
 // addClusterFlags defines the flags for a store that several balancers share.
 func (o *settings) addClusterFlags(f *pflag.FlagSet) {
 	c := &o.Cluster
-	f.StringVar(&c.Node, "node", "", "with a postgres: store or --link: name of this balancer, which no other one has; the default is the name of the host")
+	f.StringVar(&c.Node, "node", "", "with a postgres: store or --link: name of this balancer, which no other one has, except its replacement under --one-address; the default is the name of the host")
 	f.StringVar(&c.Name, "cluster", defaults.Cluster.Name, "with a postgres: store or --link: name of the group of balancers; others are refused or ignored")
 	f.DurationVar(&c.Lease, "lease", defaults.Cluster.Lease, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a quarter of it if its connection has ended too; the same for all balancers")
 	f.BoolVar(&c.OneAddress, "one-address", false, "with a postgres: store: workers reach this balancer and its replacement under one address, so a stop beside the replacement does not wait for durable tasks")

@@ -61,6 +61,7 @@ check_units() {
   expect 'a command in Node' lo machine 'reparto submit --timeout 60s node x'
   expect 'a command in Java' started machine 'reparto submit --timeout 60s java x'
   expect 'each worker has its own user' 2 machine 'for name in a b; do reparto run user-$name x; done | sort -u | wc -l'
+  check_long_name
   expect 'a restart of all units repeats no job' 1 interrupted machine_follows operate/deploys.md 'systemctl restart'
   expect 'a reboot repeats no job' 1 interrupted reboot_machine
   check_unit_restore 'in the directory'
@@ -77,6 +78,15 @@ interrupted() {
     eventually machine 'pgrep -x sleep' &&
     "$@" &&
     machine "timeout 120 reparto wait $id"
+}
+
+# check_long_name starts a worker whose name can't be part of a user's, as the manual says.
+check_long_name() {
+  machine 'name=thumbnails.for-the-web-shop; own=/etc/systemd/system/reparto-worker@$name.service.d
+    echo "exec: [long=id -un]" >/etc/reparto/worker-$name.yaml
+    mkdir $own; printf "[Service]\nUser=thumbnails\n" >$own/worker-user.conf
+    systemctl daemon-reload; systemctl start reparto-worker@$name'
+  expect 'a worker with a long name' thumbnails machine 'reparto submit --timeout 60s long x'
 }
 
 # check_early_hangup lets SIGHUP end each program, as it does before the program has its handler.

@@ -157,7 +157,8 @@ func TestUnits_Settings_AreThoseThatDeploysNeed(t *testing.T) {
 		{"shared-store.conf", "ExecStart", "--store", true, "old copies in the directory would run again"},
 		{worker, "MemoryDenyWriteExecute", "yes", false, "Node and Java crash"},
 		{worker, "OOMPolicy", "continue", true, "one command that runs out of memory stops all"},
-		{worker, "User", "reparto-w-%i", true, "all workers share one user"},
+		{"worker-user.conf", "User", "reparto-w-%i", true, "all workers share one user"},
+		{worker, "User", "reparto-w-%i", false, "a worker with a long name no longer starts"},
 	}
 	for _, unit := range []string{worker, "reparto-adapter.service", "reparto-amqp.service", "reparto-outbox.service"} {
 		rules = append(rules,

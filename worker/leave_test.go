@@ -174,13 +174,19 @@ func TestRun_EndsWithoutConnection_LogsOnlyFinishedTasksAsUndelivered(t *testing
 		synctest.Test(t, func(t *testing.T) {
 			var log testkit.Output
 			b, finishes, hangs := newBalancer(t), newGate(), newGate()
-			handlers := Handlers{"finishes": finishes.handle, "hangs": hangs.handle}
-			w := start(t, b, handlers, Options{Slots: 2, DrainTimeout: time.Second, Log: log.Logger(slog.LevelError)})
+			fails := func(context.Context, Task) ([]byte, error) {
+				<-finishes.open
+				return nil, errors.New("a failure is a result too")
+			}
+			handlers := Handlers{"finishes": finishes.handle, "hangs": hangs.handle, "fails": fails}
+			w := start(t, b, handlers, Options{Slots: 3, DrainTimeout: time.Second, Log: log.Logger(slog.LevelError)})
 			k := b.accept(t)
 			k.assign("finishes", 1)
 			k.assign("hangs", 2)
+			k.assign("fails", 3)
 			<-finishes.entered
 			<-hangs.entered
+			synctest.Wait()
 			b.hold(k)
 			synctest.Wait()
 			close(finishes.open)
@@ -193,7 +199,7 @@ func TestRun_EndsWithoutConnection_LogsOnlyFinishedTasksAsUndelivered(t *testing
 			if w.result() == nil {
 				t.Errorf("%s: Run returned nil", name)
 			}
-			if !regexp.MustCompile(`undelivered results; their tasks may run again.* count=1 why=.*` + want).MatchString(log.String()) {
+			if !regexp.MustCompile(`undelivered results; their tasks may run again.* count=2 why=.*` + want).MatchString(log.String()) {
 				t.Errorf("%s: the log has\n%s", name, &log)
 			}
 		})

@@ -49,6 +49,7 @@ func TestReload_ChangedFile_AppliesReloadableKeys(t *testing.T) {
 	}{
 		{"max-tasks: 2\ngrpc: a\n", nil, 2, []string{`key=max-tasks from=1 to=2`, "changed=1"}},
 		{"max-tasks: 2\ngrpc: b\ndrain-timeout: 9s\n", nil, 2, []string{`needs a restart" key=grpc running=a configured=b`, "changed=1"}},
+		{"max-tasks: 2\ngrpc: a\ndrain-timeout: 9s\n", nil, 2, []string{overrideMessage, "flag=--drain-timeout"}},
 		{"max-tasks: 4\ngrpc: a\nzebra: 1\n", nil, 2, []string{"nothing has changed", "zebra"}},
 		{"max-tasks: 5\ngrpc: a\n", errors.New("too few"), 2, []string{"nothing has changed", "too few"}},
 		{"grpc: a\n", nil, 7, []string{`key=max-tasks from=2 to=7`, "changed=1"}},

@@ -84,4 +84,13 @@ func TestDistantRows_LookHasTimedOut_TakesAllRowsBackInSeveralRounds(t *testing.
 	if taken != 100 || rounds < 2 {
 		t.Errorf("%d rounds have taken %d rows, want several and each row once", rounds, taken)
 	}
+
+	if err := d.look(t.Context(), conn); err != nil {
+		t.Fatal(err)
+	}
+	var firstIsBack bool
+	const first = "SELECT refusal IS NULL FROM reparto_outbox.task ORDER BY seq LIMIT 1"
+	if err := conn.QueryRow(t.Context(), first).Scan(&firstIsBack); err != nil || !firstIsBack {
+		t.Errorf("the next look has not begun with the first row; error %v", err)
+	}
 }

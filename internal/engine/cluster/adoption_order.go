@@ -67,9 +67,8 @@ func (c *Cluster) sortByUrgency(ctx context.Context, journals []task.JournalInfo
 
 // urgencyOf returns the urgency of the journal from which a sample is.
 func urgencyOf(sample []task.Record, soon time.Time) urgency {
-	isDue := func(r task.Record) bool {
-		return r.State != task.Scheduled || !r.Due.IsZero() && r.Due.Before(soon)
-	}
+	// A task that waits without a time, as for a signal, is due at its deadline.
+	isDue := func(r task.Record) bool { return r.State != task.Scheduled || r.Due.Before(soon) }
 	switch {
 	case slices.ContainsFunc(sample, isDue):
 		return workIsDue

@@ -246,7 +246,9 @@ func TestAdoption_ManyJournals_ThoseWithDueWorkComeFirst(t *testing.T) {
 		soon.Due = time.Now().Add(time.Minute)
 		running := leaveJournal(t, s, inState(reminder("running"), task.Running))
 		large := leaveJournal(t, s, reminders("large", sampleSize+1)...)
-		older := leaveJournal(t, s, reminder("older"))
+		waiting := reminder("waiting")
+		waiting.Due = waiting.Deadline // as for a run that waits for a signal
+		older := leaveJournal(t, s, reminder("older"), waiting)
 		queued := leaveJournal(t, s, reminder("beside"), inState(reminder("queued"), task.Queued))
 		home := leaveJournal(t, s, reminder("home"))
 		delayed := leaveJournal(t, s, soon)

@@ -21,11 +21,21 @@ func init() {
 	if _, err := exec.LookPath("sh"); err == nil {
 		return
 	}
+	// Without a C compiler, go test has built all packages without cgo. If the programs that tests build found one,
+	// they would compile those packages again.
+	_, noCompiler := exec.LookPath("gcc")
+	if noCompiler != nil && os.Getenv("CGO_ENABLED") == "" {
+		mustSet("CGO_ENABLED", "0")
+	}
 	path := directories
 	if own := os.Getenv("PATH"); own != "" {
 		path = own + ":" + directories
 	}
-	if err := os.Setenv("PATH", path); err != nil {
+	mustSet("PATH", path)
+}
+
+func mustSet(name, value string) {
+	if err := os.Setenv(name, value); err != nil {
 		panic(err)
 	}
 }

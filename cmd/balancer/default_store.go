@@ -57,12 +57,21 @@ func namesDirectory(store, dir string) bool {
 	return isDirectory && oneErr == nil && otherErr == nil && os.SameFile(one, other)
 }
 
+// warnOfMovedStore warns if the balancer is about to open a directory whose tasks another store has too.
+func (o *settings) warnOfMovedStore() {
+	dir, isDirectory := strings.CutPrefix(o.Store, "file:")
+	if isDirectory && storetools.IsMoved(dir) {
+		o.Log.Warn("the tasks of this store have been moved to another; their old copies here run again",
+			"store", o.Store, "remedy", "unless you want that, stop the balancer, and give it the other store as --store")
+	}
+}
+
 // warnOfUnusedStore logs the steps for moving, if chooseStore has kept the default store in place of the user's.
 func (o *settings) warnOfUnusedStore() {
 	if o.unusedStore == "" {
 		return
 	}
-	const message = "the configured store is not used, because the default store still holds tasks"
+	const message = "the configured store is not used, because the default store still holds tasks or settings"
 	configured := server.RedactStore(o.unusedStore)
 	fields := []any{"store", o.Store, "configured", configured}
 	const abandon = "to leave the tasks behind, give the store as the flag --store"

@@ -125,6 +125,10 @@ func TestDefaultStore_StepsOfTheWarning_MoveTheJobs(t *testing.T) {
 		t.Errorf("without the setting, the balancer must not run the old copies:\n%s", log)
 	}
 
+	if _, log := startAndStop(t, "--store=file:shipped"); !strings.Contains(log, "old copies here run again") {
+		t.Errorf("the balancer has opened the moved directory without a warning:\n%s", log)
+	}
+
 	writeShipped(t, newJob("b")) // as an older release does after a rollback
 	if store, log := startAndStop(t, "--config=store.yaml"); store != "file:shipped" {
 		t.Errorf("a job that came after the move is left behind:\n%s", log)

@@ -115,8 +115,11 @@ func TestUnits_Each_NamesItsManualPageAndCopiesNoCredential(t *testing.T) {
 		if strings.Contains(text, "LoadCredential") {
 			t.Errorf("%s copies a credential", unit)
 		}
+		if filepath.Ext(unit) != ".service" { // a drop-in need not start a program
+			continue
+		}
 		program := regexp.MustCompile(`ExecStart=/usr/local/bin/(\S+)`).FindStringSubmatch(text)[1]
-		if filepath.Ext(unit) == ".service" && !strings.Contains(text, "Documentation=man:"+program+"(1)\n") {
+		if !strings.Contains(text, "Documentation=man:"+program+"(1)\n") {
 			t.Errorf("%s does not name the manual page of %s", unit, program)
 		}
 	}

@@ -175,7 +175,8 @@ func (c *Config) resolve(ctx context.Context, flags *pflag.FlagSet, read func(na
 		if err != nil {
 			return Exit(Usage, fmt.Errorf("--config: %w", err))
 		}
-		if c.empty, err = c.applyFile(flags, raw); err != nil {
+		c.empty, err = c.applyFile(flags, raw)
+		if err != nil {
 			return Exit(Usage, err)
 		}
 		note(FromFile)

@@ -71,7 +71,7 @@ func TestRun_HangupDuringTheStart_ReloadsAfterIt(t *testing.T) {
 
 func TestRun_HangupOfACommandWithoutConfiguration_EndsIt(t *testing.T) {
 	if signal.Ignored(syscall.SIGHUP) {
-		t.Skip("the tests run under nohup, and the helper would inherit that")
+		t.Skip("SKIPPED: the tests run under nohup, and the helper would inherit that")
 	}
 	p, _ := hangUpDuringStart(t, "short")
 	p.Exit()

@@ -69,7 +69,8 @@ func openToken(ctx context.Context, file, value string, log *slog.Logger) (*toke
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
 	smallfile.CheckSecret(log, file)
-	if t.overrides = value != "" && strings.TrimSpace(value) != t.value; t.overrides {
+	t.overrides = value != "" && strings.TrimSpace(value) != t.value
+	if t.overrides {
 		logOverrides(log, []override{tokenOverride})
 	}
 	return t, nil

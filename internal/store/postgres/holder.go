@@ -2,7 +2,7 @@ package postgres
 
 import "math/rand/v2"
 
-// A process holds its journals by a random number, which also tells what its release can do. A column would not do:
+// A process holds its journals by a random number, which also encodes its features. A column would not do:
 // older releases would leave it as it is when they take a journal.
 //
 //   - A positive number is that of a balancer that listens only to commonChannel.

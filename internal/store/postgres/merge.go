@@ -93,7 +93,8 @@ func (s *Store) MergeJournals(ctx context.Context, m task.Merge) (moved int, _ e
 
 func (s *Store) merge(ctx context.Context, conn *pgxpool.Conn, m task.Merge) (moved int, err error) {
 	t := s.alone()
-	if t.journals, t.epochs, err = s.journals(); err != nil {
+	t.journals, t.epochs, err = s.journals()
+	if err != nil {
 		return 0, err
 	}
 	if !s.holdsAll(m) { // the fence covers only those

@@ -26,7 +26,7 @@ func DefaultOptions() Options {
 		Cluster:  Cluster{Name: postgres.DefaultCluster, Lease: cluster.DefaultLease, Connections: postgres.DefaultConnections},
 		Link:     Link{Grace: link.DefaultGrace},
 		Blobs:    Blobs{Min: payloads.DefaultMin, Max: payloads.DefaultMax},
-		Disk:     defaultDiskOptions(),
+		Disk:     defaultDisk(),
 		Dispatch: dispatch.DefaultOptions(),
 		API:      api.DefaultOptions(),
 		RPC:      grpcport.DefaultOptions(),

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,12 @@ func TestOptions_StoreName_HasNoPassword(t *testing.T) {
 		if got := (&Options{Store: store}).StoreName(); got != want {
 			t.Errorf("%q is logged as %q, want %q", store, got, want)
 		}
+	}
+}
+
+func TestListen_DirectoryWithoutDriver_IsRefused(t *testing.T) {
+	_, err := Listen(Options{Address: "127.0.0.1:0", Store: "file:" + t.TempDir()})
+	if !errors.Is(err, ErrStore) || !strings.Contains(err.Error(), "which this program lacks") {
+		t.Errorf("got %v", err)
 	}
 }

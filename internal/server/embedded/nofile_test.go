@@ -17,7 +17,7 @@ import (
 )
 
 // goWithoutFileStore runs the go command with the build tag reparto_nofile. That is cheap, since the tag makes Go
-// recompile only package server and its importers.
+// recompile only package filedriver and its importers.
 func goWithoutFileStore(t *testing.T, verb string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", slices.Concat([]string{verb, "-tags=reparto_nofile"}, args)...)

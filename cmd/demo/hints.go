@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
+// unixHints begins with curl, which most machines have and which compiles nothing.
 const unixHints = `
 Try next, in another terminal:
-  go run ./cmd/client submit{flag} sum 1,2,3,4,5
-  seq 1 100000 | go run ./cmd/client submit{flag} sum - | tail -1
   curl --data 1,2,3,4,5 {http}/v1/functions/sum
   printf 'TASK|t1|1,2,3,4,5\n' | {nc} {host} {port}
   grpcurl -plaintext -d '{"function":"sum","text":"1,2,3,4,5"}' \
     {grpc} reparto.v1.TaskService/Submit
   grpcurl -plaintext -d '{"name":"Ana"}' \
     {grpc} helloworld.Greeter/SayHello
+  go run ./cmd/client submit{flag} sum 1,2,3,4,5
+  seq 1 100000 | go run ./cmd/client submit{flag} sum - | tail -1
 
 Add a worker that runs a command, and submit a task to it:
   go run ./cmd/worker{flag} --exec 'rev=rev'
@@ -26,8 +27,6 @@ Ctrl-C ends the demo.
 // powerShellHints passes JSON through a pipe, because PowerShell before 7.3 drops the quotes inside an argument.
 const powerShellHints = `
 Try next, in another PowerShell:
-  go run ./cmd/client submit{flag} sum '1,2,3,4,5'
-  1..100000 | go run ./cmd/client submit{flag} sum - | Select-Object -Last 1
   curl.exe --data '1,2,3,4,5' {http}/v1/functions/sum
   $s = [Net.Sockets.TcpClient]::new('{host}', {port}).GetStream()
   $w = [IO.StreamWriter]::new($s); $w.WriteLine('TASK|t1|1,2,3,4,5'); $w.Flush()
@@ -36,6 +35,8 @@ Try next, in another PowerShell:
     grpcurl -plaintext -d '@' {grpc} reparto.v1.TaskService/Submit
   '{"name":"Ana"}' |
     grpcurl -plaintext -d '@' {grpc} helloworld.Greeter/SayHello
+  go run ./cmd/client submit{flag} sum '1,2,3,4,5'
+  1..100000 | go run ./cmd/client submit{flag} sum - | Select-Object -Last 1
 
 Add a worker that runs a command, and submit a task to it:
   go run ./cmd/worker{flag} --exec 'host=hostname'

@@ -40,7 +40,7 @@ func TestHints_InTheirShell_GiveResults(t *testing.T) {
 	open := startDemo(t, binaries.Path(t, "demo"))
 	built := strings.NewReplacer("curl.exe", "curl", "100000", "100",
 		"go run ./cmd/client", binaries.Path(t, "client"), "go run ./cmd/worker", binaries.Path(t, "worker"))
-	results := regexp.MustCompile(`(?s)^15\n100\n15\s*RESULT\|t1\|15\n.*"text": "15".*Ana`)
+	results := regexp.MustCompile(`(?s)^15\s*RESULT\|t1\|15\n.*"text": "15".*Ana.*\n15\n100\n$`)
 
 	for shell, goos := range map[string]string{"sh": runtime.GOOS, "pwsh": "windows"} {
 		t.Run(shell, func(t *testing.T) {
@@ -59,5 +59,15 @@ func TestHints_InTheirShell_GiveResults(t *testing.T) {
 				t.Error("the worker's command has given no result")
 			}
 		})
+	}
+}
+
+func TestHints_EachSystem_BeginWithCurl(t *testing.T) {
+	open := ports{grpc: "127.0.0.1:9090", http: "127.0.0.1:8080", text: "127.0.0.1:8888"}
+	for _, goos := range []string{"linux", "darwin", "windows"} {
+		_, commands, _ := strings.Cut(open.hints(goos), ":\n")
+		if !strings.HasPrefix(commands, "  curl") {
+			t.Errorf("%s:\n%s", goos, commands)
+		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"text/tabwriter"
-	"time"
 
 	"reparto/client"
 	"reparto/internal/server"
@@ -41,7 +41,6 @@ type played struct {
 	sample
 	got    string
 	worker string
-	took   time.Duration
 	err    error
 }
 
@@ -60,7 +59,6 @@ func play(ctx context.Context, s *server.Server, out io.Writer) error {
 	var done sync.WaitGroup
 	for i, p := range samples {
 		done.Go(func() {
-			start := time.Now()
 			r := &results[i]
 			r.sample = p
 			switch p.by {
@@ -71,7 +69,6 @@ func play(ctx context.Context, s *server.Server, out io.Writer) error {
 			default:
 				r.byText(ctx, s.Legacy().ClientAddr().String(), fmt.Sprintf("t%d", i+1))
 			}
-			r.took = time.Since(start)
 		})
 	}
 	done.Wait()
@@ -114,8 +111,9 @@ func (p *played) byText(ctx context.Context, address, id string) {
 
 // report prints a table that fits into 80 columns.
 func report(out io.Writer, results []played) error {
+	fmt.Fprintln(out, "\nSample tasks, all at once:")
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "by\tfunction\tpayload\tresult\tworker\ttook")
+	fmt.Fprintln(table, "  by\tfunction\tpayload\tresult\tworker")
 	wrong := 0
 	for i := range results {
 		p := &results[i]
@@ -131,7 +129,8 @@ func report(out io.Writer, results []played) error {
 		if !p.right() {
 			wrong++
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%v\n", p.by, p.function, p.payload, got, p.worker, p.took.Round(time.Millisecond))
+		name, _, _ := strings.Cut(p.worker, "@") // the ID of a text worker ends with its address
+		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n", p.by, p.function, p.payload, got, name)
 	}
 	if err := table.Flush(); err != nil {
 		return err

@@ -45,7 +45,7 @@ func playSteps(ctx context.Context, s *server.Server, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // its calls have reported their errors
-	first, err := startNode(ctx, "worker", "worker-3", s.Addr().String())
+	first, err := startNode(ctx, "worker", "worker-4", s.Addr().String())
 	if err != nil {
 		return err
 	}
@@ -62,10 +62,10 @@ func playSteps(ctx context.Context, s *server.Server, out io.Writer) error {
 		if item.Line != "" {
 			fmt.Fprintln(out, " ", item.Line)
 		}
-		if item.Line == "worker-3 begins the step ship" {
+		if item.Line == "worker-4 begins the step ship" {
 			first.kill()
-			fmt.Fprintln(out, "  kill -9 of worker-3")
-			second, err := startNode(ctx, "worker", "worker-4", s.Addr().String())
+			fmt.Fprintln(out, "  kill -9 of worker-4")
+			second, err := startNode(ctx, "worker", "worker-5", s.Addr().String())
 			if err != nil {
 				return err
 			}
@@ -76,7 +76,7 @@ func playSteps(ctx context.Context, s *server.Server, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if want := "reserve by worker-3, charge by worker-3, ship by worker-4"; string(o.Result) != want {
+	if want := "reserve by worker-4, charge by worker-4, ship by worker-5"; string(o.Result) != want {
 		return fmt.Errorf("the order's result is %q, not %q", o.Result, want)
 	}
 	_, err = fmt.Fprintf(out, "  result: %s\n  http://%v/console/tasks/%s shows its steps\n", o.Result, s.HTTPAddr(), id)

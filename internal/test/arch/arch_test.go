@@ -25,7 +25,7 @@ var floors = [][]string{
 }
 
 // annexes are not part of the product. They may import any room.
-var annexes = []string{"internal/test", "internal/bench", "internal/tools"}
+var annexes = []string{"internal/test", "internal/bench", "internal/tools", "docs/examples"}
 
 // restriction forbids the non-test files in some directories to import some packages. Packages of
 // this module begin with "./". A subtree ends with "/...".

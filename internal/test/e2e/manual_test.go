@@ -18,6 +18,7 @@ import (
 //
 // Each line of a block of "sh" is a command that must succeed. In a block of "console", a
 // command begins with "$ " and is followed by its output, in which … stands for any text.
+// The README's block of "bash" is pasted as a whole, by the test in readme_test.go.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
@@ -61,7 +62,7 @@ func stepsOf(t *testing.T, page string) (steps []pageStep) {
 	path, _, _ := strings.Cut(string(text), "\n## Details\n")
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(path, -1) {
 		kind, body := block[1], strings.ReplaceAll(block[2], "\\\n", "")
-		if slices.Contains([]string{"go", "js", "python", "text", "ts"}, kind) {
+		if slices.Contains([]string{"bash", "go", "js", "python", "text", "ts"}, kind) {
 			continue
 		}
 		if kind != "sh" && (kind != "console" || !strings.HasPrefix(body, "$ ")) {
@@ -150,11 +151,7 @@ func (term *terminal) start(t *testing.T, command string) *testkit.Process {
 func (term *terminal) startDemo() {
 	p := term.start(term.t, "exec reparto-demo --grpc 127.0.0.1:0 --http 127.0.0.1:0 --legacy-clients 127.0.0.1:0 --legacy-workers 127.0.0.1:0")
 	p.WaitLine(`Ctrl-C`)
-	grpc, text := p.WaitLine(`(\S+) for gRPC`)[1], p.WaitLine(`(\S+):(\d+) for text clients`)
-	term.env = append(term.env, "REPARTO_BALANCER="+grpc)
-	term.addresses = strings.NewReplacer("localhost:9090", grpc,
-		"localhost:8080", p.WaitLine(`http://(\S+) for curl`)[1],
-		"localhost 8888", strings.Trim(text[1], "[]")+" "+text[2])
+	term.addresses = strings.NewReplacer("localhost:8080", p.WaitLine(`http://(\S+) for curl`)[1])
 }
 
 // startJob starts a balancer or a worker, and waits until it serves. For that it reads the

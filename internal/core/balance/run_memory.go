@@ -48,7 +48,7 @@ type runCharge struct {
 	childKind childKind
 }
 
-// runCounts sums up the runCharges.
+// runCounts sums up the runCharge of each task.
 type runCounts struct {
 	spare      []*entry // in any order
 	spareBytes int

@@ -82,7 +82,7 @@ func (l *Ledger) FindSignal(s *task.Signal) *task.Signal {
 	return new(l.inbox.signals[index].outline())
 }
 
-// AddSignal saves a new signal in an inbox that is not closed. It reports whether AwaitSignals has its name.
+// AddSignal saves a new signal in an inbox that is not closed. It reports whether Await has begun a wait for its name.
 func (l *Ledger) AddSignal(s *task.Signal) (waitIsOver bool) {
 	if n := len(l.inbox.signals); n > 0 {
 		last := &l.inbox.signals[n-1]

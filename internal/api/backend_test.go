@@ -2,10 +2,10 @@ package api_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,11 +20,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// alternating passes every second task to another balancer if that has a free slot, as a
-// link between balancers does.
+// alternating passes every second task to another balancer if that has a free slot.
 type alternating struct {
 	api.Backend
-	other api.Backend
+	other *dispatch.Dispatcher
 
 	mu    sync.Mutex
 	tasks int
@@ -36,16 +35,12 @@ func (a *alternating) Submit(w dispatch.Waiter, batch []dispatch.Submission) {
 		a.tasks++
 		second := a.tasks%2 == 0
 		a.mu.Unlock()
-		one := batch[i : i+1]
-		if second {
-			one[0].OnlyIfFree = true
-			a.other.Submit(w, one)
-			if !errors.Is(one[0].Err, dispatch.ErrNoFreeSlot) {
-				continue
-			}
-			one[0].OnlyIfFree, one[0].Err = false, nil
+		to := a.Backend
+		isFree := slices.ContainsFunc(a.other.Offers(), func(o dispatch.Offer) bool { return o.Free > 0 })
+		if second && isFree {
+			to = a.other
 		}
-		a.Backend.Submit(w, one)
+		to.Submit(w, batch[i:i+1])
 	}
 }
 

@@ -31,6 +31,10 @@ func (c *call) Done(finished []dispatch.Finished) {
 	c.done <- struct{}{}
 }
 
+// Submit serves one call of a client: it checks the request and the caller's rights, passes the task to the backend,
+// and blocks until the task has its outcome. A worker's failure is a part of the response; an error means that the
+// task was refused or got no verdict. If ctx ends first, the task is cancelled once no other caller waits for it and
+// the request's linger has passed.
 func (s *Tasks) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	now := time.Now()
 	timeout, err := duration("timeout", req.GetTimeout())

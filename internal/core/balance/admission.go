@@ -10,6 +10,7 @@ import (
 
 // admission decides whether a new task is accepted. It changes no task.
 //
+//	check               all of the following
 //	checkLimits         the order of the questions, the quotas, and the limits on submitted tasks
 //	admit               the limits of the function: keys, rates, time (admission_limits.go)
 //	checkDurableLimits  the numbers of durable tasks (admission_durable.go)
@@ -22,6 +23,15 @@ type admission struct {
 	surplus int
 	// lastFull is the last error of queueFull.
 	lastFull *QueueFullError
+}
+
+// check returns an error if there is no room for a new task of f, which may be nil. bytes is t.Bytes(), and free is
+// the session that would get the task at once, or nil.
+func (ad *admission) check(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
+	if err := ad.checkLimits(now, t, f, bytes, free); err != nil {
+		return err
+	}
+	return ad.admitMemory(t, f)
 }
 
 // checkLimits returns an error if the task exceeds a limit. A task for which a session

@@ -30,7 +30,7 @@ const (
 // admit returns a *LimitError if f does not accept a new task. free is the session that
 // would get it at once, or nil.
 func (ad *admission) admit(now time.Time, t *task.Task, f *function, free *Session) error {
-	if t.Foreign > 0 {
+	if t.IsForeign() {
 		return nil
 	}
 	if t.Durable != nil {

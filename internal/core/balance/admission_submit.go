@@ -12,11 +12,11 @@ import (
 // content, Submit returns the Ref of the existing task; if that one has finished,
 // Finish follows at once. A submitted task with FreshID never joins an existing one,
 // and its outcome is not kept.
-func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) { return s.submit(now, t, nil) }
-
-// submit gives the task to the session free, if that is not nil.
-func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) {
-	named := t.Foreign == 0 && (t.OwnID || t.Durable != nil)
+//
+// If a worker is free, the next one in the ring gets the task at once, with the effect Assign. Otherwise the task
+// waits in the queue of its function.
+func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
+	named := t.OwnID || t.Durable != nil
 	if named {
 		if e := s.tasks.byID[t.ID]; e != nil && !s.tasks.dropIfExpired(now, e) {
 			defer s.assignReopened(now)
@@ -34,51 +34,23 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if awaitsWorker && !now.Before(s.sessions.expected.until) {
 		return Ref{}, ErrNoWorker
 	}
-	bytes, size := t.Bytes(), sizeOf(t)
-	if free == nil {
-		free = s.freeSession(f, t, size)
-	}
-	if t.Foreign > 0 && free == nil {
-		return Ref{}, ErrNoFreeSlot
-	}
-	if t.Foreign == 0 || !s.admission.fitsForeignReserve(t) {
-		if err := s.admission.checkLimits(now, t, f, bytes, free); err != nil {
-			return Ref{}, err
-		}
-		if err := s.admission.admitMemory(t, f); err != nil {
-			return Ref{}, err
-		}
+	bytes := t.Bytes()
+	free := s.freeSession(f, t)
+	if err := s.admission.check(now, t, f, bytes, free); err != nil {
+		return Ref{}, err
 	}
 	if f == nil {
 		f = s.function(t.Function)
 	}
-	e := s.tasks.add()
-	e.task = *t
-	e.fn = f
-	e.bytes = bytes
-	e.size = size
-	e.accepted = now
-	e.task.Function = f.name // one string for all
-	if t.Priority == 0 {
-		e.task.Priority = task.DefaultPriority
-	}
-	e.rank = s.rankFrom(now, e, now)
-	e.seq = s.tasks.nextSeq()
+	e := s.addEntry(now, t, f, bytes)
 	if named {
 		s.tasks.byID[t.ID], e.indexed = e, true
 	}
-	s.Quotas.Add(e.task.Owner, 1, e.bytes)
-	f.tasks++
-	if t.Foreign > 0 {
-		e.attempt = t.Foreign - 1
-		s.counts.foreignBytes += foreignContent(t)
-	} else {
-		f.totals.Submitted++
-		s.measures.All.Submitted++
-		f.submitted.Add(now)
-		if f.keepsLatest() {
-			s.KeepLatest.arrivals.note(t)
-		}
+	f.totals.Submitted++
+	s.measures.All.Submitted++
+	f.submitted.Add(now)
+	if f.keepsLatest() {
+		s.KeepLatest.arrivals.note(t)
 	}
 	if t.Durable != nil {
 		s.acceptDurable(now, e)
@@ -105,21 +77,42 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	return e.ref, nil
 }
 
-// Fits reports whether a task need not wait: a session has a free slot for it, or it
-// joins an existing task.
-func (s *State) Fits(t *task.Task) bool {
-	return t.OwnID && t.Foreign == 0 && s.Knows(t.ID) || s.freeSession(s.functions[t.Function], t, sizeOf(t)) != nil
+// addEntry puts an accepted task into the tables, and counts it against its owner's quota. bytes is t.Bytes().
+// The caller gives the entry its first state.
+func (s *State) addEntry(now time.Time, t *task.Task, f *function, bytes int) *entry {
+	e := s.tasks.add()
+	e.task = *t
+	e.fn = f
+	e.bytes = bytes
+	e.size = sizeOf(t)
+	e.accepted = now
+	e.task.Function = f.name // one string for all
+	if t.Priority == 0 {
+		e.task.Priority = task.DefaultPriority
+	}
+	e.rank = s.rankFrom(now, e, now)
+	e.seq = s.tasks.nextSeq()
+	s.Quotas.Add(e.task.Owner, 1, e.bytes)
+	f.tasks++
+	return e
 }
 
-// freeSession returns a session that can take a new task of f at once, or nil.
-func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
-	switch {
-	case f == nil || f.paused || f.loading:
+// freeSession returns a session that can take a new task of f at once, or nil. f may be nil.
+func (s *State) freeSession(f *function, t *task.Task) *Session {
+	limited := f != nil && f.queue.limits != nil
+	if limited && (f.queue.limitsDelay(t) || s.KeepLatest.mustQueue(f, t)) {
 		return nil
-	case f.queue.limits != nil && (f.queue.limitsDelay(t) || s.KeepLatest.mustQueue(f, t)):
+	}
+	return s.sessionInTurn(f, t)
+}
+
+// sessionInTurn is freeSession without the limits of f: it asks the ring whose turn it is.
+func (s *State) sessionInTurn(f *function, t *task.Task) *Session {
+	if f == nil || f.paused || f.loading {
 		return nil
-	case f.ring.Selective() || t.ForeignInputs > 0 || t.HasSaves:
-		return s.freeSessionFor(f, t, size)
+	}
+	if f.ring.Selective() || t.BringsInputs() {
+		return s.freeSessionFor(f, t, sizeOf(t))
 	}
 	ses := f.ring.Next()
 	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil {

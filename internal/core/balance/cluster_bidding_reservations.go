@@ -162,8 +162,7 @@ func (bd *Bidding) reserve(now time.Time, ses *Session, own *entry) bool {
 	return true
 }
 
-// SubmitReserved is Submit for a foreign task, which may take a slot that is reserved for its
-// owner.
+// SubmitReserved is SubmitForeign, except that the task first takes a slot that is reserved for its owner.
 func (bd *Bidding) SubmitReserved(now time.Time, t *task.Task, id Bidder) (Ref, error) {
 	b, f, i := bd.find(id), bd.core.functions[t.Function], -1
 	if b != nil {
@@ -172,13 +171,13 @@ func (bd *Bidding) SubmitReserved(now time.Time, t *task.Task, id Bidder) (Ref, 
 		})
 	}
 	if i < 0 {
-		return bd.core.Submit(now, t)
+		return bd.core.SubmitForeign(now, t)
 	}
 	ses := b.reservations[i].ses
 	copy(b.reservations[1:], b.reservations[:i]) // i is usually 0
 	b.reservations = b.reservations[1:]
 	ses.reserved--
-	ref, err := bd.core.submit(now, t, ses)
+	ref, err := bd.core.startForeign(now, t, ses)
 	bd.core.fillFreeSlots(now, ses)
 	return ref, err
 }

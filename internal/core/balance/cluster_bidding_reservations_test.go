@@ -61,7 +61,7 @@ func (a *auction) step() {
 	case n < 15:
 		t := a.task()
 		t.Foreign = 1
-		fits := a.Fits(t)
+		fits := a.sessionInTurn(a.functions[t.Function], t) != nil
 		if _, err := a.Bidding.SubmitReserved(a.now, t, bidder); err == nil && !fits {
 			a.redeemed++
 		}

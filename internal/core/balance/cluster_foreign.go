@@ -10,14 +10,45 @@ import (
 )
 
 // A foreign task belongs to another balancer, its owner, which has handed it over: see
-// task.Task.Foreign. It never waits in a queue: a worker here gets it at once, or Submit
+// task.Task.IsForeign. It never waits in a queue: a worker here gets it at once, or SubmitForeign
 // returns ErrNoFreeSlot. Whatever ends its attempt ends the task here, and the owner
 // decides what follows.
 
 // ErrNoFreeSlot refuses a foreign task, because no worker can take it at once.
 var ErrNoFreeSlot = errors.New("no worker here has a free slot for the task")
 
-func (e *entry) foreign() bool { return e.task.Foreign > 0 }
+func (e *entry) foreign() bool { return e.task.IsForeign() }
+
+// SubmitForeign assigns a foreign task to the next free worker, or returns ErrDraining, ErrNoFreeSlot or a
+// *QueueFullError. The task must be valid and not durable. Its owner has applied the limits of its function, and has
+// counted it as submitted. Its ID may also be that of another task here.
+func (s *State) SubmitForeign(now time.Time, t *task.Task) (Ref, error) {
+	return s.startForeign(now, t, s.sessionInTurn(s.functions[t.Function], t))
+}
+
+// startForeign is SubmitForeign with a session that offers the task's function and has a free slot, or with nil.
+func (s *State) startForeign(now time.Time, t *task.Task, free *Session) (Ref, error) {
+	if s.draining {
+		return Ref{}, ErrDraining
+	}
+	if free == nil {
+		return Ref{}, ErrNoFreeSlot
+	}
+	f, bytes := s.functions[t.Function], t.Bytes()
+	if !s.admission.fitsForeignReserve(t) {
+		if err := s.admission.check(now, t, f, bytes, free); err != nil {
+			return Ref{}, err
+		}
+	}
+	e := s.addEntry(now, t, f, bytes)
+	e.attempt = t.Foreign - 1 // the assignment adds 1
+	e.due = now
+	s.counts.bytes += bytes
+	s.counts.foreignBytes += foreignContent(t)
+	s.assignUnqueued(now, e, free)
+	s.assignReopened(now)
+	return e.ref, nil
+}
 
 // foreignContent returns the bytes that a foreign task keeps only until it is sent to its worker.
 func foreignContent(t *task.Task) int { return len(t.Payload) + task.MetadataBytes(t.Metadata) }

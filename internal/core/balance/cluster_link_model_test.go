@@ -146,7 +146,7 @@ func (n *node) receiveFromOwner(l *ownerLink, m *message) {
 		if e.Task.AttemptMargin > 0 {
 			t.AttemptTimeout = e.Task.Deadline.Sub(n.net.now) - e.Task.AttemptMargin
 		}
-		ref, err := n.s.Submit(n.net.now, t)
+		ref, err := n.s.SubmitForeign(n.net.now, t)
 		if err != nil {
 			l.next.returned = append(l.next.returned, e.Token)
 			continue

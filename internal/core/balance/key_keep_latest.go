@@ -131,7 +131,7 @@ func (kl *KeepLatest) started(now time.Time, e *entry) {
 
 // mustQueue reports whether a new task may have to wait for candidates, although a session is free.
 func (kl *KeepLatest) mustQueue(f *function, t *task.Task) bool {
-	if !f.keepsLatest() || t.Foreign > 0 {
+	if !f.keepsLatest() {
 		return false
 	}
 	of := f.candidatesOf(t.Owner, t.Key)

@@ -115,9 +115,6 @@ func (s *fairQueue) keyClosed(k *keyQueue) bool {
 
 // limitsDelay reports whether a limit keeps a new task from running now.
 func (s *fairQueue) limitsDelay(t *task.Task) bool {
-	if t.Foreign > 0 {
-		return false
-	}
 	k := s.findKey(t.Owner, t.Key)
 	return s.closed() || k != nil && (s.keyClosed(k) || k.line != nil && t.Durable != nil)
 }

@@ -63,7 +63,7 @@ func (r *rig) try(key string, changes ...func(*task.Task)) (id string, err error
 	for _, change := range changes {
 		change(t)
 	}
-	_, err = r.s.Submit(r.now, t)
+	_, err = r.s.submitAny(r.now, t)
 	r.settle()
 	return t.ID, err
 }

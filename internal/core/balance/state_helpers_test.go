@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/test/testkit"
 )
 
@@ -28,4 +29,12 @@ func (s *State) find(id string) *entry {
 func TestMain(m *testing.M) {
 	testkit.CollectRarely()
 	m.Run()
+}
+
+// submitAny passes a task to SubmitForeign or to Submit, whichever takes its kind.
+func (s *State) submitAny(now time.Time, t *task.Task) (Ref, error) {
+	if t.IsForeign() {
+		return s.SubmitForeign(now, t)
+	}
+	return s.Submit(now, t)
 }

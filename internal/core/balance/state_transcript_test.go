@@ -227,7 +227,7 @@ func (p *transcript) submit(name string, set map[string]string) {
 	}
 	in.Foreign = int32(p.int(set, "foreign", 0))
 	in.Fingerprint = task.Fingerprint(content)
-	ref, err := p.s.Submit(p.now, in)
+	ref, err := p.s.submitAny(p.now, in)
 	if err != nil {
 		fmt.Fprintf(&p.output, "refused %s: %v\n", name, err)
 		return

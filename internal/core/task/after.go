@@ -87,8 +87,11 @@ func (t *Task) NeedsInputs() bool {
 	if a := t.After(); a != nil {
 		return t.HasSaves || !a.Pipe && !a.OmitResults
 	}
-	return t.HasSaves || t.ForeignInputs > 0
+	return t.BringsInputs()
 }
+
+// BringsInputs reports whether the task has saves, or inputs that have come with it from another balancer.
+func (t *Task) BringsInputs() bool { return t.HasSaves || t.ForeignInputs > 0 }
 
 // InputBytes returns what saves and the outcomes of dependencies add to the payload that a worker must accept.
 func (t *Task) InputBytes() int {

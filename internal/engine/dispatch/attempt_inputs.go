@@ -154,36 +154,3 @@ func (d *Dispatcher) signInputs(ctx context.Context, a *Assignment) (err error) 
 	}
 	return nil
 }
-
-// foreignInputs are the inputs of another balancer's task while it is being assigned.
-type foreignInputs struct {
-	task    balance.Ref
-	inputs  []Input
-	steps   []task.Step
-	journal [][]byte
-	more    *MoreSaves
-}
-
-// settleWithInputs is settle after a foreign task was submitted. Such a task is assigned at once
-// and never again, so the state need not hold its inputs. The caller holds d.mu.
-func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
-	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps, b.Journal, b.More}
-	d.settle()
-	d.delivery.foreign = foreignInputs{}
-}
-
-// foreignSeeds are apart from foreignInputs, since each durable task has one, and a batch should settle only once.
-type foreignSeeds map[balance.Ref]foreignSeed
-
-// foreignSeed is what the owner of a durable task derives from its record for each assignment.
-type foreignSeed struct {
-	key            task.KeySeed
-	enqueuedMicros int64
-}
-
-func (s *foreignSeeds) put(ref balance.Ref, seed foreignSeed) {
-	if *s == nil {
-		*s = foreignSeeds{}
-	}
-	(*s)[ref] = seed
-}

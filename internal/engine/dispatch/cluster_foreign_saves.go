@@ -5,7 +5,7 @@ import (
 	"reparto/internal/engine/account"
 )
 
-// SaveWaiter is the Waiter of foreign tasks with Submission.TakesSaves. Its methods are called before
+// SaveWaiter is the Waiter of foreign tasks with ForeignSubmission.TakesSaves. Its methods are called before
 // the outcome of the task that was submitted with number, and must neither block nor call the Dispatcher.
 type SaveWaiter interface {
 	// Save receives a save, which may be a repeat. The receiver must call one of its Answer, Refuse and

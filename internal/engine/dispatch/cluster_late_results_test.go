@@ -113,21 +113,22 @@ func TestLateResults_StoreFails_MustBeBroughtAgain(t *testing.T) {
 	})
 }
 
-// OnlyIfFree is tested without a worker, with a free one, with a busy one, and while the
+// A foreign task is tested without a worker, with a free one, with a busy one, and while the
 // function is paused.
-func TestSubmit_OnlyIfFree_IsRefusedUncountedWithoutAFreeSlot(t *testing.T) {
+func TestSubmitForeign_NoFreeSlot_IsRefusedUncounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, c := open(t, Options{}), newClient()
 		submit := func() error {
-			b := []Submission{{Task: newTask("f", "x"), OnlyIfFree: true}}
-			d.Submit(c, b)
+			b := []ForeignSubmission{{Submission: Submission{Task: newTask("f", "x")}}}
+			b[0].Task.ID, b[0].Task.Foreign = "t", 1
+			d.SubmitForeign(c, b)
 			return b[0].Err
 		}
 		counted := func(want int64) {
 			t.Helper()
 			for _, f := range d.Functions("", 10) {
-				if f.Totals.Submitted != want || f.Queued != 0 {
-					t.Errorf("%+v, want %d tasks submitted and none queued", f, want)
+				if f.Totals.Foreign != want || f.Queued != 0 {
+					t.Errorf("%+v, want %d foreign tasks and none queued", f, want)
 				}
 			}
 		}

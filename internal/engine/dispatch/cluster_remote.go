@@ -77,7 +77,7 @@ func (d *Dispatcher) Offers() []Offer {
 	return d.state.Offers()
 }
 
-// OnTrial reports whether Submit would refuse a task with a Submission.Trial, because another suspect runs.
+// OnTrial reports whether SubmitForeign would refuse a task with a Trial, because another suspect runs.
 func (d *Dispatcher) OnTrial() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,7 +121,7 @@ func (s *session) Free() int {
 }
 
 // SetBids replaces the bids of another balancer. While one of them goes before the next task here,
-// the slots that become free are reserved: see Offer.Reserved and Submission.Bidder. released has
+// the slots that become free are reserved: see Offer.Reserved and ForeignSubmission.Bidder. released has
 // the number of reserved slots that the balancer does not need, by Offer.Key; SetBids modifies it.
 func (d *Dispatcher) SetBids(b Bidder, bids []Bid, released map[string]int) {
 	d.mu.Lock()

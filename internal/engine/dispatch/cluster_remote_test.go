@@ -48,16 +48,16 @@ func TestHandover_NoFreeWorker_TaskRunsAtPeer(t *testing.T) {
 		wantNoFrame(t, ses)
 
 		a := assigned(t, ses)
-		foreign := []Submission{{Number: 7, OnlyIfFree: true, Task: task.Task{
+		foreign := []ForeignSubmission{{Submission: Submission{Number: 7, Task: task.Task{
 			ID: a.TaskID, Foreign: int32(a.Attempt), Function: a.Function, Payload: a.Payload, Deadline: a.Deadline, MaxAttempts: 1,
-		}}}
+		}}}}
 		link := newClient()
-		peer.Submit(link, foreign)
+		peer.SubmitForeign(link, foreign)
 		if foreign[0].Err != nil || !offersChanged(peer) || peer.Offers()[0].Free != 0 {
 			t.Fatalf("%v; offers are %+v, want none free, and a notice", foreign[0].Err, peer.Offers())
 		}
 		again := slices.Clone(foreign)
-		peer.Submit(link, again)
+		peer.SubmitForeign(link, again)
 		if !errors.Is(again[0].Err, ErrNoFreeSlot) {
 			t.Fatalf("%v without a free slot, want %v", again[0].Err, ErrNoFreeSlot)
 		}

@@ -4,7 +4,7 @@ package dispatch
 // delivers them. Dispatcher.mu guards it.
 type delivery struct {
 	foreign foreignInputs
-	// seeds has those of the foreign tasks in one call of Submit, which assigns them.
+	// seeds has those of the foreign tasks in one call of SubmitForeign, which assigns them.
 	seeds    foreignSeeds
 	waiter   Waiter
 	finished []Finished // the outcomes of waiter

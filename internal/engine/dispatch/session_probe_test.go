@@ -36,7 +36,7 @@ func TestProbe_ForeignTaskAfterAStandstill_WaitsForItsOwner(t *testing.T) {
 		d := open(t, Options{})
 		ses, foreign := attach(t, d, "w", 1, "f"), ownTask("t", "f", "")
 		foreign.Foreign = 1
-		submit(t, d, newClient(), 1, foreign)
+		d.SubmitForeign(newClient(), []ForeignSubmission{{Submission: Submission{Number: 1, Task: foreign}}})
 		assigned(t, ses)
 		d.mu.Lock()
 		d.clock.awake = d.clock.awake.Add(-25 * time.Second)

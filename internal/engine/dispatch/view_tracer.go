@@ -210,6 +210,9 @@ func (tr *trail) lose(cause error) {
 }
 
 func (ts *trails) taskFinished(e *balance.Effect) {
+	if e.Foreign { // its owner traces it, and a task of this balancer may have the same ID
+		return
+	}
 	tr := ts.byTask[e.TaskID]
 	if tr == nil {
 		return

@@ -17,11 +17,11 @@ type recorder struct {
 	got chan task.Task
 }
 
-func (r *recorder) Submit(w dispatch.Waiter, batch []dispatch.Submission) {
+func (r *recorder) SubmitForeign(w dispatch.Waiter, batch []dispatch.ForeignSubmission) {
 	for i := range batch {
 		r.got <- batch[i].Task
 	}
-	r.Backend.Submit(w, batch)
+	r.Backend.SubmitForeign(w, batch)
 }
 
 func TestHandover_EveryField_ReachesThePeer(t *testing.T) {

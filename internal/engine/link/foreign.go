@@ -93,26 +93,10 @@ func (o *owner) run(m *linkpb.Assign) {
 		l.numbers++
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
-		inputs, steps := inputsFromWire(t.Inputs), stepsFromWire(t.Steps)
-		saves := t.TakesSaves || o.noSaves != nil // so that the handler learns why it can't save
-		attempts := 2                             // only the owner retries; here the limit decides dispatch.Assignment.Last
-		if t.LastAttempt {
-			attempts = 1
-		}
-		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Steps: steps, Journal: t.RunJournal, TakesSaves: saves, Task: task.Task{
-			ForeignInputs: int32(dispatch.InputBytes(inputs) + dispatch.StepBytes(steps)), HasSaves: t.HasSaves,
-			ForeignCounted: uint8(t.CountedAttempt),
-			ID:             t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
-			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
-			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
-		}})
-		batch[len(batch)-1].KeySeed = seedFromWire(t)
-		batch[len(batch)-1].EnqueuedMicros = t.EnqueueTimeUs
-		batch[len(batch)-1].Trial = time.Duration(t.TrialUs) * time.Microsecond
-		addMoreSaves(&batch[len(batch)-1], t)
+		batch = append(batch, o.submission(now, f.number, t))
 		t.Payload, t.Metadata, t.Inputs, t.Steps, t.RunJournal = nil, nil, nil, nil, nil // l.reader keeps the message
 	}
-	l.backend.Submit(&l.outcomes, batch)
+	l.backend.SubmitForeign(&l.outcomes, batch)
 	for i := range batch {
 		b := &batch[i]
 		f := *l.running.Find(b.Number)
@@ -125,6 +109,32 @@ func (o *owner) run(m *linkpb.Assign) {
 	}
 	clear(batch)
 	l.batch = batch
+}
+
+// submission converts a valid task of the owner.
+func (o *owner) submission(now time.Time, number uint64, t *linkpb.Task) dispatch.ForeignSubmission {
+	s := dispatch.ForeignSubmission{
+		Bidder: o.bidder, Trial: time.Duration(t.TrialUs) * time.Microsecond,
+		TakesSaves: t.TakesSaves || o.noSaves != nil, // so that the handler learns why it can't save
+		KeySeed:    seedFromWire(t), EnqueuedMicros: t.EnqueueTimeUs,
+		Inputs: inputsFromWire(t.Inputs), Steps: stepsFromWire(t.Steps), Journal: t.RunJournal,
+	}
+	attempts := 2 // only the owner retries; here the limit decides dispatch.Assignment.Last
+	if t.LastAttempt {
+		attempts = 1
+	}
+	s.Number = number
+	s.Task = task.Task{
+		ID: t.TaskId, Function: t.Function, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority),
+		Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), Metadata: t.Metadata,
+		TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, HasSaves: t.HasSaves,
+		Foreign: t.Attempt, ForeignCounted: uint8(t.CountedAttempt), MaxAttempts: attempts,
+		ForeignInputs:  int32(dispatch.InputBytes(s.Inputs) + dispatch.StepBytes(s.Steps)),
+		Deadline:       now.Add(time.Duration(t.RemainingUs) * time.Microsecond),
+		AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
+	}
+	addMoreSaves(&s, t)
+	return s
 }
 
 // valid reports whether a task can be submitted. Another version may allow more.

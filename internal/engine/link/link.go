@@ -24,7 +24,7 @@ import (
 
 // Backend accepts tasks and workers. It is a dispatch.Dispatcher or a decorator of it.
 type Backend interface {
-	Submit(w dispatch.Waiter, batch []dispatch.Submission)
+	SubmitForeign(w dispatch.Waiter, batch []dispatch.ForeignSubmission)
 	Abandon(w dispatch.Waiter, tickets ...dispatch.Ticket)
 	Stop(t dispatch.Ticket, reason string)
 	Progress(tickets []dispatch.Ticket) []dispatch.Progress
@@ -79,7 +79,7 @@ type Link struct {
 // buffers are the slices that a Link reuses to avoid allocations.
 type buffers struct {
 	encoded []byte
-	batch   []dispatch.Submission
+	batch   []dispatch.ForeignSubmission
 	results []*linkpb.Result
 	unused  []*foreign
 }

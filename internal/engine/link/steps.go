@@ -96,7 +96,7 @@ func moreSavesToWire(t *linkpb.Task, more *dispatch.MoreSaves) {
 }
 
 // addMoreSaves is the reverse of moreSavesToWire, for a submission that has the rest of t.
-func addMoreSaves(to *dispatch.Submission, t *linkpb.Task) {
+func addMoreSaves(to *dispatch.ForeignSubmission, t *linkpb.Task) {
 	receives := slices.ContainsFunc(to.Steps, func(s task.Step) bool { return s.Kind.TakesSignals() })
 	to.Task.Paged = receives || len(t.NextPage) > 0
 	repeat := task.Repeat{All: t.RepeatFailed, Steps: t.RepeatSteps}

@@ -488,3 +488,10 @@ async def test_a_task_that_waits_only_for_its_time_gets_another(client):
     assert await client.reschedule_tasks(key="k", delay=0, dry_run=True) == BulkResult(1, refused=1)
     assert await client.reschedule_tasks(key="k", delay=0) == BulkResult(1, 1, refused=1)
     assert (await client.get("b")).state != State.SCHEDULED
+
+
+@pytest.mark.parametrize("overlap", ["cancel-running", "cancel_running", "queue-one", "queue_one"])
+async def test_overlap_of_a_schedule_takes_both_spellings(client, overlap):
+    put = await client.schedules.put("s", total, cron="0 0 1 1 *", overlap=overlap)
+    assert put.overlap == overlap.replace("-", "_")
+    assert (await client.schedules.trigger("s", overlap=overlap)).status == "enqueued"

@@ -18,7 +18,7 @@ from .graphs import AnyStep
 from .info import State, time_of
 from .options import duration, timestamp
 
-Overlap = Literal["skip", "queue_one", "cancel_running", "allow"]
+Overlap = Literal["skip", "queue_one", "queue-one", "cancel_running", "cancel-running", "allow"]
 CatchUp = Literal["last", "none", "all"]
 
 _MAX_PAYLOAD = 3 << 20
@@ -48,7 +48,10 @@ class ScheduleOptions(Timing, total=False):
     """The keyword arguments of `Schedules.put`."""
 
     overlap: Overlap | None
-    """What happens to a run while an earlier one has no outcome. Default: "skip"."""
+    """What happens to a run while an earlier one has no outcome. Default: "skip".
+
+    You may write "_" or "-" within a name. `ScheduleInfo.overlap` always has "_".
+    """
     catch_up: CatchUp | None
     """Which missed ticks run. Default: "last"."""
     catch_up_window: Duration | None
@@ -182,7 +185,7 @@ def overlap_value(overlap: Overlap | None) -> str | None:
 def _choice(name: str, value: str | None, choices: Any) -> str | None:
     if value is not None and value not in get_args(choices):
         raise ValueError(f"invalid {name} {quote(value)}: give one of {get_args(choices)}")
-    return value and f"{name}_{value}".upper()
+    return value and f"{name}_{value}".upper().replace("-", "_")
 
 
 def _task(given: AnyStep) -> task_pb2.EnqueueTask:

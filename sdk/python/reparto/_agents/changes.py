@@ -18,9 +18,9 @@ from typing import Any, NamedTuple, NoReturn
 import pydantic
 
 from .._errors import Fail
+from .._lost import Lost
 from .._steps import nested, values
 from .._steps.descriptions import _fields_of
-from .lost import Lost
 
 log = logging.getLogger("reparto")
 

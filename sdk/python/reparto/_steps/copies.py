@@ -21,10 +21,14 @@ class Copy:
         # By their ids, its errors and parts with the names that they lack; None if unknown.
         self._gaps: dict[int, tuple[object, list[str] | None]] = {}
         self.error = self._error(saved)
-        found = _classes_named(name := saved.get("classes", [""])[0])
+        self._class_name = name = saved.get("classes", [""])[0]
+        found = _classes_named(name)
         self.class_is_loaded = bool(found)
         #: An `except` that has matched the original certainly matches it.
         self.has_class = len(found) == 1 and class_name(type(self.error)) == name
+
+    def class_is_loaded_now(self) -> bool:
+        return bool(_classes_named(self._class_name))
 
     def explains(self, error: BaseException) -> bool:
         """Report whether an AttributeError comes from the read of what only the original had."""
@@ -40,13 +44,14 @@ class Copy:
             if describe(sentinel) | {"global": saved["global"]} == saved:
                 return sentinel
         for name in saved.get("classes", ()):
+            own_name = saved["classes"][0]
             for kind in _classes_named(name)[-1:]:
                 with contextlib.suppress(Exception):
-                    if not hasattr(kind, "__del__"):
+                    if name == own_name and not hasattr(kind, "__del__"):
                         return _checked(self._instance(kind, saved), saved)
                 with contextlib.suppress(Exception):  # a class of an extension may refuse this too
                     names = frozenset([*saved.get("fields", ()), *saved.get("lacks", ())])
-                    error = self._instance(_harmless_subclass(kind, names), saved)
+                    error = self._instance(_harmless_subclass(kind, own_name, names), saved)
                     vars(error)[SAVED] = saved
                     return error
         return Exception(saved.get("text", ""))
@@ -55,7 +60,8 @@ class Copy:
         args = [self._read(each, None) for each in saved.get("args", [saved["text"]])]
         error = _blank(kind, args, [self._error(each) for each in saved.get("members", ())])
         lacks = saved.get("lacks", None if "lossy" in saved else [])
-        self._fill(error, saved, lacks if class_name(kind) == saved["classes"][0] else None)
+        loaded = kind.__bases__[0] if SAVED in vars(kind) else kind  # see `_harmless_subclass`
+        self._fill(error, saved, lacks if class_name(loaded) == saved["classes"][0] else None)
         if "cause" in saved:
             BaseException.__setattr__(error, "__cause__", self._error(saved["cause"]))
         return error
@@ -183,7 +189,11 @@ def _checked(error: BaseException, saved: dict[str, Any]) -> BaseException:
 
 
 @functools.lru_cache(maxsize=256)
-def _harmless_subclass(kind: type, fields: frozenset[str]) -> type:
+def _harmless_subclass(kind: type, original: str, fields: frozenset[str]) -> type:
+    """It has the name of the original's class, also if `kind` is only a base of that."""
+    module, _, qualname = original.rpartition(":")
+    short_name = qualname.rpartition(".")[2]
+
     def get(self: object, name: str) -> object:
         with contextlib.suppress(Exception):
             if own := getattr(kind, "__getattr__", None):
@@ -192,18 +202,18 @@ def _harmless_subclass(kind: type, fields: frozenset[str]) -> type:
 
     members: dict[str, Callable[..., object] | _Absent | str] = {
         **{name: _Absent(name) for name in fields},
-        "__module__": kind.__module__,
-        "__qualname__": kind.__qualname__,
+        "__module__": module or "builtins",
+        "__qualname__": qualname,
         "__getattribute__": object.__getattribute__,
         "__getattr__": get,
         "__str__": lambda self: vars(self)[SAVED]["text"],
-        "__repr__": lambda self: f"{kind.__name__}({str(self)!r})",
+        "__repr__": lambda self: f"{short_name}({str(self)!r})",
         "__reduce__": lambda self: (_unpickle, (vars(self)[SAVED],)),
         "__bool__": lambda self: True,
         "__del__": lambda self: None,
         SAVED: "",
     }
-    return type(kind.__name__, (kind,), members)
+    return type(short_name, (kind,), members)
 
 
 def _unpickle(saved: dict[str, Any]) -> BaseException:

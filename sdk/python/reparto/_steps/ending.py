@@ -4,12 +4,12 @@ import logging
 from collections.abc import Callable, Collection
 from typing import NoReturn
 
-from .. import _unfit
-from .._errors import Snooze, Suspended
+from .. import _rollback
+from .._errors import Fail, Snooze, Suspended
 from .._raised import attribute, chain_of, is_a
 from .._text import quote
 from ..v1 import worker_pb2 as pb
-from . import revision
+from . import mismatches, revision
 from .blocking import result_of
 from .call import Call
 from .checkpoints import Checkpoints
@@ -157,6 +157,10 @@ class Ending:
             self._run_again()
         elif failure.copy and failure.copy.class_is_loaded and not failure.copy.has_class:
             self._need_original(failure)
+        elif not only_paused and (mismatch := mismatches.of_missing_class(self._pass, failure)):
+            self._activity.abort(mismatch)
+        else:  # a deploy has changed what follows the error
+            self._journal.update(failure.entry, next_call=call.key)
 
     async def _begin_again(self, save: pb.Save) -> None:
         await self._checkpoints.end_replay()  # progress outlasts the names
@@ -167,11 +171,10 @@ class Ending:
 
     def _check_end(self, scope: Scope, error: BaseException | None, step: Call | None) -> None:
         """Check the result or error of the handler, or of the function of `step`."""
-        for failure in list(scope.failures.unfollowed.values()):
-            if (copy := failure.copy) and not copy.has_class and failure.entry:
-                is_unmatched = copy.class_is_loaded or failure is scope.failures.source_of(error)
-                if is_unmatched and failure.entry.next_call:  # the original had matched an `except`
-                    self._need_original(failure)
+        for failure in scope.failures.in_doubt():
+            self._check_early_end(scope, failure, error)
+            if not step and (escape := mismatches.of_escape(self._pass, failure, error)):
+                self._activity.abort(escape)
         if error is None or self._activity.verdict:
             return
         if any(call.entry and call.entry.old for call in scope.failures.all):
@@ -179,6 +182,21 @@ class Ending:
                 self._warn(ruling.quoted, _QUOTED)
                 self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
                 self._run_again()
+
+    def _check_early_end(self, scope: Scope, failure: Call, error: BaseException | None) -> None:
+        """Check an end that comes before the call that has followed a failure in an earlier pass."""
+        if not (copy := failure.copy) or copy.has_class:
+            return
+        escapes = failure is scope.failures.source_of(error)
+        # Some libraries make a class only when an `except` names it.
+        if copy.class_is_loaded or escapes and copy.class_is_loaded_now():
+            return self._need_original(failure)
+        is_interrupted = error is not None and not escapes and not is_a(error, Fail)
+        mismatch = None if is_interrupted else mismatches.of_missing_class(self._pass, failure)
+        if mismatch:
+            self._activity.abort(mismatch)
+        elif escapes:
+            self._need_original(failure)
 
     def _forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:
         """Forget the failures that a retry repeats after this error, and mark those that stay."""
@@ -200,16 +218,26 @@ class Ending:
         )
         self._warn(ruling.quoted, _QUOTED)
         if ruling.kept and not step and self._host.policy.keeps_failures:
-            self._host.warn(
-                "kept",
-                f"the handler has ended with the kept failure of {quote(ruling.kept[0].name)}, "
-                "which each retry gets again: give the step more attempts, or use "
-                '"reparto retry ID --repeat NAME"',
-            )
+            self._warn_of_kept(ruling.kept[0])
         self._warn(
             [call for call in ruling.unclear if not call.decision],
             "%s does not repeat its failed step %s, since its own error does not single that out: "
             "if that is safe, raise that error from the step's, or name the step in a retry",
+        )
+
+    def _warn_of_kept(self, failure: Call) -> None:
+        kind = "kept"
+        advice = (
+            "give the step more attempts; if nothing else has done its work, "
+            'use "reparto retry ID --repeat NAME"'
+        )
+        lacks_next_call = failure in self._top.failures.in_doubt()
+        if lacks_next_call and mismatches.is_abandoned(self._pass, failure):
+            kind, advice = "abandoned", f"an earlier pass has handled it, so {_rollback.ADVICE}"
+        self._host.warn(
+            kind,
+            f"the handler has ended with the kept failure of {quote(failure.name)}, "
+            f"which each retry gets again: {advice}",
         )
 
     def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:
@@ -231,7 +259,7 @@ class Ending:
         )
         self._host.note_flaw(f"copy of {kind}", message)
         if call.decision:
-            return self._activity.abort(_unfit.sdk_fail(message, reason="STEP_OUTCOME_CHANGED"))
+            return self._activity.abort(_rollback.fail(message, reason="STEP_OUTCOME_CHANGED"))
         if call.kind is Kind.STEP and call.name not in self._saved:
             self._journal.update(call.entry, rerun=True)
         else:

@@ -47,16 +47,20 @@ class Failures:
             self.unfollowed[call.branch] = call
 
     def note_call(self, call: Call) -> list[Call]:
-        """Return the failures after which an earlier pass has made another call than this one."""
+        """Return the failures after which an earlier pass has made another call than this one.
+
+        Their entries keep that other call, until the caller accepts the change.
+        """
         strayed = []
         ended = itertools.takewhile(branches.has_ended, reversed(self.unfollowed))
         for branch in [call.branch, *ended]:
             if (failure := self.unfollowed.get(branch)) and (entry := failure.entry):
                 self._journal.update(entry, then=entry.then or call.key)
                 if call.kind is not Kind.CHECKPOINT:
-                    if entry.next_call not in ("", call.key):
+                    if entry.next_call in ("", call.key):
+                        self._journal.update(entry, next_call=call.key)
+                    else:
                         strayed.append(failure)
-                    self._journal.update(entry, next_call=call.key)
                     del self.unfollowed[branch]
         if call.kind in (Kind.SLEEP, Kind.CHECKPOINT):
             while self._unpaused:
@@ -67,16 +71,16 @@ class Failures:
                 self._note_acted(key)
         return strayed
 
-    def in_doubt(self) -> set[Call]:
+    def in_doubt(self) -> list[Call]:
         """Return the replayed failures whose next call is still to be compared."""
-        return {call for call in self.unfollowed.values() if call.past and call.past.next_call}
+        return [call for call in self.unfollowed.values() if call.past and call.past.next_call]
 
     def note_read(self, cursor: str) -> None:
         self._unmoved.setdefault(cursor, len(self.all))
 
     def note_move(self, cursor: str) -> None:
         """Mark the failures since the read of a checkpoint, which now gets another value."""
-        for call in set(self.all[self._unmoved[cursor] :]) - self.in_doubt():
+        for call in set(self.all[self._unmoved[cursor] :]).difference(self.in_doubt()):
             if call.entry and call.entry.failed:
                 self._journal.update(call.entry, moved=True)
         self._unmoved[cursor] = len(self.all)

@@ -5,7 +5,7 @@ import re
 import threading
 from collections.abc import Iterable, Sequence
 
-from .. import _unfit
+from .. import _rollback, _unfit
 from .._text import quote
 from ..v1 import worker_pb2 as pb
 from .call import Call
@@ -28,6 +28,7 @@ class Names:
         self._kinds = {each.name: "child" for each in task.inputs if each.name} | {
             step.name: _kind_of(step) for step in task.steps
         }
+        self._saved = frozenset(self._kinds)  # by earlier attempts
         #: Earlier attempts have saved more than checkpoints.
         self.has_calls = any(kind != "checkpoint" for kind in self._kinds.values())
         self._timeouts: dict[str, int] = {}  # so many numbers of each name are certainly used
@@ -90,9 +91,13 @@ class Names:
 
     def _check(self, name: str, kind: str) -> None:
         check_name(name)
-        if (known := self._kinds.get(name, kind)) != kind:
-            message = f"the name {quote(name)} is that of a {known}: give the {kind} another"
-            raise _unfit.sdk_fail(message, reason="STEP_NAME_REUSED")
+        if (known := self._kinds.get(name, kind)) == kind:
+            return
+        if name in self._saved and name not in self._used:
+            problem = f"the run has saved {quote(name)} as a {known}, and now it is a {kind}"
+            raise _rollback.fail(problem, reason="STEP_NAME_REUSED")
+        message = f"the name {quote(name)} is that of a {known}: give the {kind} another"
+        raise _unfit.sdk_fail(message, reason="STEP_NAME_REUSED")
 
 
 def check_name(name: object, what: str = "name") -> None:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import TypeAlias
 
-from .. import _unfit
+from .. import _rollback, _unfit
 from .._errors import Fail, Retry
 from .._text import quote
 from .._transport.stream import Alone
@@ -31,20 +31,26 @@ def answered(saved: pb.Saved | None) -> Answer:
     return answer
 
 
-def check_answer(name: str, saved: pb.Saved | None, verb: str = "save") -> pb.Saved:
+def check_answer(
+    name: str, saved: pb.Saved | None, verb: str = "save", *, after_work: bool = False
+) -> pb.Saved:
     """Return an answer, or raise the error that it means for the call with this name."""
     if saved is None:
         raise asyncio.CancelledError("the attempt has ended")
     if saved.HasField("error"):
-        raise refusal(f"can't {verb} {quote(name)}", saved.error)
+        raise refusal(f"can't {verb} {quote(name)}", saved.error, after_work=after_work)
     return saved
 
 
-def refusal(what: str, error: Error) -> Fail | Retry:
+def refusal(what: str, error: Error, *, after_work: bool = False) -> Fail | Retry:
+    """`after_work` means that a step's function has run, which each retry would repeat."""
     message = f"{what}: {error.message}"
     if error.retry_after_ms:
         return Retry(message, reason=error.reason, after=error.retry_after_ms / 1000)
-    return _unfit.logged(Fail(message, reason=error.reason), what)
+    refused = _unfit.logged(Fail(message, reason=error.reason), what)
+    # The SDK has checked the names of this pass. Only the balancer knows a sleep that is not over.
+    is_former_name = error.reason == "STEP_NAME_REUSED" and not after_work
+    return _rollback.mark(refused) if is_former_name else refused
 
 
 def too_old_for(what: str, feature: str) -> Error:

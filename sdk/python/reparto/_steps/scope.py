@@ -46,6 +46,8 @@ class Pass:
     overlaps: bool = False
     #: The calls that have raised copies.
     copied: list[Call] = field(default_factory=list)
+    #: So many of them have come before the handler's last read of a saved checkpoint.
+    copied_before_read: int = 0
 
 
 class Scope:

@@ -77,7 +77,7 @@ class Executor:
                 payload = await self._download(handler, ctx)
             else:
                 self._check_size(len(ctx._assignment.payload))
-                payload = handler.decode(ctx._assignment.payload)
+                payload = handler.decode(ctx._assignment.payload, ctx._assignment)
             if handler.takes_file:
                 cleanup.enter_context(payload)
             if any(input.HasField("result_download") for input in ctx._assignment.inputs):
@@ -181,7 +181,7 @@ class Executor:
                 message = f"the payload has {blob.size_bytes} bytes; {handler.name} accepts {most}"
                 message += ": take it as a file, or raise the worker's max_payload"
                 raise _unfit.sdk_fail(message, reason="PAYLOAD_TOO_LARGE_FOR_WORKER")
-            return handler.decode(await self._blobs.download_bytes(blob))
+            return handler.decode(await self._blobs.download_bytes(blob), ctx._assignment)
         except NoVerdict as error:
             raise _transfer_failed("payload", error) from None
 

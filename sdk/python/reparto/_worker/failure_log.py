@@ -31,7 +31,7 @@ REMEDIES = {
     "PAYLOAD_TOO_LARGE_FOR_WORKER": "take the payload as a file, or raise max_payload",
     "PROCESS_DIED": "remove the cause of the crash, or name ProcessDied in retry_on",
     "RESULT_TOO_LARGE": "return less, or give the balancer --blobs or a higher --max-payload",
-    "STEP_NAME_REUSED": "give each call its own name",
+    "STEP_NAME_REUSED": "in a loop, add the index to the name; after a deploy, roll back",
     "STEP_OUTCOME_CHANGED": "check what both branches have done, then retry the task",
     "STEP_TIMEOUT": "raise the step's timeout, or catch StepTimeout",
     "STEP_VALUE_INVALID": "correct the value or its type",
@@ -43,11 +43,14 @@ REMEDIES = {
 _without_handler = LogLimit()
 
 
-def admit(ctx: Context, handler: Handler | None, reason: str, *, final: bool = True) -> str | None:
+def admit(
+    ctx: Context, handler: Handler | None, reason: str, *, final: bool = True, remedy: str = ""
+) -> str | None:
     """Count a failure against the log's rate limit, and return the suffix for its log line.
 
-    The suffix has the reason code and a remedy. None means that the caller must skip the line.
-    Only durable tasks are rate-limited and get a suffix: for any other task, return "".
+    The suffix has the reason code and a remedy, by default the usual one for that reason. None
+    means that the caller must skip the line. Only durable tasks are rate-limited and get a suffix:
+    for any other task, return "".
     """
     if not ctx._assignment.takes_saves:
         return ""
@@ -55,13 +58,15 @@ def admit(ctx: Context, handler: Handler | None, reason: str, *, final: bool = T
     count = limit.admit((ctx.function, reason, final))
     if count is None:
         return None
-    remedy = REMEDIES.get(reason, "correct the call")
+    remedy = remedy or REMEDIES.get(reason, "correct the call")
     return f'; {reason}: {remedy}; see "reparto get {ctx.task_id}"{count}'
 
 
-def write(ctx: Context, handler: Handler | None, reason: str, text: str, *, final: bool) -> None:
+def write(
+    ctx: Context, handler: Handler | None, reason: str, text: str, *, final: bool, remedy: str = ""
+) -> None:
     """Log the failure of a durable task; ignore other tasks. `text` must not quote user data."""
-    if ending := admit(ctx, handler, reason, final=final):
+    if ending := admit(ctx, handler, reason, final=final, remedy=remedy):
         details = outlook(ctx, final) + (text and f": {text}") + ending
         log.warning(f"{FAILED}%s", ctx.task_id, ctx.function, details)
 

@@ -50,7 +50,7 @@ class Handover:
         if task.inputs or len(payload) > self._max_payload or task.HasField("payload_download"):
             return False
         try:
-            value = payload if handler.takes_bytes else variables.run(handler.decode, payload)
+            value = payload if handler.takes_bytes else variables.run(handler.decode, payload, task)
             work = functools.partial(variables.run, call_in_thread, ctx, call, ctx, value)
             threads.submit(work, functools.partial(self._returned, ctx))
         except BaseException as error:

@@ -316,7 +316,8 @@ class Pool:
                         if returned:
                             result = await handover.result(ctx)
                         else:
-                            value = payload if handler.takes_bytes else handler.decode(payload)
+                            is_raw = handler.takes_bytes
+                            value = payload if is_raw else handler.decode(payload, task)
                             if ctx._standing and not ctx._standing.sure():
                                 await ctx._standing.wait()
                             ctx._standing = None

@@ -7,6 +7,7 @@ import random
 from collections.abc import Callable, Iterable
 from typing import Any, Union
 
+from .. import _rollback
 from .._backoff import Backoff, default_maximum
 from .._errors import Fail, Retry, Snooze, StepTimeout
 from .._raised import is_a
@@ -40,6 +41,8 @@ class RetryPolicy:
 
     def retries(self, error: BaseException) -> bool:
         """Report whether an error asks for another attempt, by itself or by this policy."""
+        if _rollback.is_needed(error):  # users can't name such an error in `retry_on`
+            return self.has_retry_on
         is_final = is_a(error, Fail) and not is_a(error, StepTimeout)
         return is_a(error, Retry, Snooze) or not is_final and self.matches(error)
 

@@ -1,4 +1,4 @@
-"""Stands in a replay's context for a value that could not be saved."""
+"""Stands for a value that a run has not saved."""
 
 from collections.abc import Callable
 from typing import Any, NoReturn

@@ -67,7 +67,7 @@ func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...
 		return children[i], nil
 	}
 	return none, run.Unreadable(ctx, name, fmt.Sprintf(
-		"the saved winner %.128q is not among the children, and a wait for other children needs a new name", winner))
+		"the saved winner %.128q is not among the children", winner))
 }
 
 // await waits for all of one or more children.

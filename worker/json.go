@@ -12,7 +12,8 @@ import (
 
 // JSON returns a Handler that decodes each payload as JSON into an In, calls f, and
 // encodes its result. If the payload can't be decoded, the task fails with reason
-// INVALID_PAYLOAD and f is not called. Errors of f have the same effect as those of any
+// INVALID_PAYLOAD and f is not called. If the task has saved something, a job or a RetryPolicy
+// retries that, so that a rollback helps. Errors of f have the same effect as those of any
 // Handler. client.SubmitJSON is the counterpart for clients. If In is any, or a struct without
 // fields, the payload may be empty.
 //
@@ -23,7 +24,11 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 		var in In
 		if err := json.Unmarshal(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
 			misfit := steps.Misfit(err) + ": the payload does not fit the handler's type"
-			return nil, failure.Wrap(err, failure.Error{Reason: string(reason.InvalidPayload), Misfit: misfit})
+			invalid := failure.Error{Reason: string(reason.InvalidPayload), Misfit: misfit}
+			if steps.RunIn(ctx).HasHistory() { // other code has read this payload before
+				invalid.Rollback = misfit + ": " + steps.RollbackAdvice
+			}
+			return nil, failure.Wrap(err, invalid)
 		}
 		out, err := f(ctx, t, in)
 		if err != nil {

@@ -21,8 +21,8 @@ import (
 //	worker.Handlers{"mail": policy.Wrap(mail)} // or handlers.With(policy.Wrap)
 type RetryPolicy struct {
 	// An error is retried if it matches one of On, as in errors.Is, or if If returns true. With
-	// neither, every error is retried that has no reason from Fail. A saved value that the handler
-	// can't read is always retried, so that a rollback helps.
+	// neither, every error is retried that has no reason from Fail. If today's code does not fit
+	// what the run has saved, that is always retried, so that a rollback helps.
 	On []error
 	If func(error) bool
 	// Backoff is the wait after the first failure. It doubles with each further one, up to
@@ -49,7 +49,7 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 	})
 }
 
-// addTo lets the policy decide about a value that a run can't read.
+// addTo lets the policy decide about an error that the run gives in place of the handler's outcome.
 func (p RetryPolicy) addTo(run *steps.Run, t Task) {
 	if run != nil {
 		task := t // a copy, so that t stays on the stack of a task without steps
@@ -69,7 +69,7 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 		e = failure.Combine(err)
 	}
 	retriesAll := len(p.On) == 0 && p.If == nil
-	matches := e.Unreadable || retriesAll && e.Unexpected() ||
+	matches := e.NeedsRollback() || retriesAll && e.Unexpected() ||
 		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
 	if !matches || e.Retry != failure.Unset {
 		return err

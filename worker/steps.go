@@ -18,7 +18,9 @@ var ErrSuspended = steps.ErrSuspended
 
 // StepError says why Step, Start or a related call was refused. Its fields are the call's Name, a
 // Reason such as STEP_NAME_REUSED, and a Message. If the handler returns the error, the attempt fails
-// with that reason. It is retried only if time can help, as with QUEUE_FULL.
+// with that reason. It is retried if time can help, as with QUEUE_FULL. A job or a RetryPolicy also
+// retries it if a rollback can help, because a deploy has changed the kind of a call or the type of
+// a child's result.
 type StepError = steps.Error
 
 // Step calls f, saves its value under name, and returns when that is on disk. Whenever the handler

@@ -91,5 +91,5 @@ func childResult[Out any](ctx context.Context, name string, result []byte, err e
 	if err != nil || len(result) == 0 && (isEmpty(none) || steps.RunIn(ctx).OmitsResult(name)) {
 		return none, err
 	}
-	return steps.Decode[Out](name, result)
+	return steps.DecodeResult[Out](steps.RunIn(ctx), name, result)
 }

@@ -135,6 +135,9 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 	if refused := l.addRecord(s.GetJournal()); refused != nil {
 		return &pb.Saved{Error: refused}
 	}
+	if refused := l.checkNames(s); refused != nil {
+		return &pb.Saved{Error: refused}
+	}
 	for _, step := range s.GetSteps() {
 		if size := len(step.GetValue()); size > l.maxPayload {
 			return &pb.Saved{Error: refusal(reason.NotesTooLarge,
@@ -173,6 +176,23 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 		}
 	}
 	return saved
+}
+
+// checkNames refuses the name of a sleep for a step or a child. The SDK knows only the sleeps that are over.
+func (l *ledger) checkNames(s *pb.Save) *pb.Error {
+	var names []string
+	for _, step := range s.GetSteps() {
+		names = append(names, step.GetName())
+	}
+	for _, c := range s.GetChildren() {
+		names = append(names, c.GetName())
+	}
+	for _, name := range names {
+		if _, isSleep := l.sleeps[name]; isSleep {
+			return refusal(reason.StepNameReused, "%q is the name of a sleep of this task", name)
+		}
+	}
+	return nil
 }
 
 func (l *ledger) start(c *pb.Child) *pb.Error {

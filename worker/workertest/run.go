@@ -114,7 +114,7 @@ func (r *Run) call(ctx context.Context, h worker.Handler, t worker.Task) ([]byte
 		var result []byte
 		var err error
 		steps.Handle(func() { result, err = h(run.In(ctx), t) })
-		end := run.End(steps.Exit{Err: err, Handler: func(ctx context.Context) error {
+		end := run.End(steps.Exit{Err: err, LastAttempt: t.LastAttempt, Handler: func(ctx context.Context) error {
 			t.Payload = slices.Clone(payload)
 			_, err := h(new(output.Recorder).In(ctx), t)
 			return err

@@ -43,6 +43,9 @@ type Error struct {
 	// Unreadable means that the handler can't read what its run has saved. A rollback helps, so every policy
 	// retries this one despite its Reason.
 	Unreadable bool
+	// Rollback, if not empty, says for the log how today's code does not fit what the run has saved. Every policy
+	// retries this one too. Unlike with Unreadable, the handler may catch the error, or give it a reason of its own.
+	Rollback string
 	// Misfit, if not empty, says why the payload can't be decoded, without quoting it.
 	Misfit string
 }
@@ -80,6 +83,9 @@ func Combine(err error) Error {
 		}
 		sum.RetryByDefault = cmp.Or(sum.RetryByDefault, e.RetryByDefault)
 		sum.Unreadable = sum.Unreadable || e.Unreadable
+		if sum.Reason == "" {
+			sum.Rollback = e.Rollback
+		}
 		sum.Misfit = cmp.Or(sum.Misfit, e.Misfit)
 		if sum.Retry == Unset {
 			sum.Retry, sum.After, sum.Snooze = e.Retry, e.After, e.Snooze
@@ -93,11 +99,14 @@ func Combine(err error) Error {
 }
 
 func (e *Error) applyDefault() {
-	mayPass := e.Retry == Unset && (e.Reason == string(reason.StepTimeout) || e.Unreadable)
+	mayPass := e.Retry == Unset && (e.Reason == string(reason.StepTimeout) || e.NeedsRollback())
 	if e.RetryByDefault == Yes && (e.Unexpected() || mayPass) {
 		e.Retry = Yes
 	}
 }
+
+// NeedsRollback reports whether the code that has saved the run's state would not have failed.
+func (e *Error) NeedsRollback() bool { return e.Unreadable || e.Rollback != "" }
 
 // Chosen reports whether the handler itself has given err a reason, or has decided about a retry. A policy that
 // names the error counts as that.
@@ -107,12 +116,29 @@ func Chosen(err error) bool {
 		if !ok {
 			return false
 		}
-		if !e.ByPolicy && (e.Reason != "" || e.Retry != Unset) || e.PolicyNames != nil && e.PolicyNames() {
+		if e.isOfHandler() || e.PolicyNames != nil && e.PolicyNames() {
 			return true
 		}
 		err = e.Err
 	}
 }
+
+// ChosenAround reports whether the handler has wrapped inner with a reason or a decision about a retry, to get err.
+func ChosenAround(err, inner error) bool {
+	ofInner, _ := errors.AsType[*Error](inner)
+	for {
+		e, ok := errors.AsType[*Error](err)
+		if !ok || e == ofInner {
+			return false
+		}
+		if e.isOfHandler() {
+			return true
+		}
+		err = e.Err
+	}
+}
+
+func (e *Error) isOfHandler() bool { return !e.ByPolicy && (e.Reason != "" || e.Retry != Unset) }
 
 // Unexpected reports whether the handler has chosen no consequence for the error.
 func (e *Error) Unexpected() bool { return e.Reason == "" && e.Retry == Unset && !e.Abandon }

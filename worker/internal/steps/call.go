@@ -318,9 +318,13 @@ func ValidName(name string) bool {
 
 func (r *Run) checkName(name string, k kind) error {
 	e, saved := r.saved[name]
+	_, isUsed := r.used[name] // also by a checkpoint
 	switch {
 	case !ValidName(name):
 		return Misuse(name, reason.InvalidStep, nameRule)
+	case saved && e.kind != k && !isUsed:
+		return needsRollback(name, reason.StepNameReused,
+			fmt.Sprintf("the run has saved this name as a %s, and now it is a %s", e.kind, k))
 	case saved && e.kind != k:
 		return Misuse(name, reason.StepNameReused,
 			fmt.Sprintf("the task has a %s of this name: give the %s another one", e.kind, k))

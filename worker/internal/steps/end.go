@@ -34,6 +34,8 @@ type Exit struct {
 	// Err is its error, or with Panicked, a result of PanicError.
 	Err      error
 	Panicked bool
+	// LastAttempt means that a failure now ends the task, even if it asks for a retry.
+	LastAttempt bool
 	// Handler calls it once more, for a rehearsal. nil: there are none.
 	Handler func(context.Context) error
 }
@@ -97,6 +99,9 @@ func (r *Run) end(exit Exit) (end Ending) {
 		if !suspends && !r.stopped {
 			r.checkEnd(err, exit.Panicked, r.failures.all)
 		}
+		if !suspends && !r.stopped && err != nil && !exit.Panicked {
+			r.keepAbandoned(err, escaped)
+		}
 		r.flush()
 	}
 	switch {
@@ -105,7 +110,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 	case r.interrupted != nil:
 		return end
 	case r.verdict != nil:
-		end.Err = r.verdict
+		end.Err = r.finalVerdict(exit)
 	case r.stopped:
 		end.Again = true
 	case r.nextLife != nil:

@@ -14,6 +14,8 @@ type sequels struct {
 	unfollowed []*received
 	// expected has, by Failure.Then, the replayed failures after which the handler has not yet made that call.
 	expected map[journal.ID][]*received
+	// doubted are the failures for which askOperator has stopped the pass.
+	doubted []*received
 }
 
 func (r *Run) unfollowedIn(outer *call) *[]*received {

@@ -210,6 +210,8 @@ func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
 		return nil
 	case t.passesOn && f.entry.Panicked: // the panic has ended that worker, so the handler has not handled it
 		return r.drop
+	case t.passesOn && f.call.decides(): // with needOriginal, the old code could not use the copy after a rollback
+		return r.refuseRepeat
 	case t.passesOn:
 		return r.needOriginal
 	case c.Bare() && !c.GaveAPart() && !r.checkpoints.explainsTurn(f):
@@ -218,20 +220,34 @@ func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
 	return nil
 }
 
-// askOperator fails the task, since both to go on and to call the step could take a second branch.
+// askOperator fails the attempt, since both to go on and to call the step could take a second branch.
 func (r *Run) askOperator(f *received) {
-	f.entry.Rehearsed = true
-	r.journal.Revised(f.call.failureID)
-	r.verdict = Misuse(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of this "+
-		"step's error: if a deploy has changed that, retry the task; otherwise first "+CopyAdvice)
+	r.sequels.doubted = append(r.sequels.doubted, f)
+	r.verdict = needsRollback(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of "+
+		"this step's error, and an operator's retry with this code would take that second branch: "+CopyAdvice+
+		"; if a deploy has changed the error")
+}
+
+// leaveToOperator is called if the verdict ends the task. An operator's retry then gets past askOperator.
+func (r *Run) leaveToOperator() {
+	for _, f := range r.sequels.doubted {
+		f.entry.Rehearsed = true
+		r.journal.Revised(f.call.failureID)
+	}
 }
 
 // guardDecision stops the pass if a decision would be repeated for the sake of its original.
 func (r *Run) guardDecision(c *call) {
 	if earlier := r.journal.Failure(c.failureID); earlier != nil && earlier.Mode == journal.RunAgain && c.decides() {
-		r.stop(Misuse(c.name, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
-			"a decision is not repeated: list the error in Options.Errors, and retry the task"))
+		r.stop(errDecision(c.name))
 	}
+}
+
+func (r *Run) refuseRepeat(f *received) { r.verdict = errDecision(f.name) }
+
+func errDecision(step string) error {
+	return needsRollback(step, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
+		"a decision is not repeated: list the error in Options.Errors; if a deploy has changed the error")
 }
 
 // checkOutcome fails the attempt if a step has succeeded after the handler had acted on its failure.

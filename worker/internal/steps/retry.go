@@ -174,10 +174,16 @@ func (r *Run) warnOfKept(n naming) {
 	if !r.host.KeepsFailures {
 		return
 	}
+	if f := r.abandoned(n); f != nil {
+		r.host.Warn(Warning{Name: f.name, Unproven: true,
+			Message: "the handler has ended with a kept failure that an earlier pass has handled: " + RollbackAdvice})
+		return
+	}
 	for _, f := range lastOfEachName(n.named) {
 		if f.handled && f.call.decides() {
 			r.host.Warn(Warning{Name: f.name, Unproven: true, Message: "the handler has ended with a kept failure, which " +
-				`each retry gets again: give the step more Attempts, or use "reparto retry ID --repeat NAME"`})
+				"each retry gets again: give the step more Attempts; if nothing else has done its work, " +
+				`use "reparto retry ID --repeat NAME"`})
 			return
 		}
 	}

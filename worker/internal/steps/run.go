@@ -122,6 +122,8 @@ const (
 // Run is one pass: one call of a handler. Its methods may be called concurrently.
 type Run struct {
 	restored int // how many names earlier attempts have saved, apart from pauses
+	// hasHistory means that earlier attempts have saved anything.
+	hasHistory bool
 
 	host  Host
 	began time.Time
@@ -178,8 +180,9 @@ type Run struct {
 	cutOff string
 	// verdict, if not nil, fails the attempt whatever the handler returns.
 	verdict error
-	// unreadable is the first error of Unreadable, and retryRules decide whether it is retried.
+	// unreadable is the first error of Unreadable.
 	unreadable error
+	// retryRules decide whether that error or the verdict is retried.
 	retryRules []func(error) error
 	// advanced means that this pass has saved a step or a child, or has got a child's outcome.
 	advanced bool
@@ -234,7 +237,7 @@ func NewRun(host Host, s State) *Run {
 		tries: map[journal.ID]int{}, journal: journal.Load(s.Records), lineages: lineages{}, contents: newContents(),
 		signals: map[string][]*pb.Signal{}, timeouts: map[string]int{}, receiving: map[string]bool{},
 	}
-	r.began = time.Now()
+	r.began, r.hasHistory = time.Now(), len(s.Steps)+len(s.Children)+len(s.Records) > 0
 	r.checkpoints.holdUntil = r.began.Add(longestHold)
 	r.checkpoints.replays = len(s.Children)+len(s.Records) > 0 ||
 		slices.ContainsFunc(s.Steps, func(s *pb.Step) bool { return !s.GetReplace() })
@@ -364,6 +367,8 @@ func (r *Run) send(ctx context.Context, name string, s *pb.Save) (*pb.Saved, err
 	switch {
 	case err != nil:
 		return nil, r.interruption(err)
+	case isFormerSleep(s, answer):
+		return answer, needsRollback(name, reason.StepNameReused, "the run has saved this name as another kind of call")
 	case answer.GetError() != nil:
 		return answer, Refusal(name, answer.GetError())
 	case len(answer.GetChildren()) != len(s.GetChildren()):

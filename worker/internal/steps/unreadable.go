@@ -12,7 +12,7 @@ import (
 	"reparto/worker/internal/failure"
 )
 
-const unreadableAdvice = "roll back the deploy, or make the type read the old value"
+const unreadableAdvice = RollbackAdvice + ", or make the type read the old value"
 
 // Read decodes the saved value of a step or a checkpoint. If the value does not fit T, the whole attempt fails, even if
 // the handler ignores the returned error.
@@ -55,31 +55,14 @@ func (r *Run) spoilSteps(outer *call) {
 	}
 }
 
-// AddRetryRule lets a middleware decide whether to retry an attempt that could not decode a saved value. The handler
-// may swallow the decoding error before it reaches the middleware, so Run.End passes that error to each registered rule
-// directly. Register the innermost middleware's rule first. r may be nil.
-func (r *Run) AddRetryRule(rule func(error) error) {
-	if r == nil {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.retryRules = append(r.retryRules, rule)
-}
-
 // endUnreadable ends an attempt that could not decode a saved value. It skips saving the run journal (the errors that
 // the handler has caught, and the order in which its calls ended), so the next attempt resumes as after a crash. It
 // releases r.mu while the functions from AddRetryRule decide whether to retry.
 func (r *Run) endUnreadable(exit Exit) Ending {
-	err, rules := r.unreadable, r.retryRules
-	r.mu.Unlock()
-	defer r.mu.Lock()
-	for _, rule := range rules {
-		err = rule(err)
-	}
+	err := r.applyRetryRules(r.unreadable)
 	// The attempt fails with the decoding error (err), which replaces the error that the handler has returned
 	// (exit.Err). If the handler's error asked for a retry, copy that request and its delay to err. But if one of the
-	// rules above has already marked err as retryable or as final, keep that mark.
+	// rules has already marked err as retryable or as final, keep that mark.
 	asked := failure.Combine(exit.Err)
 	if asked.Retry == failure.Yes && failure.Combine(err).Retry == failure.Unset {
 		err = &failure.Error{Err: err, Retry: failure.Yes, After: asked.After}

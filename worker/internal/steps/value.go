@@ -67,8 +67,8 @@ func unmarshal(saved []byte, to any) error {
 func Decode[T any](name string, saved []byte) (T, error) {
 	value, err := decode[T](saved)
 	if err != nil {
-		return value, Misuse(name, reason.StepValueInvalid, fmt.Sprintf(
-			"the saved value does not fit the type %T: %v: a call whose type has changed needs a new name", value, err))
+		return value, Misuse(name, reason.StepValueInvalid,
+			fmt.Sprintf("the saved value does not fit the type %T: %v", value, err))
 	}
 	return value, nil
 }

@@ -1,0 +1,114 @@
+package steps
+
+// This file has the errors that a rollback cures, because today's code does not fit what the run has saved. A handler
+// can catch them, unlike those of unreadable.go. If it does not, a job or a RetryPolicy retries the attempt, which
+// leaves time for the rollback. No message here may advise a new name or --repeat: either could repeat a payment.
+
+import (
+	"fmt"
+	"slices"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
+)
+
+// RollbackAdvice is the remedy for these errors.
+const RollbackAdvice = "roll back the deploy"
+
+// needsRollback returns such an error. problem goes into the log, so it must not quote a value.
+func needsRollback(name string, why reason.Reason, problem string) error {
+	err := &Error{name, string(why), problem + ": " + RollbackAdvice}
+	return failure.Wrap(err, failure.Error{Reason: string(why), Type: new(failure.StepErrorType), Rollback: err.Error()})
+}
+
+// HasHistory reports whether earlier attempts have saved anything. r may be nil.
+func (r *Run) HasHistory() bool { return r != nil && r.hasHistory }
+
+// DecodeResult is Decode for the result of a child. If a worker has written the result, only a deploy makes it unfit.
+// The answer to a manual child may just be malformed, so its error is final.
+func DecodeResult[T any](r *Run, name string, result []byte) (T, error) {
+	r.mu.Lock()
+	isAnswer := r.contents.manual[name]
+	r.mu.Unlock()
+	if isAnswer {
+		return Decode[T](name, result)
+	}
+	value, err := decode[T](result)
+	if err == nil {
+		return value, nil
+	}
+	problem := fmt.Sprintf("the child's result does not fit the type %T: %s", value, Misfit(err))
+	if len(result) == 0 {
+		problem = "the child has stored no result; to ignore the result of a job, call it through its field Job"
+	}
+	return value, needsRollback(name, reason.StepValueInvalid, problem)
+}
+
+// isFormerSleep reports whether the balancer has refused a name that only it knows: that of a sleep which is not over.
+// The refusal of a step does not count, since its function has run, and each retry would run it again.
+func isFormerSleep(s *pb.Save, answer *pb.Saved) bool {
+	return answer.GetError().GetReason() == string(reason.StepNameReused) && len(s.GetSteps()) == 0
+}
+
+// abandoned returns a failure on which an earlier pass has acted, and with which the handler now ends instead; or nil.
+// For example, a deploy has reworded an error, so that errors.Is no longer matches its copy.
+func (r *Run) abandoned(escaped naming) *received {
+	if r.journal.Parallel() { // the handler may have ended before another goroutine has made the missing call
+		return nil
+	}
+	missed := r.missed(escaped.named)
+	at := slices.IndexFunc(missed, func(f *received) bool {
+		isHandledStep := f.call.kind == step && f.entry.Acted && !f.enclosed
+		return isHandledStep && f.replay.copy != nil && !r.checkpoints.explainsTurn(f)
+	})
+	if at < 0 {
+		return nil
+	}
+	return missed[at]
+}
+
+// keepAbandoned stops the pass if its error would make a retry repeat a step whose fallback has run, or would end a
+// job. It respects a handler that has wrapped the error with Fatal, Fail or Retry.
+func (r *Run) keepAbandoned(err error, escaped naming) {
+	f := r.abandoned(escaped)
+	if f == nil || len(r.retryRules) == 0 || failure.ChosenAround(err, f.err) {
+		return
+	}
+	r.stop(needsRollback(f.name, reason.StepOutcomeChanged, "the handler no longer catches this step's saved error"))
+}
+
+// finalVerdict returns r.verdict, with a retry if a rollback helps and a rule asks for one. It may release r.mu.
+func (r *Run) finalVerdict(exit Exit) error {
+	err := r.verdict
+	if failure.Combine(err).Rollback != "" {
+		err = r.applyRetryRules(err)
+	}
+	if exit.LastAttempt || failure.Combine(err).Retry != failure.Yes {
+		r.leaveToOperator()
+	}
+	return err
+}
+
+// AddRetryRule lets a middleware decide whether to retry an attempt that needs a rollback. The handler may swallow the
+// error before it reaches the middleware, so Run.End passes that error to each registered rule directly. Register the
+// innermost middleware's rule first. r may be nil.
+func (r *Run) AddRetryRule(rule func(error) error) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.retryRules = append(r.retryRules, rule)
+}
+
+// applyRetryRules releases r.mu meanwhile, since a rule may call the application.
+func (r *Run) applyRetryRules(err error) error {
+	rules := r.retryRules
+	r.mu.Unlock()
+	defer r.mu.Lock()
+	for _, rule := range rules {
+		err = rule(err)
+	}
+	return err
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"reparto/gen/reason"
 	"reparto/internal/core/task"
@@ -49,6 +50,9 @@ func explainKeptFailures(h *task.History) (text string) {
 	if len(kept) > 0 {
 		text = fmt.Sprintf(" Its handler has gone on after these steps failed, so their failures are kept: %s.",
 			task.FewNames(kept))
+	}
+	if h.MayNeedRollback() {
+		return strings.Join(append([]string{text}, h.Advice()...), " ")
 	}
 	if slices.Contains(kept, h.FailedIn()) {
 		text += fmt.Sprintf(" It has ended with the kept failure of %s, which a plain retry gets again.", h.FailedIn())

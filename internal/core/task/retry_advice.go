@@ -141,6 +141,8 @@ func (h *History) resumption(repeat Repeat) Retry {
 	}
 	o.From = h.FailedIn()
 	switch at := indexOfStep(steps, o.From); {
+	case h.MayNeedRollback() && !h.failedInReceive(): // the old code can use all that is saved
+		o.From = FromEnd
 	case at >= 0 && steps[at].StaysFailed(len(steps)) && repeat.IsZero():
 		return h.restartOfKeptChild(at)
 	case o.From == "", at >= 0 && !steps[at].Kind.TakesSignals(): // a failed child continues, and a value stays
@@ -197,9 +199,29 @@ func (h *History) AdviseDrop(purpose, receive string) string {
 	return h.offer("", choice{purpose, h.sparing(Retry{From: receive, DropSignal: true})})
 }
 
+// MayNeedRollback reports whether the task has failed as it does if its code does not fit what it has saved. Its kept
+// failures are then not the cause, and to repeat one could pay beside its fallback.
+func (h *History) MayNeedRollback() bool {
+	return slices.Contains(misfitReasons, reason.Reason(h.Reason()))
+}
+
+var misfitReasons = []reason.Reason{
+	reason.InvalidPayload, reason.StepValueInvalid, reason.StepNameReused, reason.StepOutcomeChanged,
+}
+
+// failedInReceive reports whether a malformed signal has ended the task.
+func (h *History) failedInReceive() bool {
+	at := indexOfStep(h.Saves.Steps, h.FailedIn())
+	return h.Reason() == string(reason.StepValueInvalid) && at >= 0 && h.Saves.Steps[at].Kind.TakesSignals()
+}
+
 // Advice returns a sentence for each kind of failure that a plain retry does not get past.
 func (h *History) Advice() (sentences []string) {
 	p, steps := h.effects(Retry{}), h.Saves.Steps
+	if h.MayNeedRollback() && len(p.KeptFailures)+len(p.KeptChildren) > 0 {
+		return []string{"If a deploy has changed its code, roll that back before you retry. " +
+			"Repeat no kept failure, since a fallback may have done its work."}
+	}
 	if name := h.culpritAmong(p.KeptFailures); name != "" {
 		purpose := "If nothing else has done the work of " + name + ", repeat that step with"
 		sentences = append(sentences, h.offer("", choice{purpose, h.resumption(Repeat{Steps: []string{name}})})+".")

@@ -90,7 +90,8 @@ func (l *Ledger) Find(name string, kind task.StepKind) (*Name, error) {
 	}
 	if was := l.names[i].Kind; was != kind {
 		return nil, task.StepErrorf(reason.StepNameReused,
-			"%q is the name of a %v of this task: give the %v another name", name, was, kind)
+			"%q is the name of a %v of this task, and not of a %v: if a deploy has changed that, roll it back",
+			name, was, kind)
 	}
 	return &l.names[i], nil
 }

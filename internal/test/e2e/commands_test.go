@@ -33,7 +33,8 @@ func reason(err error) string {
 func TestDemo_Once_RunsSampleTasks(t *testing.T) {
 	t.Parallel()
 	out, code := run(t, "demo", "--once")
-	if code != 0 || !strings.Contains(out, "15") || !strings.Contains(out, "ship by worker-5") || strings.Contains(out, "WRONG") {
+	complete := strings.Contains(out, "15") && strings.Contains(out, "ship by worker-5")
+	if code != 0 || !complete || strings.Contains(out, "WRONG") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }

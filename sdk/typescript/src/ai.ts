@@ -41,7 +41,7 @@ export function runAgent<Original extends { generate(call: never): PromiseLike<u
     const chat = replyTo && new ChatOutput(pass, name, agent, { replyTo, ui });
     const durable = new Agent(pass, name, options, chat);
     const loop = () => durable.generate(agent, call);
-    return await (chat ? chat.around(loop) : loop());
+    return await (chat ? chat.around(loop, (error) => pass.awaitsRollback(error)) : loop());
   }
   return racing(name, run()) as Promise<Awaited<ReturnType<Original["generate"]>>>;
 }

@@ -92,7 +92,7 @@ export async function call<In, Out>(
   );
   const enqueueTimeUs = BigInt(1000 * (overrides.enqueuedAt?.getTime() ?? 0));
   const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, enqueueTimeUs, ...overrides };
-  const task = new Task<In>(assigned, await bytesOf(payload), undefined, inputs);
+  const task = new Task<In>({ ...assigned, inputs: [] }, await bytesOf(payload), undefined, inputs);
   const outcomes = new Map<string, Uint8Array | Fail>();
   for (const [name, outcome] of Object.entries(overrides.children ?? {}))
     outcomes.set(name, outcome instanceof Fail ? outcome : await bytesOf(outcome));
@@ -122,7 +122,7 @@ export async function call<In, Out>(
     if (run.suspended) throw new Suspended("the handler has caught its suspension");
     return result;
   } catch (error) {
-    throw run.unreadable ?? error;
+    throw run.misfitVerdict ?? error;
   } finally {
     await run.end();
     leave?.();

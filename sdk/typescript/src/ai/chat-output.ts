@@ -56,8 +56,11 @@ export class ChatOutput {
     return responseMessages ?? steps.at(-1)?.response.messages ?? [];
   }
 
-  /** Runs the agent's loop between the steps that mark the beginning and the end of the reply. */
-  async around(loop: () => Promise<unknown>): Promise<unknown> {
+  /**
+   * Runs the agent's loop between the steps that mark the beginning and the end of the reply. The reply stays open
+   * after a `Retry`, and after an error for which `isRetried` is true.
+   */
+  async around(loop: () => Promise<unknown>, isRetried?: (error: unknown) => boolean): Promise<unknown> {
     const { replyTo, keptSteps, ui } = this.options;
     const begun = await this.pass.step(`${this.name}/message`, async () => {
       this.#writer.event({ type: "message", id: replyTo.id, text: replyTo.text(), keptSteps });
@@ -67,7 +70,7 @@ export class ChatOutput {
     });
     this.isCurrentFormat = begun === true;
     const result = await loop().catch(async (error: unknown) => {
-      const continues = error instanceof Suspended || failureOf(error).retry;
+      const continues = error instanceof Suspended || failureOf(error).retry || isRetried?.(error);
       if (!continues) await this.#end("failed", () => ({ failed: true, error: ui && this.#masked(error) }));
       throw error;
     });

@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { SuspendSchema } from "../gen/reparto/v1/worker_pb.js";
 import { JobContext } from "../worker/job.js";
 import type { RunContext } from "../worker/steps/api.js";
+import { misfitIn } from "../worker/steps/misfits.js";
 import { afterTurn } from "../worker/steps/turns.js";
 
 /** What the adapter needs of a pass through the handler, beyond the calls of its context. */
@@ -29,6 +30,11 @@ export class Pass {
 
   hasChild(name: string): boolean {
     return this.has(name) && JobContext.runOf(this.context)?.names.kindOf(name) === "child";
+  }
+
+  /** Reports whether an error is a misfit for which the task is retried, unless the handler catches it. */
+  awaitsRollback(error: unknown): boolean {
+    return !!JobContext.runOf(this.context)?.host.hasRetries && !!misfitIn(error);
   }
 
   /** Reports whether the inbox has a signal with that name, and takes nothing. */

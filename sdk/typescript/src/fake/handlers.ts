@@ -150,7 +150,7 @@ export class Handlers implements Host {
 
   #end(job: Job, entry: Entry, outcome: Outcome): void {
     const { failure, suspend } = outcome;
-    const isUnwound = job.run?.suspended && !job.run.unreadable;
+    const isUnwound = job.run?.suspended && !job.run.misfitVerdict;
     this.runs.report(entry, outcome);
     if (failure) this.runs.record(entry, outcome);
     if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);

@@ -32,7 +32,7 @@ import type { SaveRequest } from "../worker/steps/host.js";
 import { DEFAULT_LIFE_MS, msOf, type Entry } from "./entry.js";
 import { firstArrival, Inboxes, taken } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
-import { bytesOf, deleteSignals, forget, Notes } from "./notes.js";
+import { bytesOf, deleteSignals, forget, Notes, refuseNameOfSleep } from "./notes.js";
 import { checkTask, checkTimes, frameErrorOf, refusal } from "./refusals.js";
 import { extendLife } from "./time-to-live.js";
 
@@ -85,6 +85,8 @@ export class Runs {
     if (poll) return create(SavedSchema, { endUs: poll.map((each) => this.#momentOf(entry, each)) });
     try {
       if (beginAgain) return this.#beginAgain(entry, beginAgain);
+      for (const { name } of [...steps, ...children, ...(receive ? [receive] : [])])
+        refuseNameOfSleep(entry, name);
       if (!append(entry, journal))
         throw refusal(
           Code.FailedPrecondition,

@@ -22,7 +22,7 @@ export const REMEDIES: ReadonlyMap<string, string> = new Map([
   ["PAYLOAD_TOO_LARGE_FOR_WORKER", "raise maxPayload, or update the balancer"],
   ["PROCESS_DIED", "remove the cause of the crash"],
   ["RESULT_TOO_LARGE", "return less, or give the balancer --blobs or a higher --max-payload"],
-  ["STEP_NAME_REUSED", "give each call its own name"],
+  ["STEP_NAME_REUSED", "roll back if a deploy has changed the kind of the call, or else use each name once"],
   ["STEP_OUTCOME_CHANGED", "check what both branches have done, then retry the task"],
   ["STEP_TIMEOUT", "raise the step's timeout, or catch StepTimeout"],
   ["STEP_VALUE_INVALID", "correct the value or its schema"],

@@ -2,11 +2,16 @@ import type { Client } from "../client/client.js";
 import { Content, type Data, type Source, type Returning } from "../content.js";
 import { messageOf } from "../causes.js";
 import { type Reason } from "../errors.js";
+import type { AssignTask } from "../gen/reparto/v1/worker_pb.js";
+import { describeMisfit } from "../misfit.js";
 import { Fail } from "./fail.js";
 import { ofSdk } from "./failure-log.js";
 import { childId, type Input } from "./inputs.js";
+import { asMisfit } from "./steps/misfits.js";
 
 export { Fail, Retry, Snooze, type RetryOptions } from "./fail.js";
+
+type Saves = Pick<AssignTask, "steps" | "inputs" | "journal">;
 
 const NO_INPUTS: readonly Input[] = Object.freeze([]);
 
@@ -20,7 +25,10 @@ export type Handler<In = unknown, Out = Data | void> = (
   context: Context,
 ) => Out | PromiseLike<Out>;
 
-/** A task and its payload. An uncaught error of `text` or `json` fails the task with INVALID_PAYLOAD. */
+/**
+ * A task and its payload. An uncaught error of `text` or `json` fails the task with INVALID_PAYLOAD. If earlier
+ * attempts have saved something, a job or a function with `retryOn` is retried, which leaves time for a rollback.
+ */
 export class Task<T = unknown> extends Content<T> {
   readonly id: string;
   readonly function: string;
@@ -42,6 +50,8 @@ export class Task<T = unknown> extends Content<T> {
   readonly enqueuedAt: Date | undefined;
   /** The outcomes of the tasks that this one has waited for, in the order of its `after`. */
   readonly inputs: readonly Input[];
+  /** Earlier attempts have saved something, so their code could read the payload. */
+  readonly #hasSaves: boolean;
 
   constructor(
     assigned: {
@@ -51,7 +61,8 @@ export class Task<T = unknown> extends Content<T> {
       lastAttempt?: boolean;
       owner?: string;
       enqueueTimeUs?: bigint;
-    } & Pick<Task, "function" | "attempt" | "metadata">,
+    } & Pick<Task, "function" | "attempt" | "metadata"> &
+      Partial<Saves>,
     payload: Source,
     parse?: (value: unknown) => T,
     inputs = NO_INPUTS,
@@ -69,6 +80,7 @@ export class Task<T = unknown> extends Content<T> {
       ? new Date(Math.round(Number(assigned.enqueueTimeUs) / 1000))
       : undefined;
     this.inputs = inputs;
+    this.#hasSaves = hasSaves(assigned);
   }
 
   /** Returns the JSON of each input, as results of that function. */
@@ -94,7 +106,7 @@ export class Task<T = unknown> extends Content<T> {
     try {
       return super.text();
     } catch (cause) {
-      throw ofSdk(new Fail("INVALID_PAYLOAD", messageOf(cause), { cause }));
+      throw this.#invalid(cause);
     }
   }
 
@@ -102,9 +114,25 @@ export class Task<T = unknown> extends Content<T> {
     try {
       return super.json();
     } catch (cause) {
-      throw ofSdk(new Fail("INVALID_PAYLOAD", messageOf(cause), { cause }));
+      throw this.#invalid(cause);
     }
   }
+
+  #invalid(cause: unknown): Fail {
+    const error = ofSdk(new Fail("INVALID_PAYLOAD", messageOf(cause), { cause }));
+    if (!this.#hasSaves) return error;
+    return asMisfit(
+      error,
+      (task) =>
+        `can't read the payload of task ${task}, which earlier attempts have begun: ${describeMisfit(cause)}: ` +
+        "roll back, or make the schema read the old value",
+    );
+  }
+}
+
+/** An input with a name is a child or a clean-up, and one without is a dependency. */
+function hasSaves({ steps, inputs, journal }: Partial<Saves>): boolean {
+  return !!(steps?.length || journal?.length || inputs?.some(({ name }) => name));
 }
 
 /** The second argument of a handler. It may be destructured. */

@@ -1,12 +1,13 @@
 // Who learns of a handler's error: the balancer, the worker's log and the option onError.
 
-import { isError, isInstance } from "../causes.js";
+import { isError } from "../causes.js";
 import { quote, shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { warnSparingly } from "../log-limit.js";
 import { describeMisfit } from "../misfit.js";
 import { countedAttempt, isLastAttempt } from "./attempts.js";
 import { cut } from "./cut.js";
+import type { Fail } from "./fail.js";
 import { isOfSdk, logEnd, nextStep } from "./failure-log.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
 import type { Cancelled, Task } from "./handler.js";
@@ -14,7 +15,7 @@ import type { Job } from "./job.js";
 import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
 import { stackOf } from "./stack.js";
-import { Unreadable } from "./steps/errors.js";
+import { logTextOf, misfitIn } from "./steps/misfits.js";
 import { track } from "./under-way.js";
 
 const FINAL_CANCELLATIONS = ["CANCELLED", "CLIENT_GONE", "DEADLINE", "SUPERSEDED"];
@@ -42,8 +43,9 @@ export function reportFailure(
   { job, task }: { job: Job; task: Task },
   failure: Failure,
 ): void {
+  const misfit = misfitIn(error);
   if (isUnexpected(error)) logFailure(settings, error, job, failure);
-  else if (isInstance(error, Unreadable)) logUnreadable(settings, error, job, failure);
+  else if (misfit) logMisfit(settings, misfit, job, failure);
   else if (failure.retry) logIfUsedUp(settings, error, job, failure);
   else if (isOfSdk(error, failure.reason))
     logEnd(settings.logger, job.assigned, failure.reason, detailOf(error, failure));
@@ -74,17 +76,13 @@ export function logIfUsedUp(settings: Settings, error: unknown, job: Job, failur
     logFailure(settings, error, job, failure, ", and has no attempts left");
 }
 
-function logUnreadable({ logger }: Settings, error: Unreadable, job: Job, failure: Failure): void {
+function logMisfit({ logger }: Settings, misfit: Fail, job: Job, failure: Failure): void {
   const { function: name, taskId } = job.assigned;
   const outlook = willRetry(job, failure)
     ? "the task is retried"
     : `then retry the task, which has failed with ${failure.reason}`;
-  warnSparingly(
-    logger,
-    `unreadable ${name} ${outlook}`,
-    `${name} can't read what task ${taskId} has saved as ${quote(error.valueName)}: ${describeMisfit(error.cause)}: ` +
-      `roll back, or make the schema read the old value; ${outlook}`,
-  );
+  const text = logTextOf(misfit, taskId, quote(failure.step));
+  warnSparingly(logger, `misfit ${failure.reason} ${name} ${outlook}`, `${name} ${text}; ${outlook}`);
 }
 
 function detailOf(error: unknown, { reason, step }: Failure): string {

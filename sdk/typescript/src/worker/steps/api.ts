@@ -121,6 +121,9 @@ export interface Child<Out = unknown> {
  *
  * A name has 1 to 128 bytes, and a task up to 10,000 names. A misuse rejects with a `Fail`, such as
  * STEP_NAME_REUSED, STEP_VALUE_INVALID or NOT_DURABLE, and a passing refusal such as QUEUE_FULL with a `Retry`.
+ *
+ * After a deploy, a child's result may not fit its type, or a name may be saved as another kind of call. If the handler
+ * does not catch that `Fail`, a job or a function with `retryOn` is retried, which leaves time for a rollback.
  */
 export interface Steps {
   /**

@@ -10,7 +10,7 @@ import { onlyNames } from "../../names.js";
 import { Fail } from "../fail.js";
 import type { Child, ChildOptions, CleanUpOptions, TimeoutOptions } from "./api.js";
 import type { Call } from "./call.js";
-import { ChildFailed, converting, WaitTimeout } from "./errors.js";
+import { ChildFailed, invalidValue, unreadable, WaitTimeout } from "./errors.js";
 import { checkName, MAX_NAMES } from "./names.js";
 import type { Run } from "./run.js";
 import { Starts, type Fn } from "./starts.js";
@@ -201,7 +201,9 @@ export class Children {
     const source = outcome.resultDownload
       ? await this.run.host.download!(outcome.resultDownload)
       : outcome.result;
-    return Content.validate(new ChildResult(name, source, parserOf(fn)));
+    // No rollback repairs a person's answer.
+    const errorOf = this.#manual.has(name) ? invalidValue : unreadable;
+    return Content.validate(new ChildResult(source, parserOf(fn), (cause) => errorOf(name, cause)));
   }
 
   #learn(inputs: readonly Input[]): void {
@@ -215,18 +217,26 @@ function isBefore(end: bigint, child: Input): boolean {
 }
 
 class ChildResult<T> extends Content<T> {
-  readonly #name: string;
+  readonly #errorOf: (cause: unknown) => Fail;
 
-  constructor(name: string, source: Source, parse?: (value: unknown) => T) {
+  constructor(source: Source, parse: ((value: unknown) => T) | undefined, errorOf: (cause: unknown) => Fail) {
     super(source, parse);
-    this.#name = name;
+    this.#errorOf = errorOf;
   }
 
   override text(): string {
-    return converting(this.#name, () => super.text());
+    return this.#decode(() => super.text());
   }
 
   override json(): T {
-    return converting(this.#name, () => super.json());
+    return this.#decode(() => super.json());
+  }
+
+  #decode<V>(decode: () => V): V {
+    try {
+      return decode();
+    } catch (cause) {
+      throw cause instanceof Fail ? cause : this.#errorOf(cause);
+    }
   }
 }

@@ -91,6 +91,11 @@ export class Detours {
     this.failures.note(call!, { next: [...new Set(next.concat(this.#lastAction ?? []))] });
   }
 
+  /** Returns the failures on which an earlier pass has acted, and whose next call this pass has not made. */
+  abandoned(): Detour[] {
+    return [...this.#open].filter(({ before, missing }) => before.acted && missing.has(before.then!));
+  }
+
   /** Returns the failures that must not stay if the code begins that call, or if it ends. */
   against(call?: Call): Detour[] {
     // Earlier passes have not got beyond an expected call that begins anew.

@@ -3,8 +3,10 @@ import { quote } from "../../check.js";
 import { nameOfState } from "../../client/info.js";
 import type { Reason } from "../../errors.js";
 import type { Error as Refusal, Input } from "../../gen/reparto/v1/task_pb.js";
+import { describeMisfit } from "../../misfit.js";
 import { Fail, Retry } from "../fail.js";
 import { ofSdk } from "../failure-log.js";
+import { asMisfit } from "./misfits.js";
 
 /** Unwinds a handler whose task waits. It is no failure, and a `catch` should throw it again. */
 export class Suspended extends Error {
@@ -66,14 +68,29 @@ export class TryFailed extends Error {
   }
 }
 
-/** The code can't read what its run has saved. No handler gets it, and a function that retries any errors is retried. */
-export class Unreadable extends Fail {
-  constructor(
-    readonly valueName: string,
-    cause: unknown,
-  ) {
-    super("STEP_VALUE_INVALID", `invalid value of ${quote(valueName)}: ${messageOf(cause)}`, { cause });
-  }
+/** Returns the misfit for a value that the run has saved under that name, and that the code can't read. */
+export function unreadable(name: string, cause: unknown): Fail {
+  return asMisfit(
+    new Fail("STEP_VALUE_INVALID", `invalid value of ${quote(name)}: ${messageOf(cause)}`, { cause }),
+    (task) =>
+      `can't read what task ${task} has saved as ${quote(name)}: ${describeMisfit(cause)}: ` +
+      "roll back, or make the schema read the old value",
+  );
+}
+
+/** Marks the error for a name that an earlier attempt has saved as another kind of call. */
+export function ofOtherKind(name: string, error: Fail): Fail {
+  return asMisfit(
+    error,
+    (task) => `uses ${quote(name)} for another kind of call than task ${task} has saved: roll back`,
+  );
+}
+
+/** Like `refused`, for a request that has run no step's function, so that a retry repeats no work. */
+export function refusedCall(name: string, refusal: Refusal): Fail {
+  const error = refused(name, refusal);
+  // Only the balancer knows the names of sleeps that are not over.
+  return refusal.reason === "STEP_NAME_REUSED" ? ofOtherKind(name, error) : error;
 }
 
 export function refused(name: string, { reason, message, retryAfterMs }: Refusal): Fail {

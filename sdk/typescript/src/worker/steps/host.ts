@@ -60,6 +60,8 @@ export interface RunHost {
   /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */
   contact?(): Promise<void> | undefined;
   policy?: RetryPolicy;
+  /** The function retries some errors, and so also its misfits. */
+  hasRetries?: boolean;
   download?(from: Download): Promise<Source>;
   beforeSend?: BeforeSend;
   /** That of the attempt. */

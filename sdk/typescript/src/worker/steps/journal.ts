@@ -68,6 +68,13 @@ export class Journal {
     return this.#bytes > 0 || this.failures.whole().length > 0 ? this.#whole(false) : {};
   }
 
+  /** Returns what the result must carry to remove the failures with these IDs, and to change nothing else. */
+  without(ids: string[]): LastRecord {
+    if (ids.length === 0 || this.#bytes === 0) return {};
+    const journal = encodeRecord({ failures: Object.fromEntries(ids.map((id) => [id, null])) });
+    return this.#fits(journal) ? { journal } : this.#whole(false);
+  }
+
   get #due(): boolean {
     return !this.#full && (this.order.due || this.failures.due);
   }

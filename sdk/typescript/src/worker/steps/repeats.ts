@@ -6,6 +6,7 @@ import { failureOf, isUnexpected } from "../failure.js";
 import { Cancelled } from "../handler.js";
 import type { RetryPolicy } from "../retries.js";
 import { WaitTimeout } from "./errors.js";
+import { misfitIn } from "./misfits.js";
 import { namedBy } from "./naming.js";
 import type { Received, Series, Trail } from "./trail.js";
 
@@ -33,15 +34,17 @@ export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolic
   const repeatable = (among: Series[]) =>
     among.flatMap((series) => (trail.saved.has(series) ? [] : withoutDecisions(series)));
 
+  const all = [...trail.series.values()];
+  const unhandled = repeatable(all.filter((series) => !isHandled(series)));
+  if (misfitIn(thrown)) return { repeated: unhandled, behind: [] };
+
   const isStale = (series: Series) => series.at(-1)!.failure?.[asksForRetry ? "old" : "behind"];
   const chosen = repeatable(named);
   const ofQuotes = byText ? warningOfQuotes(repeatable(named.filter(isHandled))) : undefined;
   if (chosen.length > 0 && named.every(isStale))
     return { repeated: chosen, stale: true, behind: [], warning: ofQuotes };
 
-  const all = [...trail.series.values()];
   const handled = repeatable(all.filter(isHandled));
-  const unhandled = repeatable(all.filter((series) => !isHandled(series)));
   const firstCall = asksForRetry ? Infinity : (named[0]?.[0]!.call.madeAt ?? Infinity);
   const repeats: Repeats = {
     repeated: [...unhandled, ...chosen],

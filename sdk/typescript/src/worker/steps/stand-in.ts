@@ -30,7 +30,7 @@ const PROBES = /^(cause|errors|then|href|Symbol\(Symbol\.\w+\))$/;
 
 const standIns = new WeakMap<object, StandIn>();
 let isHooked = false;
-/** The number of `PRINTERS` that are running. */
+/** The number of `PRINTERS` and calls of `unnoticed` that are running. */
 let printing = 0;
 
 /** The prototype of an inexact copy. It sees what code asks for beyond the copy's own fields. */
@@ -157,6 +157,16 @@ function hookInstanceof(): boolean {
     return standIn && this.prototype ? standIn.isInstanceOf(this.prototype) : usual.call(this, value);
   }
   return Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true });
+}
+
+/** Runs code of the SDK that inspects an error. What it asks of a copy does not count as the handler's need. */
+export function unnoticed<T>(inspect: () => T): T {
+  printing++;
+  try {
+    return inspect();
+  } finally {
+    printing--;
+  }
 }
 
 export function shapeOfCopy(object: object): Shape | undefined {

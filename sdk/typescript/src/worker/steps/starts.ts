@@ -9,7 +9,7 @@ import { ChildSchema, type Saved, type Suspend } from "../../gen/reparto/v1/work
 import { Fail } from "../fail.js";
 import type { ChildOptions } from "./api.js";
 import type { Call } from "./call.js";
-import { converting, refused } from "./errors.js";
+import { converting, refusedCall } from "./errors.js";
 import { digestOf, match, Swaps, type Swap } from "./matching.js";
 import type { Run } from "./run.js";
 
@@ -114,7 +114,7 @@ export class Starts {
       answer = await this.run.save(children[0]!.name, { children, wait, waitHasTimeout: !!call.timer });
       for (const [i, { name }] of children.entries()) {
         const { taskId, error } = answer.children[i]!;
-        if (error) throw refused(name, error);
+        if (error) throw refusedCall(name, error);
         this.#children.set(name, { id: taskId, digest: answer.digests[i] ?? 0n });
         this.run.names.stored.add(name);
       }

@@ -213,19 +213,27 @@ func TestDeploy_CodeDoesNotFitTheRun_WaitsForTheRollback(t *testing.T) {
 			return 0, calling[datedAccount](ctx, s)
 		}))
 	}
+	released := func(ctx context.Context, s *shop) error { return errors.Join(inStep(ctx, s), s.step(ctx, "released")) }
+	reading := func(ctx context.Context, s *shop) error {
+		if !strings.Contains(strings.Join(s.effects, " "), "released") {
+			return calling[account](ctx, s)
+		}
+		return worker.Do(ctx, "outer", func(ctx context.Context) error { return calling[account](ctx, s) })
+	}
 	for title, c := range map[string]struct {
 		old, next       part
 		reason, effects string
 	}{
-		"a field of a result has another type": {calling[account], calling[datedAccount], value, "paid shipped"},
-		"a result has lost and gained a field": {calling[account], calling[movedAccount], value, "paid shipped"},
-		"the results of a list":                {awaiting[account], awaiting[movedAccount], value, "paid shipped"},
-		"the handler wraps the error":          {calling[account], wrapped, value, "paid shipped"},
-		"a step passes the error on":           {calling[account], inStep, value, "paid shipped"},
-		"a step becomes a child":               {stepping, calling[account], name, "paid account shipped"},
-		"a child becomes a step":               {calling[account], stepping, name, "paid shipped"},
-		"a sleep becomes a receive":            {sleeping, receiving, name, "paid shipped"},
-		"a checkpoint becomes a step":          {saving, stepping, name, "paid shipped"},
+		"a step follows the step that passes it on": {reading, released, value, "paid released shipped"},
+		"a field of a result has another type":      {calling[account], calling[datedAccount], value, "paid shipped"},
+		"a result has lost and gained a field":      {calling[account], calling[movedAccount], value, "paid shipped"},
+		"the results of a list":                     {awaiting[account], awaiting[movedAccount], value, "paid shipped"},
+		"the handler wraps the error":               {calling[account], wrapped, value, "paid shipped"},
+		"a step passes the error on":                {calling[account], inStep, value, "paid shipped"},
+		"a step becomes a child":                    {stepping, calling[account], name, "paid account shipped"},
+		"a child becomes a step":                    {calling[account], stepping, name, "paid shipped"},
+		"a sleep becomes a receive":                 {sleeping, receiving, name, "paid shipped"},
+		"a checkpoint becomes a step":               {saving, stepping, name, "paid shipped"},
 	} {
 		t.Run(title, func(t *testing.T) {
 			old := release{middle: c.old}

@@ -127,7 +127,8 @@ async def test_a_childs_result_that_does_not_fit_waits_for_the_rollback(shop, wa
     await shop.check_waits(main, "STEP_VALUE_INVALID")
 
 
-async def test_a_step_around_such_a_child_keeps_no_failure_and_uses_no_try(shop):
+@pytest.mark.parametrize("afterwards", [[], ["released"]])
+async def test_a_step_around_such_a_child_keeps_no_failure_and_uses_no_try(shop, afterwards):
     serve_provision(shop)
     shop.runs.worker._keep_failures = True
     kinds = []
@@ -140,12 +141,15 @@ async def test_a_step_around_such_a_child_keeps_no_failure_and_uses_no_try(shop)
             kinds.append(new)
             await child.result()
 
-        if new or kinds:
-            await ctx.step("read", read, attempts=3, decision=True)
-        else:
-            await child.result()
+        if not new and not kinds:
+            return await child.result()
+        try:
+            await ctx.step("read", read, attempts=3)
+        finally:
+            for effect in afterwards:
+                await shop.do(ctx, effect)
 
-    await shop.check_waits(shop.order(middle), "STEP_VALUE_INVALID")
+    await shop.check_waits(shop.order(middle), "STEP_VALUE_INVALID", afterwards)
     assert kinds == [True, False]
 
 

@@ -25,6 +25,7 @@ func (r *Run) prepareRetry(err error, n naming) (again bool) {
 			return true
 		}
 	}
+	r.withdraw(err, n)
 	r.warnOfKept(n)
 	r.forget(err, n)
 	r.tryCopies()
@@ -180,7 +181,7 @@ func (r *Run) warnOfKept(n naming) {
 		return
 	}
 	for _, f := range lastOfEachName(n.named) {
-		if f.handled && f.call.decides() {
+		if f.handled && f.call.decides() && r.recorded(f) {
 			r.host.Warn(Warning{Name: f.name, Unproven: true, Message: "the handler has ended with a kept failure, which " +
 				"each retry gets again: give the step more Attempts; if nothing else has done its work, " +
 				`use "reparto retry ID --repeat NAME"`})

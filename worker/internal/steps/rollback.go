@@ -51,6 +51,19 @@ func isFormerSleep(s *pb.Save, answer *pb.Saved) bool {
 	return answer.GetError().GetReason() == string(reason.StepNameReused) && len(s.GetSteps()) == 0
 }
 
+// withdraw drops the failures of steps that have only passed on the handler's error, if that needs a rollback. A
+// deferred call may have made them kept ones, which the old code would then get again.
+func (r *Run) withdraw(err error, escaped naming) {
+	if failure.Combine(err).Rollback == "" {
+		return
+	}
+	for _, f := range escaped.named {
+		if r.recorded(f) && failure.Combine(f.err).Rollback != "" {
+			r.drop(f)
+		}
+	}
+}
+
 // abandoned returns a failure on which an earlier pass has acted, and with which the handler now ends instead; or nil.
 // For example, a deploy has reworded an error, so that errors.Is no longer matches its copy.
 func (r *Run) abandoned(escaped naming) *received {

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 
+from .. import _rollback
 from .._errors import Fail, Retry, Snooze, Suspended
 from .._raised import attribute, is_a, leaves_of, text_of
 from .._worker.retry_policy import RetryPolicy
@@ -35,7 +36,10 @@ class Ruling:
 
         #: The keys of the calls that the next pass makes anew.
         self.repeated = {call.key for call in named if self._may_repeat(call)}
-        handled = [call for call in named if _is_handled(call)]
+        # The old code must not get such an error again, although a `finally` has followed its step.
+        withdrawn = [call for call in named if _is_uncaught_misfit(call, leaves)]
+        self.repeated.update(call.key for call in withdrawn)
+        handled = [call for call in named if _is_handled(call) and call not in withdrawn]
         #: Handled failures that are repeated only because the error has their text.
         self.quoted = [] if wrapped else [call for call in handled if call.key in self.repeated]
         #: Handled failures that stay, although the error names them.
@@ -78,6 +82,12 @@ class Ruling:
 
 def _is_handled(call: Call) -> bool:
     return bool(call.entry and call.entry.handled)
+
+
+def _is_uncaught_misfit(call: Call, leaves: list[BaseException]) -> bool:
+    """Report whether a step has passed on an error that needs a rollback, and the handler too."""
+    is_new_failure = bool(call.entry and call.entry.failed and not call.copy)
+    return is_new_failure and any(e is call.error and _rollback.is_needed(e) for e in leaves)
 
 
 def _is_deliberate(error: BaseException, policies: Iterable[RetryPolicy]) -> bool:

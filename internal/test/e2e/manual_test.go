@@ -45,7 +45,7 @@ func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 var notEntered = []string{
 	"go test ./...", // it runs this test
 	// newTerminal does the work of these.
-	"make build", "export PATH=$PWD/bin:$PATH", `cd "$(mktemp -d)"`,
+	"make build CGO_ENABLED=$(go env CGO_ENABLED)", "export PATH=$PWD/bin:$PATH", `cd "$(mktemp -d)"`,
 }
 
 // pageStep is a command of a page, and the output that the page shows for it.

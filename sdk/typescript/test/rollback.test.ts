@@ -166,6 +166,18 @@ describe.each(KINDS)("with the %s", (kind) => {
     });
   });
 
+  test.each<[string, Part]>([
+    ["a child", readsChild],
+    [
+      "a step",
+      ({ step }, { isNew }) => step("child", () => ({ card: "" }), { schema: isNew ? Regional : Account }),
+    ],
+  ])("the failure names %s whose value does not fit, so no signal is blamed", async (_, part) => {
+    const deploys = await Deploys.begin(kind, paid(part, { plain: {} }));
+    await expectFinal(deploys, "STEP_VALUE_INVALID");
+    await expect(deploys.tasks.wait("a")).rejects.toMatchObject({ step: "child" });
+  });
+
   test("a malformed signal is final", async () => {
     const app = paid(({ receive }) => receive("early", "go", { schema: Account }));
     await expectFinal(await Deploys.begin(kind, app), "STEP_VALUE_INVALID");
@@ -178,7 +190,9 @@ describe.each(KINDS)("with the %s", (kind) => {
       await step("answer", () => client.answer(child.id, "{}").then(() => {}));
       (await child.result()).json();
     });
-    await expectFinal(await Deploys.begin(kind, app), "STEP_VALUE_INVALID");
+    const deploys = await Deploys.begin(kind, app);
+    await expectFinal(deploys, "STEP_VALUE_INVALID");
+    await expect(deploys.tasks.wait("a")).rejects.toMatchObject({ step: "ask" });
   });
 
   describe("a payload that does not fit", () => {

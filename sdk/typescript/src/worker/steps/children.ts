@@ -10,7 +10,7 @@ import { onlyNames } from "../../names.js";
 import { Fail } from "../fail.js";
 import type { Child, ChildOptions, CleanUpOptions, TimeoutOptions } from "./api.js";
 import type { Call } from "./call.js";
-import { ChildFailed, invalidValue, unreadable, WaitTimeout } from "./errors.js";
+import { ChildFailed, unfitValue, unreadable, WaitTimeout } from "./errors.js";
 import { checkName, MAX_NAMES } from "./names.js";
 import type { Run } from "./run.js";
 import { Starts, type Fn } from "./starts.js";
@@ -202,7 +202,7 @@ export class Children {
       ? await this.run.host.download!(outcome.resultDownload)
       : outcome.result;
     // No rollback repairs a person's answer.
-    const errorOf = this.#manual.has(name) ? invalidValue : unreadable;
+    const errorOf = this.#manual.has(name) ? unfitValue : unreadable;
     return Content.validate(new ChildResult(source, parserOf(fn), (cause) => errorOf(name, cause)));
   }
 

@@ -1,4 +1,4 @@
-import { messageOf } from "../../causes.js";
+import { messageOf, unwrap } from "../../causes.js";
 import { quote } from "../../check.js";
 import { nameOfState } from "../../client/info.js";
 import type { Reason } from "../../errors.js";
@@ -7,6 +7,7 @@ import { describeMisfit } from "../../misfit.js";
 import { Fail, Retry } from "../fail.js";
 import { ofSdk } from "../failure-log.js";
 import { asMisfit } from "./misfits.js";
+import { unnoticed } from "./stand-in.js";
 
 /** Unwinds a handler whose task waits. It is no failure, and a `catch` should throw it again. */
 export class Suspended extends Error {
@@ -68,10 +69,27 @@ export class TryFailed extends Error {
   }
 }
 
+/** The name of the call, for each error about a value that has come from that call. */
+const sources = new WeakMap<object, string>();
+
+/** Returns the error for a value that a call has returned, and that the code can't read. */
+export function unfitValue(name: string, cause: unknown): Fail {
+  const message = `invalid value of ${quote(name)}: ${messageOf(cause)}`;
+  const error = new Fail("STEP_VALUE_INVALID", message, { cause });
+  sources.set(error, name);
+  return error;
+}
+
+/** Returns the name of the `unfitValue` in an error, or "". Without a name, the balancer would blame the last signal. */
+export function sourceOfUnfitValue(thrown: unknown): string {
+  const errors = unnoticed(() => [...unwrap(thrown)]);
+  return errors.map((error) => sources.get(error as object)).find(Boolean) ?? "";
+}
+
 /** Returns the misfit for a value that the run has saved under that name, and that the code can't read. */
 export function unreadable(name: string, cause: unknown): Fail {
   return asMisfit(
-    new Fail("STEP_VALUE_INVALID", `invalid value of ${quote(name)}: ${messageOf(cause)}`, { cause }),
+    unfitValue(name, cause),
     (task) =>
       `can't read what task ${task} has saved as ${quote(name)}: ${describeMisfit(cause)}: ` +
       "roll back, or make the schema read the old value",

@@ -95,7 +95,10 @@ def shop_fixture(runs, caplog, monkeypatch):
     return Shop(runs, caplog)
 
 
-def serve_provision(shop, result=Account("secret")):
+ACCOUNT = Account("secret")
+
+
+def serve_provision(shop, result=ACCOUNT):
     @shop.runs.worker.job("provision")
     async def provision() -> object:
         return result
@@ -369,7 +372,7 @@ async def test_only_the_balancer_knows_the_name_of_an_unfinished_sleep(shop, kin
 
 
 class Bank:
-    """Has an error class that a deploy moves to another module, which is then no longer imported."""
+    """Has an error class that a deploy moves out of a module, which is then no longer imported."""
 
     def __init__(self, shop, monkeypatch):
         self._shop, self._monkeypatch = shop, monkeypatch

@@ -184,7 +184,7 @@ class Ending:
                 self._run_again()
 
     def _check_early_end(self, scope: Scope, failure: Call, error: BaseException | None) -> None:
-        """Check an end that comes before the call that has followed a failure in an earlier pass."""
+        """Check an end that comes before the call that followed a failure in an earlier pass."""
         if not (copy := failure.copy) or copy.has_class:
             return
         escapes = failure is scope.failures.source_of(error)

@@ -363,8 +363,8 @@ const (
 	ParentFinished Reason = "PARENT_FINISHED"
 	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
 	JournalFull Reason = "JOURNAL_FULL"
-	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
-	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
+	// From an SDK: the handler had acted on a step's failure, and now would not. After a deploy, roll back. If the
+	// step has run again and succeeded, its value is saved: check what both branches have done, then retry the task.
 	StepOutcomeChanged Reason = "STEP_OUTCOME_CHANGED"
 	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
 	// those that exist. Compute their list inside a step, or sort it.

@@ -388,8 +388,8 @@ const (
 	Reason_PARENT_FINISHED Reason = 719
 	// FAILED_PRECONDITION: the task's journal has no room for the record. Continue without it.
 	Reason_JOURNAL_FULL Reason = 720
-	// From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
-	// succeeded. Its value is saved. Check what both branches have done, then retry the task.
+	// From an SDK: the handler had acted on a step's failure, and now would not. After a deploy, roll back. If the
+	// step has run again and succeeded, its value is saved: check what both branches have done, then retry the task.
 	Reason_STEP_OUTCOME_CHANGED Reason = 721
 	// From an SDK: children have swapped their payloads since an earlier attempt, and can't be matched with
 	// those that exist. Compute their list inside a step, or sort it.

@@ -1293,8 +1293,8 @@ export enum Reason {
   JOURNAL_FULL = 720,
 
   /**
-   * From an SDK: a step had failed and the handler had acted on that, but the step had to run again and has
-   * succeeded. Its value is saved. Check what both branches have done, then retry the task.
+   * From an SDK: the handler had acted on a step's failure, and now would not. After a deploy, roll back. If the
+   * step has run again and succeeded, its value is saved: check what both branches have done, then retry the task.
    *
    * @generated from enum value: STEP_OUTCOME_CHANGED = 721;
    */

@@ -514,6 +514,104 @@ async def test_a_saved_error_that_is_no_longer_caught_waits_for_the_rollback(
     await shop.check_waits(shop.order(middle), "STEP_OUTCOME_CHANGED", ["card", "invoiced"])
 
 
+class Declined(Exception):
+    pass
+
+
+def reworded(shop, bank, otherwise, kind=Declined, **options):
+    """Return a payment whose new code no longer knows the error, and calls `otherwise` with it."""
+
+    async def middle(ctx, new):
+        try:
+            await bank.charge(ctx, kind, **options)
+        except kind as error:
+            if new:
+                await otherwise(ctx, error)
+            await shop.do(ctx, "invoiced")
+
+    return middle
+
+
+async def raises(ctx, error):
+    raise error
+
+
+async def wraps(ctx, error):
+    raise RuntimeError("no payment") from error
+
+
+async def alerts(ctx, error):
+    await ctx.step("alert", int)
+    raise error
+
+
+async def asks_for_retry(ctx, error):
+    raise Retry("later", reason="LATER") from error
+
+
+async def reads_a_new_field(ctx, error):
+    return error.decline_code
+
+
+async def alerts_and_fails_otherwise(ctx, error):
+    await ctx.step("alert", int)
+    raise RuntimeError("no payment")
+
+
+def in_a_step(middle):
+    async def outer(ctx, new):
+        async def function():
+            await middle(ctx, new)
+            await ctx.sleep_durably("inside", "20ms")
+
+        await ctx.step("outer", function)
+
+    return outer
+
+
+@pytest.mark.parametrize("decision", [True, False])
+@pytest.mark.parametrize("is_nested", [False, True])
+@pytest.mark.parametrize(
+    ("otherwise", "kind", "reason"),
+    [
+        (raises, Fail, "STEP_OUTCOME_CHANGED"),
+        (wraps, Declined, "STEP_OUTCOME_CHANGED"),
+        (alerts, Declined, "STEP_OUTCOME_CHANGED"),
+        (alerts, Fail, "STEP_OUTCOME_CHANGED"),
+        (asks_for_retry, Declined, "LATER"),
+        (reads_a_new_field, Declined, "HANDLER_ERROR"),
+        (alerts_and_fails_otherwise, Declined, "HANDLER_ERROR"),
+    ],
+)
+async def test_no_attempt_before_the_rollback_repeats_a_step_beside_its_fallback(
+    shop, monkeypatch, otherwise, kind, reason, is_nested, decision
+):
+    middle = reworded(shop, Bank(shop, monkeypatch), otherwise, kind, decision=decision)
+
+    async def main(ctx: Context) -> None:
+        await (in_a_step(middle) if is_nested else middle)(ctx, 2 <= ctx.attempt <= 4)
+        await ctx.sleep_durably("deploy", "20ms")
+
+    await shop.runs.run(main, **AS_JOB)
+    assert shop.effects == ["card", "invoiced"]
+    assert await shop.failed_attempts() == [reason] * 3
+    assert ADVICE in shop.caplog.text and "--repeat" not in shop.caplog.text
+
+
+async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop, monkeypatch):
+    middle = reworded(shop, Bank(shop, monkeypatch), raises)
+    is_new = iter([False, True])
+
+    async def main(ctx: Context) -> None:
+        await middle(ctx, next(is_new, False))
+        await ctx.sleep_durably("deploy", "20ms")
+
+    assert (await error_of(shop.runs.run(main))).reason == "PANIC"
+    await shop.runs.client.retry("main")
+    await shop.runs.result()
+    assert shop.effects == ["card", "invoiced"]
+
+
 async def test_a_task_without_a_policy_is_not_advised_to_repeat_such_an_error(shop, monkeypatch):
     bank = Bank(shop, monkeypatch)
     shop.runs.worker._keep_failures = True

@@ -40,6 +40,7 @@ class Ending:
         self._pass, self._journal, self._host = shared, shared.journal, shared.host
         self._activity, self._top = shared.activity, top
         self._checkpoints, self._saved = checkpoints, saved
+        self._abandoned: list[Call] = []  # in the functions and the handler that have raised errors
         #: What the attempt's result must store, after `finish`; None for nothing.
         self.last_record: pb.TaskResult | None = None
 
@@ -95,6 +96,8 @@ class Ending:
                 self._journal.drop_unsent()
                 self._top.tidy()
                 self._forget(self._top, error, None)
+                if self._abandoned:
+                    self._warn_of_abandoned(self._abandoned[0])
         finally:
             self._checkpoints.close()
             if suspended := bool(self._activity.suspension):
@@ -173,8 +176,10 @@ class Ending:
         """Check the result or error of the handler, or of the function of `step`."""
         for failure in scope.failures.in_doubt():
             self._check_early_end(scope, failure, error)
-            if not step and (escape := mismatches.of_escape(self._pass, failure, error)):
-                self._activity.abort(escape)
+        if error is not None:
+            self._keep_abandoned(scope)
+        if not step:
+            self._check_escapes(error)
         if error is None or self._activity.verdict:
             return
         if any(call.entry and call.entry.old for call in scope.failures.all):
@@ -182,6 +187,23 @@ class Ending:
                 self._warn(ruling.quoted, _QUOTED)
                 self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
                 self._run_again()
+
+    def _keep_abandoned(self, scope: Scope) -> None:
+        """Restore the calls that had followed these failures, so that a retry misses them too."""
+        for failure in mismatches.abandoned(self._pass, scope.failures):
+            assert failure.entry
+            self._journal.update(failure.entry, next_call=scope.failures.acted_on[failure])
+            self._abandoned.append(failure)
+
+    def _check_escapes(self, error: BaseException | None) -> None:
+        """End the attempt if the handler's error passes on an abandoned failure."""
+        for failure in self._abandoned:
+            if escape := mismatches.of_escape(self._pass, failure, error):
+                self._activity.abort(escape)
+                scope_key = ""
+                for step in failure.outer:  # these have only passed it on
+                    self._journal.forget(scope_key, {step.key})
+                    scope_key = step.key
 
     def _check_early_end(self, scope: Scope, failure: Call, error: BaseException | None) -> None:
         """Check an end that comes before the call that followed a failure in an earlier pass."""
@@ -192,8 +214,10 @@ class Ending:
         if copy.class_is_loaded or escapes and copy.class_is_loaded_now():
             return self._need_original(failure)
         is_interrupted = error is not None and not escapes and not is_a(error, Fail)
-        mismatch = None if is_interrupted else mismatches.of_missing_class(self._pass, failure)
-        if mismatch:
+        # In the journals of 0.5.0, the next call may be that of another branch.
+        is_followed = bool(failure.past and failure.past.next_call in scope.failures.called)
+        mismatch = mismatches.of_missing_class(self._pass, failure)
+        if mismatch and not (is_interrupted or is_followed):
             self._activity.abort(mismatch)
         elif escapes:
             self._need_original(failure)
@@ -217,6 +241,8 @@ class Ending:
             "Worker(keep_failures=True)",
         )
         self._warn(ruling.quoted, _QUOTED)
+        if self._abandoned:  # the advice below would repeat them
+            return
         if ruling.kept and not step and self._host.policy.keeps_failures:
             self._warn_of_kept(ruling.kept[0])
         self._warn(
@@ -226,18 +252,18 @@ class Ending:
         )
 
     def _warn_of_kept(self, failure: Call) -> None:
-        kind = "kept"
-        advice = (
-            "give the step more attempts; if nothing else has done its work, "
-            'use "reparto retry ID --repeat NAME"'
-        )
-        lacks_next_call = failure in self._top.failures.in_doubt()
-        if lacks_next_call and mismatches.is_abandoned(self._pass, failure):
-            kind, advice = "abandoned", f"an earlier pass has handled it, so {_rollback.ADVICE}"
         self._host.warn(
-            kind,
+            "kept",
             f"the handler has ended with the kept failure of {quote(failure.name)}, "
-            f"which each retry gets again: {advice}",
+            "which each retry gets again: give the step more attempts; if nothing else has done "
+            'its work, use "reparto retry ID --repeat NAME"',
+        )
+
+    def _warn_of_abandoned(self, failure: Call) -> None:
+        self._host.warn(
+            "abandoned",
+            "the handler has failed without the call that followed the failed step "
+            f"{quote(failure.name)} in an earlier pass, so that failure stays: {_rollback.ADVICE}",
         )
 
     def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:
@@ -245,7 +271,7 @@ class Ending:
         if step and step.attempt and step.attempt.policy:
             policies.append(step.attempt.policy)
         with self._journal.lock:
-            return Ruling(scope.failures, error, policies, self._saved)
+            return Ruling(scope.failures, error, policies, self._saved, self._abandoned)
 
     def _need_original(self, call: Call) -> None:
         """The last resort: let a step run in each pass, so that it raises its real error."""

@@ -25,6 +25,10 @@ class Failures:
         self.settled: set[Entry | None] = set()
         #: The last of each branch, until its next call that is no checkpoint.
         self.unfollowed: dict[branches.Branch, Call] = {}
+        #: The replayed ones on which an earlier pass has acted, with the key of its next call.
+        self.acted_on: dict[Call, str] = {}
+        #: The keys of the calls since the first failure, in any branch.
+        self.called: set[str] = set()
         self._journal = journal
         self._by_error: dict[int, list[Call]] = {}  # by its id
         # The entries that still lack `acted` (by key), and `paused`.
@@ -40,6 +44,8 @@ class Failures:
         if not (entry := call.entry) or not entry.failed:
             return
         self.open.setdefault(call.key, []).append(call)
+        if call.copy and entry.acted and entry.next_call:
+            self.acted_on[call] = entry.next_call
         if not entry.acted:
             self._unacted.setdefault(call.key, []).append(entry)
             self._unpaused.append(entry)
@@ -52,6 +58,7 @@ class Failures:
         Their entries keep that other call, until the caller accepts the change.
         """
         strayed = []
+        self.called.add(call.key)
         ended = itertools.takewhile(branches.has_ended, reversed(self.unfollowed))
         for branch in [call.branch, *ended]:
             if (failure := self.unfollowed.get(branch)) and (entry := failure.entry):

@@ -18,7 +18,10 @@ _REFUSALS = (
 
 
 class Ruling:
-    """What one error means for the failures of one scope. `saved` has the names with values."""
+    """What one error means for the failures of one scope.
+
+    `saved` has the names with values. The `abandoned` failures stay, whatever the error says.
+    """
 
     def __init__(
         self,
@@ -26,8 +29,10 @@ class Ruling:
         error: BaseException,
         policies: Sequence[RetryPolicy],
         saved: Container[str],
+        abandoned: Iterable[Call],
     ) -> None:
         self._failures = failures
+        self._abandoned = {call.key for call in abandoned}
         leaves = [each for each in leaves_of(error) if not is_a(each, Suspended)]
         wrapped = list(failures.wrapped_by(error))
         mentions = wrapped or list(_quoted(failures.all, leaves))
@@ -75,6 +80,8 @@ class Ruling:
         self.repeated.update(call.key for call in last if not _is_handled(call))
 
     def _may_repeat(self, call: Call) -> bool:
+        if call.key in self._abandoned:
+            return False
         if not (call.entry and call.entry.failed):
             return not call.decision  # as for a child: the calls that it has cancelled run again
         return call.key in self._failures.open and not (call.decision and call.entry.handled)

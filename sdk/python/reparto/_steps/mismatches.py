@@ -4,25 +4,27 @@ For example, a card was declined, and the run has sent an invoice. A deploy then
 class, so that its `except` does not match the copy. The handler must neither charge another bank,
 nor end the run and refund the order. So the attempt fails, and the journal stays as it is.
 
-Each function takes a replayed failure whose next call the handler has not made. It returns the
-error that must end the attempt, or None.
+Each function `of_...` takes a replayed failure whose next call the handler has not made. It returns
+the error that must end the attempt, or None.
 """
 
 from .. import _rollback
-from .._errors import Fail
-from .._raised import leaves_of
+from .._errors import Fail, Retry, Snooze
+from .._raised import attribute, is_a, members_of
 from .._text import quote
 from .call import Call
+from .failures import Failures
 from .scope import Pass
 
 _REASON = "STEP_OUTCOME_CHANGED"
+_MOST_LINKS = 32  # from an error to its causes and members
 
 
 def of_missing_class(shared: Pass, failure: Call) -> Fail | None:
     """Without its class, the copy can't match the `except` that the original has matched."""
-    assert failure.entry and failure.entry.error
     if not failure.copy or failure.copy.class_is_loaded or _has_resumed(shared, failure):
         return None
+    assert failure.entry and failure.entry.error
     kind = failure.entry.error.get("classes", [""])[0]
     problem = (
         f"the handler goes another way after the failed step {quote(failure.name)}, "
@@ -32,18 +34,36 @@ def of_missing_class(shared: Pass, failure: Call) -> Fail | None:
 
 
 def of_escape(shared: Pass, failure: Call, error: BaseException | None) -> Fail | None:
-    """A retry would repeat the step of an escaping error, although a fallback has done its work."""
-    is_uncaught = error is not None and any(each is failure.error for each in leaves_of(error))
-    if not (is_uncaught and shared.host.policy.has_retry_on and is_abandoned(shared, failure)):
+    """The error of an abandoned failure must not end a job, which would refund the order."""
+    if not (shared.host.policy.has_retry_on and _passes_on(error, failure.error)):
         return None
     problem = f"the handler no longer catches the saved error of the step {quote(failure.name)}"
     return _rollback.fail(problem, reason=_REASON)
 
 
-def is_abandoned(shared: Pass, failure: Call) -> bool:
-    """Report whether an earlier pass has acted on the failure, and only other code would not."""
-    has_acted = bool(failure.copy and failure.entry and failure.entry.acted)
-    return has_acted and not _has_resumed(shared, failure)
+def abandoned(shared: Pass, failures: Failures) -> list[Call]:
+    """Return the failures on which an earlier pass has acted, in a way that today's code has not.
+
+    To repeat the step of such a failure could pay beside its fallback.
+    """
+    # Among parallel branches, the call that comes next may differ in each pass.
+    comparable = set(failures.in_doubt()) if shared.overlaps else failures.acted_on
+    return [
+        failure
+        for failure, next_call in failures.acted_on.items()
+        if failure in comparable and next_call not in failures.called
+        if not _has_resumed(shared, failure)
+    ]
+
+
+def _passes_on(error: BaseException | None, inner: BaseException | None, links: int = 0) -> bool:
+    """Report whether an error is or wraps `inner`, with no decision of the handler around that."""
+    if error is inner:
+        return True
+    if error is None or links > _MOST_LINKS or is_a(error, Fail, Retry, Snooze):
+        return False
+    wrapped = members_of(error) or [attribute(error, "__cause__")]
+    return any(_passes_on(each, inner, links + 1) for each in wrapped)
 
 
 def _has_resumed(shared: Pass, failure: Call) -> bool:

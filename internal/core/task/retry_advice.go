@@ -223,7 +223,7 @@ func (h *History) Advice() (sentences []string) {
 			"Repeat no kept failure, since a fallback may have done its work."}
 	}
 	if name := h.culpritAmong(p.KeptFailures); name != "" {
-		purpose := "If nothing else has done the work of " + name + ", repeat that step with"
+		purpose := conditionsOfRepeat(name) + ", repeat that step with"
 		sentences = append(sentences, h.offer("", choice{purpose, h.resumption(Repeat{Steps: []string{name}})})+".")
 	}
 	if at := indexOfStep(steps, h.culpritAmong(p.KeptChildren)); at >= 0 {
@@ -231,7 +231,7 @@ func (h *History) Advice() (sentences []string) {
 		// child. The task needs a plain retry first.
 		hasName := int(steps[at].Seen) < len(steps) || at == len(steps)-1
 		if hasName || steps[at].Name == h.FailedIn() {
-			purpose := "If nothing else has done the work of " + steps[at].Name + ", run that child again with"
+			purpose := conditionsOfRepeat(steps[at].Name) + ", run that child again with"
 			sentences = append(sentences, h.offer("", choice{purpose, h.restartOfKeptChild(at)})+".")
 		}
 	}
@@ -240,6 +240,13 @@ func (h *History) Advice() (sentences []string) {
 		sentences = append(sentences, p.blocked.AdviseResumption(purpose)+".")
 	}
 	return sentences
+}
+
+// conditionsOfRepeat begins the advice to repeat a kept failure. The reason of a task does not always show a bad
+// deploy: the new code may have wrapped the saved error, or may no longer catch the failure of a child.
+func conditionsOfRepeat(name string) string {
+	return "If a deploy has changed how the handler treats errors, roll back, and repeat nothing. " +
+		"Otherwise, if nothing else has done the work of " + name
 }
 
 // culpritAmong returns the name whose error has ended the task, if that is among names. Otherwise it returns the first

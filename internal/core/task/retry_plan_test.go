@@ -35,6 +35,28 @@ func TestAdvice_LargestRun_IsShortWithItsCommandAndWarnings(t *testing.T) {
 	}
 }
 
+func TestAdvice_KeptFailure_NamesTheRollbackBeforeTheRepeat(t *testing.T) {
+	advice := strings.Join(longHistory(7, "s").Advice(), " ")
+	before, command, _ := shell.CutCommand(advice)
+	if !strings.Contains(before, "roll back, and repeat nothing") || !strings.Contains(command, "--repeat") {
+		t.Errorf("got %q", advice)
+	}
+}
+
+func TestAdvice_MisfitBesideAKeptChild_RestartsNoChild(t *testing.T) {
+	card := Step{Name: "card", Kind: ChildStep, Value: []byte("child"), Seen: 1}
+	saves := &Saves{Steps: []Step{card, {Name: "invoice", Kind: PlainStep}}, Outcomes: map[int]Input{0: {State: Failed}}}
+	for reason, restarts := range map[string]bool{"HANDLER_ERROR": true, "STEP_VALUE_INVALID": false} {
+		h := &History{Record: &Record{State: Failed}, Saves: saves}
+		h.Task = Task{ID: "order", HasSaves: true, Durable: &Durable{}}
+		h.Outcome.Failure = &Failure{Reason: reason}
+		advice := strings.Join(h.Advice(), " ")
+		if !strings.Contains(advice, "roll") || strings.Contains(advice, "--from") != restarts {
+			t.Errorf("after %s, got %q", reason, advice)
+		}
+	}
+}
+
 func TestPlan_KeepFailures_AnOlderBalancerForgetsNone(t *testing.T) {
 	p, err := longHistory(7, "s").Plan(Retry{From: "s5", KeepFailures: true})
 	if err != nil {

@@ -164,6 +164,7 @@ func (r *Run) moveCursor(u *use) {
 		if f.at > u.readAt && r.recorded(f) && !f.entry.Outlived {
 			f.entry.Name, f.entry.Outlived = f.name, true
 			r.journal.Changed(f.call.failureID)
+			r.acceptTurn(f)
 		}
 	}
 	u.outlived = len(r.failures.all)

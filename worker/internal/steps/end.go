@@ -100,7 +100,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 			r.checkEnd(err, exit.Panicked, r.failures.all)
 		}
 		if !suspends && !r.stopped && err != nil && !exit.Panicked {
-			r.keepAbandoned(err, escaped)
+			r.keepUncaught(err, escaped)
 		}
 		r.flush()
 	}
@@ -110,6 +110,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 	case r.interrupted != nil:
 		return end
 	case r.verdict != nil:
+		r.dropEnclosing()
 		end.Err = r.finalVerdict(exit)
 	case r.stopped:
 		end.Again = true
@@ -119,6 +120,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 		}
 	case suspends:
 		end = r.suspension()
+		r.acceptTurns()
 		r.tryCopies()
 	case r.host.Attempt.Err() != nil:
 		return end

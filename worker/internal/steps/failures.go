@@ -35,6 +35,13 @@ type received struct {
 	handled bool
 	// enclosed means that a step around the call has ended, whose outcome the handler gets instead.
 	enclosed bool
+	// passedOn is the result of uncaught for the error of a step's function.
+	passedOn *received
+	// turn is the new call that has followed in place of entry.Then, until the journal has it; otherwise 0.
+	turn journal.ID
+	// followsRetry means that it is from before a retry, and that an earlier step has only now succeeded. The handler may
+	// then take another branch without a deploy.
+	followsRetry bool
 }
 
 // failures has those of a pass. The run's mutex guards it.
@@ -104,7 +111,7 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	f := &received{call: c, name: c.name, err: o.err, replay: o.replay, entry: r.journal.Failure(c.failureID)}
 	if len(c.failures) > 0 {
 		inner := namedBy(o.err, c.failures)
-		f.age = leastAge(inner.named)
+		f.age, f.passedOn = leastAge(inner.named), r.uncaught(inner)
 		r.forget(o.err, inner)
 	}
 	if c.try != nil && c.try.next != nil {

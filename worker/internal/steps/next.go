@@ -14,6 +14,10 @@ type sequels struct {
 	unfollowed []*received
 	// expected has, by Failure.Then, the replayed failures after which the handler has not yet made that call.
 	expected map[journal.ID][]*received
+	// fallbacks has those of expected that may become abandoned. Unlike there, they stay if another call begins.
+	fallbacks map[journal.ID][]*received
+	// hasNewValue means that the function of a step has succeeded while fallbacks was empty.
+	hasNewValue bool
 	// doubted are the failures for which askOperator has stopped the pass.
 	doubted []*received
 }
@@ -36,24 +40,40 @@ func (r *Run) expectNext(f *received) {
 			r.sequels.expected = map[journal.ID][]*received{}
 		}
 		r.sequels.expected[then] = append(r.sequels.expected[then], f)
+		r.awaitFallback(f)
 	}
 }
 
 // follow notes that a call comes after the failures so far.
 func (r *Run) follow(c *call) {
-	for _, f := range r.sequels.expected[c.failureID] {
+	r.meet(c.sequelID())
+	r.meet(c.failureID) // an older worker has stored that
+	unfollowed := r.unfollowedIn(c.outer)
+	for _, f := range *unfollowed {
+		f.entry.Then = c.sequelID()
+		r.journal.Changed(f.call.failureID)
+	}
+	*unfollowed = nil
+}
+
+// meet notes that the handler has made the call that is the Failure.Then of some failures.
+func (r *Run) meet(then journal.ID) {
+	for _, f := range r.sequels.expected[then] {
 		if f.replay.copy != nil {
 			r.trust(f)
 		}
 		r.signalChange()
 	}
-	delete(r.sequels.expected, c.failureID)
-	unfollowed := r.unfollowedIn(c.outer)
-	for _, f := range *unfollowed {
-		f.entry.Then = c.failureID
-		r.journal.Changed(f.call.failureID)
+	delete(r.sequels.expected, then)
+	delete(r.sequels.fallbacks, then)
+}
+
+// sequelID identifies a call in Failure.Then. It is the same in all tries of the steps around the call.
+func (c *call) sequelID() journal.ID {
+	if c.kind == step || c.outer == nil {
+		return c.failureID
 	}
-	*unfollowed = nil
+	return c.outer.inAllTries.Inner(letters[c.kind], c.name).Try(c.repeats)
 }
 
 // missed returns those of some failures whose next call this pass has not made.
@@ -129,9 +149,14 @@ func (r *Run) checkNewCall(ctx context.Context, c *call) {
 	}
 	for _, f := range r.missed(r.failures.all) {
 		r.applyRemedy(f, t)
-		if !r.stopped && !r.journal.Parallel() {
-			f.entry.Then = c.failureID
-			r.journal.Changed(f.call.failureID)
+		if r.stopped || r.journal.Parallel() {
+			continue
+		}
+		f.turn = c.sequelID()
+		if r.abandoned(f) {
+			r.trust(f) // otherwise the next attempt, which replays this call, might run the step for its original
+		} else {
+			r.acceptTurn(f)
 		}
 	}
 	clear(r.sequels.expected)

@@ -17,6 +17,7 @@ import (
 // prepareRetry is called when the handler has failed with err. It reports whether the handler must run again at once,
 // since that error is not fresh.
 func (r *Run) prepareRetry(err error, n naming) (again bool) {
+	r.dropEnclosing()
 	retries := failure.Combine(err).Retry == failure.Yes
 	age := leastAge(n.named)
 	if age == journal.Behind || age == journal.Old && retries {
@@ -51,6 +52,7 @@ func (r *Run) forget(err error, n naming) {
 	repeatsAll := len(n.possible()) == 0 && !refused && failure.Chosen(err)
 	switch {
 	case len(handled) == 0:
+	case slices.ContainsFunc(n.among, r.abandoned): // the old code needs the other handled failures too
 	case repeatsAll:
 		repeated = append(repeated, handled...)
 		r.advise(handled, "the handler's error names no failure, so the next attempt calls steps again whose errors it "+
@@ -94,6 +96,9 @@ func lastOfEachName(all []*received) []*received {
 // repeatable reports whether a retry may repeat a failure without an operator's word.
 func (r *Run) repeatable(f *received) bool {
 	if !r.recorded(f) || f.handled && (f.entry.WaitTimeout || f.call.decides()) {
+		return false
+	}
+	if r.abandoned(f) {
 		return false
 	}
 	for c := f.call; c != nil; c = c.outer {
@@ -175,7 +180,7 @@ func (r *Run) warnOfKept(n naming) {
 	if !r.host.KeepsFailures {
 		return
 	}
-	if f := r.abandoned(n); f != nil {
+	if f := r.uncaught(n); f != nil {
 		r.host.Warn(Warning{Name: f.name, Unproven: true,
 			Message: "the handler has ended with a kept failure that an earlier pass has handled: " + RollbackAdvice})
 		return

@@ -6,7 +6,6 @@ package steps
 
 import (
 	"fmt"
-	"slices"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
@@ -62,33 +61,6 @@ func (r *Run) withdraw(err error, escaped naming) {
 			r.drop(f)
 		}
 	}
-}
-
-// abandoned returns a failure on which an earlier pass has acted, and with which the handler now ends instead; or nil.
-// For example, a deploy has reworded an error, so that errors.Is no longer matches its copy.
-func (r *Run) abandoned(escaped naming) *received {
-	if r.journal.Parallel() { // the handler may have ended before another goroutine has made the missing call
-		return nil
-	}
-	missed := r.missed(escaped.named)
-	at := slices.IndexFunc(missed, func(f *received) bool {
-		isHandledStep := f.call.kind == step && f.entry.Acted && !f.enclosed
-		return isHandledStep && f.replay.copy != nil && !r.checkpoints.explainsTurn(f)
-	})
-	if at < 0 {
-		return nil
-	}
-	return missed[at]
-}
-
-// keepAbandoned stops the pass if its error would make a retry repeat a step whose fallback has run, or would end a
-// job. It respects a handler that has wrapped the error with Fatal, Fail or Retry.
-func (r *Run) keepAbandoned(err error, escaped naming) {
-	f := r.abandoned(escaped)
-	if f == nil || len(r.retryRules) == 0 || failure.ChosenAround(err, f.err) {
-		return
-	}
-	r.stop(needsRollback(f.name, reason.StepOutcomeChanged, "the handler no longer catches this step's saved error"))
 }
 
 // finalVerdict returns r.verdict, with a retry if a rollback helps and a rule asks for one. It may release r.mu.

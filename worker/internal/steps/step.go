@@ -138,6 +138,9 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 	if err != nil {
 		return err
 	}
+	if len(r.sequels.fallbacks) == 0 {
+		r.sequels.hasNewValue = true
+	}
 	c.saving = true
 	r.saving++
 	if c.retries { // otherwise a replay could give the value to an earlier try

@@ -6,6 +6,7 @@ and then with the old one again.
 
 import asyncio
 import contextlib
+import functools
 import sys
 import types
 import uuid
@@ -596,6 +597,27 @@ async def test_no_attempt_before_the_rollback_repeats_a_step_beside_its_fallback
     assert shop.effects == ["card", "invoiced"]
     assert await shop.failed_attempts() == [reason] * 3
     assert ADVICE in shop.caplog.text and "--repeat" not in shop.caplog.text
+
+
+async def test_a_retry_that_mends_an_earlier_step_is_no_deploy(shop):
+    def fails_once(name):
+        shop.effects.append(name)
+        if shop.effects.count(name) == 1:
+            raise Declined(name)
+
+    async def main(ctx: Context) -> None:
+        errors = []
+        for name in ("first", "second"):
+            try:
+                await ctx.step(name, functools.partial(fails_once, name))
+            except Declined as error:
+                errors.append(error)
+        if errors:
+            await shop.do(ctx, f"reported {len(errors)}")
+            raise errors[0]
+
+    await shop.runs.run(main, **AS_JOB)
+    assert shop.effects == ["first", "second", "reported 2", "first", "reported 1", "second"]
 
 
 async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop, monkeypatch):

@@ -44,7 +44,8 @@ class Failures:
         if not (entry := call.entry) or not entry.failed:
             return
         self.open.setdefault(call.key, []).append(call)
-        if call.copy and entry.acted and entry.next_call:
+        # After a retry has mended an earlier step, the same code may go another way.
+        if call.copy and entry.acted and entry.next_call and not entry.follows_change:
             self.acted_on[call] = entry.next_call
         if not entry.acted:
             self._unacted.setdefault(call.key, []).append(entry)

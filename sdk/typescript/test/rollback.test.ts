@@ -18,6 +18,11 @@ const account = (isNew: boolean) => defineFunction("account", { output: isNew ? 
 
 class Declined extends Error {}
 class Refused extends Error {}
+class FinallyDeclined extends Fail {}
+class FinallyRefused extends Fail {}
+
+/** The class of an error in each version. */
+type Renamed = [old: new (text: string) => Error, renamed: new (text: string) => Error];
 
 /** Returns an order that pays, does `part`, waits for "go" and ships. */
 function paid(part: Part, more: Partial<App> = {}): App {
@@ -43,16 +48,47 @@ const wraps =
     readsChild(context, version).catch((error: unknown) => Promise.reject(wrap(error)));
 
 /** The card is declined once, so a second call of its step would charge it. Version 2 has renamed the class. */
-function invoices(escape = (error: unknown) => error): Part {
+function invoices(
+  escape: (error: unknown, context: TaskContext) => unknown = (error) => error,
+  [Old, New]: Renamed = [Declined, Refused],
+): Part {
   let declines = 1;
-  return async ({ step }, { isNew, does }) => {
+  return async (context, { isNew, does }) => {
+    const { step } = context;
     try {
-      await step("card", () => (declines-- > 0 ? Promise.reject(new Declined("secret")) : does("card")()));
+      await step("card", () => (declines-- > 0 ? Promise.reject(new Old("secret")) : does("card")()));
     } catch (error) {
-      if (!(error instanceof (isNew ? Refused : Declined))) throw escape(error);
+      if (!(error instanceof (isNew ? New : Old))) throw await escape(error, context);
       await step("invoice", does("invoice"));
     }
   };
+}
+
+/** Runs the step "alert", and returns the error. */
+const alerts = (error: unknown, { step }: TaskContext) => step("alert", () => {}).then(() => error);
+
+/** Puts `part` and a wait into a step. Its first try fails, so the second one waits. */
+function enclosed(part: Part): Part {
+  return (context, version) =>
+    context.step(
+      "outer",
+      async ({ attempt }) => {
+        if (attempt === 1) throw new Error("busy");
+        await part(context, version);
+        await context.receive("inside", "go");
+        await context.client.send("a", "go");
+      },
+      { attempts: 4, backoff: 0 },
+    );
+}
+
+/** Version 2 runs the step "page" before it passes on the error of `part`. */
+function paging(part: Part): Part {
+  return (context, version) =>
+    part(context, version).catch(async (error: unknown) => {
+      if (version.isNew) await context.step("page", () => {});
+      throw error;
+    });
 }
 
 const declared = (isNew: boolean) => [isNew ? Refused : Declined];
@@ -65,7 +101,7 @@ describe.each(KINDS)("with the %s", (kind) => {
     expect(deploys.errors.map(({ willRetry }) => willRetry)).toEqual([true, true]);
     const { attempts } = await deploys.tasks.get("a");
     expect(attempts.filter(({ failure }) => failure?.reason === reason)).toHaveLength(2);
-    const advice = deploys.log.filter((each) => each.includes("roll back"));
+    const advice = deploys.log.filter((each) => each.includes("roll back") && !each.includes("inexact"));
     expect(advice).toEqual([expect.stringMatching(line), expect.stringMatching(line)]);
     expect(advice[0]).toMatch(/^order .*task a\b.*; the task is retried$/);
     expect(deploys.log.join()).not.toMatch(/secret|--repeat|own name|another name/);
@@ -307,6 +343,133 @@ describe.each(KINDS)("with the %s", (kind) => {
       await expectFinal(deploys, reason);
       expect(deploys.log.join()).not.toContain("--repeat");
     });
+  });
+
+  describe.each([false, true])("an abandoned failure, with keepFailures: %s", (keepFailures) => {
+    const line = /no longer catches, in task a, the error of "card"/;
+    const options = { keepFailures, errors: declared };
+    const effects = ["pay", "invoice", "ship"];
+
+    describe.each<[string, (part: Part) => Part]>([
+      ["in the handler", (part) => part],
+      ["inside a step", enclosed],
+      ["inside a step whose error is handled", (part) => paging(enclosed(part))],
+    ])("%s", (_, place) => {
+      test.each<[string, Renamed]>([
+        ["an Error", [Declined, Refused]],
+        ["a Fail", [FinallyDeclined, FinallyRefused]],
+      ])("waits for the rollback if %s escapes after another step", async (_, classes) => {
+        const errors = (isNew: boolean) => [classes[Number(isNew)]!];
+        const app = paid(place(invoices(alerts, classes)), { keepFailures, errors });
+        await expectRollback(app, "STEP_OUTCOME_CHANGED", line, effects);
+      });
+
+      test.each<[string, string, Parameters<typeof invoices>[0]]>([
+        ["a Retry around it", "MINE", (cause) => new Retry("later", { cause, reason: "MINE" })],
+        ["a Retry without a cause", "MINE", () => new Retry("later", { reason: "MINE" })],
+        ["a Retry after a step", "MINE", (cause, c) => alerts(new Retry("", { cause, reason: "MINE" }), c)],
+        ["a TypeError", "HANDLER_ERROR", (error) => (error as { bank: { code: string } }).bank.code],
+        ["an error that quotes it", "HANDLER_ERROR", (error) => new Error((error as Error).message)],
+      ])("outlasts the retries after %s", async (_, reason, escape) => {
+        const deploys = await Deploys.begin(kind, paid(place(invoices(escape)), options));
+        expect([await deploys.failAndRollBack(), deploys.effects]).toEqual(["succeeded", effects]);
+        const { attempts } = await deploys.tasks.get("a");
+        expect(attempts.filter(({ failure }) => failure?.reason === reason)).toHaveLength(2);
+        expect(deploys.log.join()).not.toContain("--repeat");
+      });
+
+      test.each<[string, string, Parameters<typeof invoices>[0], App["plain"]]>([
+        ["a Fail around it", "MINE", (cause) => new Fail("MINE", "", { cause }), undefined],
+        ["a Fail without a cause", "MINE", () => new Fail("MINE"), undefined],
+        ["its escape from a function without a policy", "HANDLER_ERROR", alerts, {}],
+      ])("outlasts an operator's retries after %s", async (_, reason, escape, plain) => {
+        const part = place(invoices(escape));
+        const deploys = await Deploys.begin(kind, {
+          ...options,
+          plain,
+          async order(context, version) {
+            await part(context, version);
+            await context.receive("confirmed", "go");
+          },
+        });
+        expect(await deploys.finish()).toBe(reason);
+        await deploys.tasks.retry("a");
+        expect(await deploys.outcome()).toBe(reason);
+        await deploys.deploy(1);
+        await deploys.tasks.retry("a");
+        expect([await deploys.outcome(), deploys.effects]).toEqual(["succeeded", ["invoice"]]);
+        expect(deploys.log.join()).not.toContain("--repeat");
+      });
+    });
+
+    test("waits for the rollback if it escapes after a wait that the old code has too", async () => {
+      const late = async (error: unknown, { receive }: TaskContext) => {
+        await receive("confirmed", "go");
+        return error;
+      };
+      await expectRollback(paid(invoices(late), { keepFailures }), "STEP_OUTCOME_CHANGED", line, effects);
+    });
+
+    test("keeps the failures that have led to it", async () => {
+      const fallback = invoices(() => new Retry("later"));
+      let declines = 1;
+      const part: Part = (context, version) =>
+        context
+          .step("bank", () => (declines-- > 0 ? Promise.reject(new Error()) : version.does("bank")()))
+          .catch(() => fallback(context, version));
+      const deploys = await Deploys.begin(kind, paid(part, options));
+      expect([await deploys.failAndRollBack(), deploys.effects]).toEqual(["succeeded", effects]);
+    });
+
+    test("can be caught after another step", async () => {
+      const part = invoices(alerts);
+      const app = paid((c, v) => part(c, v).catch(() => c.step("caught", v.does("caught"))), options);
+      const deploys = await Deploys.begin(kind, app);
+      expect(await deploys.finish()).toBe("succeeded");
+      expect(deploys.effects).toEqual(["pay", "invoice", "caught", "ship"]);
+    });
+  });
+
+  describe.each([true, false])("without a deploy, and with declared errors: %s", (isDeclared) => {
+    test.each([false, true])(
+      "a repeated step may change the call after a later failure, with keepFailures: %s",
+      async (keepFailures) => {
+        const declined = new Set<string>();
+        const deploys = await Deploys.open(kind, {
+          keepFailures,
+          errors: () => (isDeclared ? [FinallyDeclined] : []),
+          async order({ step }, { does }) {
+            const failed = new Map<string, unknown>();
+            for (const name of ["hotel", "flight"]) {
+              const book = () => {
+                if (declined.has(name)) return does(name)();
+                declined.add(name);
+                throw new FinallyDeclined(name.toUpperCase());
+              };
+              await step(name, book).catch((error: unknown) => failed.set(name, error));
+            }
+            for (const name of failed.keys()) await step(`release/${name}`, () => {});
+            if (failed.size > 0) throw [...failed.values()][0];
+          },
+        });
+        await deploys.deploy(1);
+        await deploys.enqueue();
+        expect(await deploys.outcome()).toBe("HOTEL");
+        await deploys.tasks.retry("a", keepFailures ? { repeat: ["hotel"] } : {});
+        const expected = keepFailures ? ["FLIGHT", ["hotel"]] : ["succeeded", ["hotel", "flight"]];
+        expect([await deploys.outcome(), deploys.effects]).toEqual(expected);
+      },
+    );
+  });
+
+  test("the warning about a class that is not declared advises a rollback after a renaming", async () => {
+    const part = invoices();
+    const app = paid((c, v) => part(c, v).catch(() => {}), { errors: declared });
+    const deploys = await Deploys.begin(kind, app);
+    expect(await deploys.finish()).toBe("succeeded");
+    expect(deploys.log).toEqual([
+      expect.stringMatching(/errors: \[Declined\].*; after a deploy that has renamed the class, roll back$/),
+    ]);
   });
 
   test("the handler's own Retry around an error that is no longer caught keeps its reason", async () => {

@@ -34,6 +34,8 @@ export class Detours {
   /** Those whose `then` or `next` is not complete. */
   readonly #unfollowed = new Set<Followed>();
   readonly #open = new Set<Detour>();
+  /** Those on which an earlier pass has acted, until this pass makes the call in their `then`. */
+  readonly #unconfirmed = new Set<Detour>();
   #lastInexact?: Followed;
   /** The ID of the latest step or child. It stays `null` after a checkpoint, from which a replay may skip calls. */
   #lastAction?: string | null;
@@ -50,8 +52,12 @@ export class Detours {
     const next = failure.next?.filter((id) => !isCheckpoint(id)) ?? [];
     const { then = next[0] } = failure;
     const missing = new Set(then ? [then, ...next] : []);
-    if (isReplayed) this.#open.add({ ...followed, before: { ...failure, then }, missing });
-    if (!then) this.#unfollowed.add(followed);
+    if (isReplayed) {
+      const detour = { ...followed, before: { ...failure, then }, missing };
+      this.#open.add(detour);
+      if (failure.acted && failure.then) this.#unconfirmed.add(detour);
+    }
+    if (!failure.then) this.#unfollowed.add(followed);
     if (!copy.exact) this.#lastInexact = followed;
   }
 
@@ -74,6 +80,8 @@ export class Detours {
 
   /** Notes that the code has made a call, or need not make it. */
   confirm(call: Call): void {
+    for (const detour of this.#unconfirmed)
+      if (detour.before.then === call.id) this.#unconfirmed.delete(detour);
     for (const detour of this.#open) {
       detour.instead ??= call;
       detour.missing.delete(call.id);
@@ -92,8 +100,8 @@ export class Detours {
   }
 
   /** Returns the failures on which an earlier pass has acted, and whose next call this pass has not made. */
-  abandoned(): Detour[] {
-    return [...this.#open].filter(({ before, missing }) => before.acted && missing.has(before.then!));
+  unconfirmed(): Detour[] {
+    return [...this.#unconfirmed];
   }
 
   /** Returns the failures that must not stay if the code begins that call, or if it ends. */

@@ -3,10 +3,13 @@ import { Fail } from "../fail.js";
 import type { Call } from "./call.js";
 import type { Detour, Detours } from "./detours.js";
 import { asMisfit, passesOn } from "./misfits.js";
+import type { Order } from "./order.js";
 
 /**
- * Finds the replayed failures that an earlier pass has caught and acted on, and that the code now lets escape, as
- * after a deploy that renames the error's class. To run such a step again would repeat what its fallback has done.
+ * Finds the replayed failures that the code has abandoned, and those among them that it lets escape. A failure is
+ * abandoned if an earlier pass has acted on it, this pass has not made the call that followed it then, and neither a
+ * cursor nor parallel branches explain that. A deploy that renames the error's class has this effect. To run such a
+ * step again would repeat what its fallback has done.
  */
 export class Escapes {
   /** Those that have left the function of a step, or the handler. */
@@ -14,19 +17,25 @@ export class Escapes {
   /** When the code has last called `saved`, as `Call.madeAt`. */
   #readAt = 0;
 
+  constructor(private readonly order: Order) {}
+
   /** Notes a call of `saved`, whose value may make the code skip calls. */
   noteRead({ madeAt }: Call): void {
     this.#readAt = madeAt;
   }
 
-  /** Call it when the code with these detours has thrown, in a run without parallel branches. */
+  /** Returns the failures that the code with these detours has abandoned so far, oldest first. */
+  abandoned(detours: Detours): Detour[] {
+    // With parallel branches, the call that followed a failure may have been that of another branch.
+    if (this.order.overlapped) return [];
+    const mayFollowCursor = ({ before, at }: Detour) => before.moved || this.#readAt > at;
+    return detours.unconfirmed().filter((detour) => !mayFollowCursor(detour));
+  }
+
+  /** Call it when the code with these detours has thrown. */
   note(detours: Detours, thrown: unknown): void {
     if (detours.against().length > 0) return; // a copy has lacked something, which explains the other way
-    for (const detour of detours.abandoned()) {
-      const mayFollowCursor = detour.before.moved || this.#readAt > detour.at;
-      const isUnexplained = !detour.instead && !mayFollowCursor;
-      if (isUnexplained && passesOn(thrown, detour.copy.thrown)) this.#found.push(detour);
-    }
+    this.#found.push(...this.abandoned(detours).filter(({ copy }) => passesOn(thrown, copy.thrown)));
   }
 
   /** Returns the call whose escaped failure an error passes on. */

@@ -29,7 +29,7 @@ export interface JournalRecord {
 
 /** What has followed a failure. */
 export interface FailureNote {
-  /** The next call, other than a checkpoint. */
+  /** The next call, other than a checkpoint. If it `canBeAbandoned`, a repeat of an earlier step removes this. */
   then?: string;
   /**
    * If its copy is inexact: the first calls after it, and perhaps a later step or child. Until it is `acted`, they

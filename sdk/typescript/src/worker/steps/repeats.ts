@@ -26,15 +26,24 @@ export interface Repeats {
   kept?: Received;
 }
 
-/** Judges the failures of a handler, or of the function of a step, that has ended with an error. */
-export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolicy[]): Repeats {
+/**
+ * Judges the failures of a handler, or of the function of a step, that has ended with an error. Those up to
+ * `keptUntil`, a time like `Received.at`, stay whatever the error is: they have led to an abandoned failure.
+ */
+export function repeatsAfter(
+  thrown: unknown,
+  trail: Trail,
+  policies: RetryPolicy[],
+  keptUntil: number,
+): Repeats {
   const { named, unclear, byText } = namedBy(thrown, trail);
   const { retry, reason } = failureOf(thrown);
   const asksForRetry = retry || (isUnexpected(thrown) && policies.some((policy) => policy.retries(thrown)));
+  const isFree = (series: Series) => series[0]!.at > keptUntil;
   const repeatable = (among: Series[]) =>
-    among.flatMap((series) => (trail.saved.has(series) ? [] : withoutDecisions(series)));
+    among.filter(isFree).flatMap((series) => (trail.saved.has(series) ? [] : withoutDecisions(series)));
 
-  const all = [...trail.series.values()];
+  const all = [...trail.series.values()].filter(isFree);
   const unhandled = repeatable(all.filter((series) => !isHandled(series)));
   if (misfitIn(thrown)) return { repeated: unhandled, behind: [] };
 
@@ -50,7 +59,7 @@ export function repeatsAfter(thrown: unknown, trail: Trail, policies: RetryPolic
     repeated: [...unhandled, ...chosen],
     behind: all.flat().filter(({ at }) => at > firstCall),
     warning: ofQuotes,
-    kept: named.find(isKept)?.at(-1),
+    kept: named.filter(isFree).find(isKept)?.at(-1),
   };
   if (unclear.every(isHandled) && repeatable(unclear).length > 0)
     repeats.warning ??=

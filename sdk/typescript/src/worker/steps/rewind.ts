@@ -5,7 +5,7 @@ import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
 import { shortHash, type CallKind } from "./call.js";
 import { WaitTimeout } from "./errors.js";
 import { FailedSteps } from "./failed-steps.js";
-import { expectUpTo } from "./failures.js";
+import { canBeAbandoned, expectUpTo } from "./failures.js";
 import type { LastRecord } from "./journal.js";
 import { encodeWhole, readHistory, type StoredFailure } from "./records.js";
 
@@ -42,6 +42,12 @@ export function rewound(assigned: AssignTask): LastRecord {
     order = orderBefore(order, names, new Set(failures.keys()));
   }
   const repeated = new Set(repeatedBy(assigned, failures, names));
+  // A repeated step may succeed, and the same code may then make other calls after the later failures.
+  let followsRepeat = false;
+  for (const [id, failure] of failures) {
+    followsRepeat ||= repeated.has(id);
+    if (followsRepeat && canBeAbandoned(failure)) delete failure.then;
+  }
   for (const id of repeated) failures.delete(id);
   expectUpTo(repeated, failures.values());
   const journal = order.length + failures.size === 0 ? EMPTY : encodeWhole(order, [...failures]);

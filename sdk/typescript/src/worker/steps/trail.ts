@@ -30,6 +30,10 @@ export class Trail {
 
   constructor(private readonly failures: Failures) {}
 
+  get received(): Received[] {
+    return [...this.series.values()].flat();
+  }
+
   add(received: Received): void {
     const { key } = received.call;
     for (const map of [this.series, this.#without.handled, this.#without.acted]) {

@@ -225,3 +225,22 @@ func TestRestart_LaterTryCompensatesByAChild_EndsWithItsOwnError(t *testing.T) {
 		}
 	})
 }
+
+func TestRetry_KeptFailureLeavesAnEnclosingStep_CountsEachAttempt(t *testing.T) {
+	passes := 0
+	declined := func(ctx context.Context, s *shop) error {
+		if passes++; passes > 100 {
+			return worker.Fail("ENDLESS", nil)
+		}
+		return s.step(ctx, "card", errDeclined)
+	}
+	payment := enclosing("pay", worker.StepOptions{}, releasing(declined))
+	only := release{middle: payment, options: worker.Options{KeepFailures: true}}
+	atRollout(t, only, only, func(r *rollout) {
+		time.Sleep(20 * time.Minute) // all attempts
+		r.wantEnd(client.Failed, "paid card refunded")
+		if failures := r.failuresWith("ENDLESS"); failures > 0 {
+			t.Errorf("the handler has run %d times", passes)
+		}
+	})
+}

@@ -111,7 +111,10 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	f := &received{call: c, name: c.name, err: o.err, replay: o.replay, entry: r.journal.Failure(c.failureID)}
 	if len(c.failures) > 0 {
 		inner := namedBy(o.err, c.failures)
-		f.age, f.passedOn = leastAge(inner.named), r.uncaught(inner)
+		f.passedOn = r.uncaught(inner)
+		if slices.ContainsFunc(inner.named, r.repeatable) { // otherwise the next pass would only get the same error
+			f.age = leastAge(inner.named)
+		}
 		r.forget(o.err, inner)
 	}
 	if c.try != nil && c.try.next != nil {

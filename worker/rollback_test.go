@@ -247,6 +247,15 @@ func TestDeploy_ArgumentNoLongerFits_WaitsForTheRollback(t *testing.T) {
 	atRollout(t, release{}, next, func(r *rollout) { r.wantRollback(release{}, "INVALID_PAYLOAD", "paid shipped") })
 }
 
+func TestDeploy_RunHasSavedOnlyAChild_WaitsForTheRollback(t *testing.T) {
+	old := release{others: jobOf[string]("run", func(ctx context.Context, _ worker.Task) error {
+		later := worker.ChildTask{Delay: 2 * time.Minute}
+		return errorOf(provision[account]().Call(ctx, "account", typed.None{}, later))
+	})}
+	next := release{others: jobOf[time.Time]("run", func(context.Context, worker.Task) error { return nil })}
+	atRollout(t, old, next, func(r *rollout) { r.wantRollback(old, "INVALID_PAYLOAD", "") })
+}
+
 func TestDeploy_HandlerHasARetryPolicy_WaitsUnlessItHasNone(t *testing.T) {
 	old := release{middle: calling[account]}
 	plain := func(ctx context.Context, _ worker.Task) ([]byte, error) { return nil, calling[movedAccount](ctx, nil) }

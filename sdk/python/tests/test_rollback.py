@@ -280,9 +280,9 @@ SAVES = {
 }
 
 
-async def start_with_argument(shop, main, failing_call):
+async def start_with_argument(shop, main, failing_call, **options):
     shop.runs.worker.task("main", codec=Argument(failing_call), retry_on=Exception)(main)
-    await shop.runs.client.enqueue("main", "secret", id="main", **QUICK)
+    await shop.runs.client.enqueue("main", "secret", id="main", **QUICK, **options)
     if shop.runs.real:
         await shop.runs._stack.enter_async_context(shop.runs.worker)
 
@@ -319,6 +319,17 @@ async def test_the_argument_of_a_task_that_has_saved_nothing_is_final(shop, fail
     error = await error_of(shop.runs.client.wait("main"))
     assert (error.reason, error.attempt) == ("INVALID_PAYLOAD", failing_call)
     assert ADVICE not in shop.caplog.text
+
+
+async def test_the_result_of_a_dependency_is_nothing_that_the_task_has_saved(shop):
+    async def main(argument) -> None:
+        pass
+
+    serve_provision(shop)
+    before = await shop.runs.client.enqueue("provision")
+    await start_with_argument(shop, main, failing_call=1, after=[before])
+    error = await error_of(shop.runs.client.wait("main"))
+    assert (error.reason, error.attempt) == ("INVALID_PAYLOAD", 1)
 
 
 CALLS = {

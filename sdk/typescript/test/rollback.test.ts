@@ -169,13 +169,24 @@ describe.each(KINDS)("with the %s", (kind) => {
       expect(status).toBeUndefined();
     });
 
-    test.each([false, true])("waits for the rollback in an agent's tool, in a chat: %s", async (isChat) => {
-      const app = paid(async (context, { isNew }) => {
+    const looksUp =
+      (isChat: boolean): Part =>
+      async (context, { isNew }) => {
         const model = scriptedModel((turn: number) => (turn ? says("done") : [calls("look")]));
         const tools = { look: childTool(account(isNew), tool({ inputSchema: z.object({}) })) };
         const options = isChat ? { replyTo: { id: "m", text: () => "Hello" } } : {};
         await runAgent(context, "agent", new ToolLoopAgent({ model, tools }), { prompt: "Hello" }, options);
-      });
+      };
+
+    test("marks a chat's reply as failed if no retry follows", async () => {
+      const deploys = await Deploys.begin(kind, paid(looksUp(true), { plain: {} }));
+      await expectFinal(deploys, "STEP_VALUE_INVALID");
+      const { steps } = await deploys.tasks.get("a", { steps: true });
+      expect(steps!.map(({ name }) => name)).toContain("agent/failed");
+    });
+
+    test.each([false, true])("waits for the rollback in an agent's tool, in a chat: %s", async (isChat) => {
+      const app = paid(looksUp(isChat));
       const { tasks } = await expectRollback(app, "STEP_VALUE_INVALID", /as "agent\/.*"region"/);
       const { steps } = await tasks.get("a", { steps: true });
       expect(steps!.map(({ name }) => name)).not.toContain("agent/failed");

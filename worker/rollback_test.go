@@ -330,6 +330,7 @@ func racing(ctx context.Context, _ *shop) error {
 	losing, cancel := context.WithCancel(ctx)
 	var group errgroup.Group
 	group.Go(func() error { return worker.Sleep(losing, "account", 100*time.Hour) })
+	time.Sleep(time.Millisecond) // of the virtual clock, so the long sleep has begun first
 	err := worker.Sleep(ctx, "short", time.Second)
 	cancel()
 	_ = group.Wait() // the loser's error is its cancellation

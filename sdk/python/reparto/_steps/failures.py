@@ -11,7 +11,7 @@ from .call import Call
 from .journal import Journal
 from .records import Entry, Kind, without_value
 
-_MOST_LINKS = 32  # from an error to its causes and members
+MOST_LINKS = 32  # from an error to its causes and members
 
 
 class Failures:
@@ -107,7 +107,7 @@ class Failures:
         """
         waiting = [(error, 0)]
         for each, links in waiting:
-            if each is None or is_a(each, Suspended) or links > _MOST_LINKS:
+            if each is None or is_a(each, Suspended) or links > MOST_LINKS:
                 continue
             if calls := self._by_error.get(id(each)):
                 yield calls

@@ -13,11 +13,10 @@ from .._errors import Fail, Retry, Snooze
 from .._raised import attribute, is_a, members_of
 from .._text import quote
 from .call import Call
-from .failures import Failures
+from .failures import MOST_LINKS, Failures
 from .scope import Pass
 
 _REASON = "STEP_OUTCOME_CHANGED"
-_MOST_LINKS = 32  # from an error to its causes and members
 
 
 def of_missing_class(shared: Pass, failure: Call) -> Fail | None:
@@ -60,7 +59,7 @@ def _passes_on(error: BaseException | None, inner: BaseException | None, links: 
     """Report whether an error is or wraps `inner`, with no decision of the handler around that."""
     if error is inner:
         return True
-    if error is None or links > _MOST_LINKS or is_a(error, Fail, Retry, Snooze):
+    if error is None or links > MOST_LINKS or is_a(error, Fail, Retry, Snooze):
         return False
     wrapped = members_of(error) or [attribute(error, "__cause__")]
     return any(_passes_on(each, inner, links + 1) for each in wrapped)

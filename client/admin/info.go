@@ -43,10 +43,10 @@ type Worker struct {
 	// Failed is how many attempts the worker has failed since it connected, including the timeouts that count
 	// against it. Balancers before 0.10.0 set neither this field nor the next two.
 	Failed int64 `json:"tasks_failed"`
-	// Failing lists the functions for which the worker has had five errors or timeouts in a row, and has given no
-	// other answer since.
+	// Failing lists the functions for which five tasks in a row have failed at the worker while other workers have
+	// succeeded, the latest within a minute.
 	Failing []string `json:"failing_functions"`
-	// HeldSlots is how many Slots get no task for up to 10 s, because the worker is failing.
+	// HeldSlots is how many Slots get no task of some function for up to 10 s, because its tasks keep failing there.
 	HeldSlots int `json:"held_slots"`
 }
 

@@ -670,10 +670,10 @@ type Worker struct {
 	// Attempts that it has failed since it connected, and timeouts that count against it. Waits and
 	// snoozes are no failures. Older balancers set neither this field nor the next two.
 	TasksFailed int64 `protobuf:"varint,17,opt,name=tasks_failed,json=tasksFailed,proto3" json:"tasks_failed,omitempty"`
-	// The functions for which it is failing: it has had five errors or timeouts in a row, and has given
-	// no other answer since.
+	// The functions for which it is failing: five tasks in a row have failed there while other workers
+	// have succeeded, the latest within a minute.
 	FailingFunctions []string `protobuf:"bytes,18,rep,name=failing_functions,json=failingFunctions,proto3" json:"failing_functions,omitempty"`
-	// Slots that get no task for up to 10 s, because the worker is failing and has answered with an error.
+	// Free slots that get no task of some function for up to 10 s, because its tasks keep failing there.
 	HeldSlots int32 `protobuf:"varint,19,opt,name=held_slots,json=heldSlots,proto3" json:"held_slots,omitempty"`
 	// With `cluster`: the balancer that it is connected to.
 	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`

@@ -44,8 +44,8 @@ var problemWords = map[string]text{
 
 	// Workers.
 	"KeepsFailing": {
-		"%s has failed five or more tasks in a row (%s). See its log; if other workers succeed, repair or drain it.",
-		"%s ha fallado cinco o más tareas seguidas (%s). Revise su registro; si otros funcionan, repárelo o retírelo.",
+		"%s has failed five or more tasks in a row (%s). Other workers succeed, so see its log, and repair or drain it.",
+		"%s ha fallado cinco o más tareas seguidas (%s). Otros funcionan: revise su registro, y repárelo o retírelo.",
 	},
 	"HungHandlers":   {"%s: hung handlers hold %s of %s slots", "%s: hay tareas atascadas en %s de %s plazas"},
 	"KeepsDying":     {"%s from %s keeps dying: lost %s times in the last hour, last %s ago (%s).", "%s, desde %s, se cae una y otra vez: perdido %s veces en la última hora, la última hace %s (%s)."},

@@ -20,9 +20,10 @@ import (
 // reads a message that it compresses only once, so that shows no progress.
 type sender struct {
 	grpc.ServerStream
-	ctx     context.Context // has the sender under senderKey
-	moved   func()          // see onProgress; may be nil
-	message any             // set during SendMsg
+	ctx      context.Context // has the sender under senderKey
+	moved    func()          // see onProgress; may be nil
+	buffered func(n int)     // see onBuffered; may be nil
+	message  any             // set during SendMsg
 }
 
 type senderKey struct{}
@@ -43,6 +44,14 @@ func withSender(service any, stream grpc.ServerStream, info *grpc.StreamServerIn
 func onProgress(stream grpc.ServerStream, moved func()) {
 	if s, ok := stream.Context().Value(senderKey{}).(*sender); ok {
 		s.moved = moved
+	}
+}
+
+// onBuffered adds to onProgress. It makes gRPC call buffered with 1 for each large buffer that a send passes to it, and
+// with -1 once it has written that one, which may be long after the send has returned. buffered must not block.
+func onBuffered(stream grpc.ServerStream, buffered func(n int)) {
+	if s, ok := stream.Context().Value(senderKey{}).(*sender); ok {
+		s.buffered = buffered
 	}
 }
 
@@ -76,7 +85,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	buffers, err := c.Codec.Marshal(s.message)
 	for i, b := range buffers {
 		if b.Len() >= minWatched {
-			buffers[i] = watchBuffer(b, s.moved)
+			buffers[i] = watchBuffer(b, s)
 		}
 	}
 	return buffers, err
@@ -86,16 +95,20 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 type watchedBuffer struct {
 	mem.Buffer // freed with the last of refs
 	moved      func()
+	buffered   func(n int) // may be nil
 	refs       atomic.Int32
 }
 
 var watchedBuffers = sync.Pool{New: func() any { return new(watchedBuffer) }}
 
 // watchBuffer takes over the caller's reference to b.
-func watchBuffer(b mem.Buffer, moved func()) mem.Buffer {
+func watchBuffer(b mem.Buffer, s *sender) mem.Buffer {
 	w := watchedBuffers.Get().(*watchedBuffer)
-	w.Buffer, w.moved = b, moved
+	w.Buffer, w.moved, w.buffered = b, s.moved, s.buffered
 	w.refs.Store(1)
+	if w.buffered != nil {
+		w.buffered(1)
+	}
 	return w
 }
 
@@ -114,6 +127,9 @@ func (w *watchedBuffer) Free() {
 		return
 	}
 	w.Buffer.Free()
-	w.Buffer, w.moved = nil, nil
+	if w.buffered != nil {
+		w.buffered(-1)
+	}
+	w.Buffer, w.moved, w.buffered = nil, nil, nil
 	watchedBuffers.Put(w)
 }

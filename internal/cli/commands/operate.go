@@ -27,8 +27,9 @@ func newWorkers() *cobra.Command {
 has done and failed, how long it has been connected, and the time since its last
 message. DONE counts all answers, including errors.
 
-The state failing means five errors or timeouts in a row for one function, and
-no other answer since. --output json names the functions.
+The state failing means that five tasks of one function have failed in a row
+while other workers have succeeded. It ends with any other answer, or a minute
+after the last error. --output json names the functions.
 
 The state stuck(N) means that N slots are held by handlers that have not
 returned although their attempts have ended. --output json names their tasks.`,

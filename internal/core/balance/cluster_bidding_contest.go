@@ -41,7 +41,7 @@ func (bd *Bidding) winner(ses *Session, own *entry) (best *bidder, bestBid *open
 // challenge returns the best bid of b that goes before own, and whether that costs b a turn.
 func (bd *Bidding) challenge(b *bidder, ses *Session, own *entry) (_ *openBid, byTurn bool) {
 	if bid := bd.bestBid(b, func(bid *openBid) bool {
-		return (own == nil || bd.bidGoesBefore(bid, own, ses)) && ses.mayRun(bid.fn, bid.PayloadBytes)
+		return (own == nil || bd.bidGoesBefore(bid, own, ses)) && ses.mayReserveFor(bid)
 	}); bid != nil || own == nil || b.turns < 1 {
 		return bid, false
 	}

@@ -110,35 +110,61 @@ func (s *State) Offers() []Offer {
 	for _, ses := range s.sessions.all {
 		if ses != nil && ses.group != nil && !ses.draining {
 			ses.group.active++
-			ses.group.free += ses.free()
+			ses.group.free += ses.free() - ses.heldSlots()
 		}
 	}
 	isPaused := func(name string) bool { return s.functions[name].paused }
-	var all []Offer
-	places := map[string]int{} // by offerKey
+	list := offerList{places: map[string]int{}}
 	for _, key := range slices.Sorted(maps.Keys(s.sessions.offers.groups)) {
 		g := s.sessions.offers.groups[key]
-		functions := slices.DeleteFunc(slices.Clone(g.functions), isPaused)
-		if g.active == 0 || len(functions) == 0 {
+		if g.active == 0 {
 			continue
 		}
-		repeatable := g.repeatable
-		if len(functions) < len(g.functions) {
-			repeatable = slices.DeleteFunc(slices.Clone(repeatable), isPaused)
-			key = offerKey(functions, repeatable, g.capacity)
+		if offered := list.add(g, g.free, isPaused); offered != "" {
+			g.offeredAs = offered
 		}
-		g.offeredAs = key
-		if i, same := places[key]; same { // they differ in paused functions only
-			all[i].Free += g.free
-			continue
-		}
-		places[key] = len(all)
-		all = append(all, Offer{
-			Functions: functions, Free: g.free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
-			Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
-			Repeats: g.capacity.Repeats(),
-		})
 	}
-	s.Bidding.addReservations(all, places)
-	return all
+	// Held slots are offered for the other functions of their workers. Such an offer stays between two holds, or the
+	// other balancers would register a session for each hold.
+	for _, ses := range s.sessions.all {
+		if ses == nil || ses.group == nil || ses.draining {
+			continue
+		}
+		if held := s.Failing.heldFunctions(ses); len(held) > 0 {
+			list.add(ses.group, ses.heldSlots(), func(name string) bool { return held[name] || isPaused(name) })
+		}
+	}
+	s.Bidding.addReservations(list.all, list.places)
+	return list.all
+}
+
+// offerList collects the result of Offers.
+type offerList struct {
+	all    []Offer
+	places map[string]int // by Offer.Key
+}
+
+// add offers free slots of a group for those of its functions that are not left out. It returns the key of the offer,
+// or "" if no function remains.
+func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string) bool) (key string) {
+	functions := slices.DeleteFunc(slices.Clone(g.functions), isLeftOut)
+	if len(functions) == 0 {
+		return ""
+	}
+	key, repeatable := g.key, g.repeatable
+	if len(functions) < len(g.functions) {
+		repeatable = slices.DeleteFunc(slices.Clone(repeatable), isLeftOut)
+		key = offerKey(functions, repeatable, g.capacity)
+	}
+	if i, same := l.places[key]; same { // the groups differ only in functions that are left out
+		l.all[i].Free += free
+		return key
+	}
+	l.places[key] = len(l.all)
+	l.all = append(l.all, Offer{
+		Functions: functions, Free: free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
+		Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
+		Repeats: g.capacity.Repeats(),
+	})
+	return key
 }

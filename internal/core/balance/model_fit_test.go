@@ -23,7 +23,7 @@ func (b *model) big(t *task.Task) bool {
 // that has no other suspect.
 func (b *model) hasFreeSession(t *task.Task, suspect bool) bool {
 	return slices.ContainsFunc(b.sessions, func(p *modelSession) bool {
-		return p.free() && slices.Contains(p.offers, t.Function) && p.accepts(t) && !(suspect && p.hasSuspect())
+		return p.freeFor(t.Function) && slices.Contains(p.offers, t.Function) && p.accepts(t) && !(suspect && p.hasSuspect())
 	})
 }
 

@@ -60,7 +60,7 @@ func (b *model) checkAssign(e *Effect) {
 		b.fail("%s was assigned, which is not waiting", e.TaskID)
 	case p == nil || p.draining:
 		b.fail("%s was assigned to %s, which has left or leaves", e.TaskID, e.Session.WorkerID)
-	case !p.free():
+	case !p.freeFor(j.t.Function):
 		b.fail("%s was assigned to %s, whose %d slots are taken", e.TaskID, p.worker, p.slots)
 	case !slices.Contains(p.offers, j.t.Function):
 		b.fail("%s was assigned to %s, which does not offer %s", e.TaskID, p.worker, j.t.Function)
@@ -80,6 +80,7 @@ func (b *model) checkAssign(e *Effect) {
 	b.seenTokens[e.Token] = true
 	b.known = append(b.known, assignmentRef{e.Session, e.TaskID, e.Token, e.Attempt})
 	b.checkTurn(j, p)
+	b.checkCongestion(j, p)
 	b.dequeue(j)
 	h := &occupiedSlot{slotKey: slotKey{e.Session, e.Token}, taskID: e.TaskID, attempt: e.Attempt, job: j, trial: j.losses > 1, trialEnd: b.now.Add(j.trial)}
 	j.state, j.current, j.attempt, j.since = task.Running, h, e.Attempt, b.now
@@ -164,7 +165,7 @@ func (b *model) checkFairness() {
 	for function, w := range b.taskCounts {
 		least, most := 1<<30, 0
 		for ses, n := range w {
-			if p := b.session(ses); p == nil || !p.free() {
+			if p := b.session(ses); p == nil || !p.freeFor(function) {
 				delete(w, ses)
 				continue
 			}
@@ -181,7 +182,7 @@ func (b *model) updateFreeSessions(functions []string) {
 	for _, f := range functions {
 		b.taskCounts[f] = map[*Session]int{}
 		for _, p := range b.sessions {
-			if p.free() && slices.Contains(p.offers, f) {
+			if p.freeFor(f) && !p.congested && slices.Contains(p.offers, f) {
 				b.taskCounts[f][p.ses] = 0
 			}
 		}
@@ -214,7 +215,7 @@ func (b *model) checkTotals(s *State) {
 	for _, info := range s.Sessions(b.now, "", "", 1000, 1000) {
 		ses := s.FindSession(info.WorkerID)
 		p := b.session(ses)
-		if p == nil || info.FreeSlots != p.slots-len(p.held)-p.heldSlots || len(info.Running) != len(p.held) || info.Draining != p.draining || info.Done != b.done[ses] {
+		if p == nil || info.FreeSlots != p.slots-len(p.held)-p.heldSlots() || len(info.Running) != len(p.held) || info.Draining != p.draining || info.Done != b.done[ses] {
 			b.fail("session of %s is listed as %+v", info.WorkerID, info)
 		}
 	}
@@ -249,9 +250,12 @@ func (b *model) checkNextDeadline(s *State) {
 		}
 	}
 	for _, p := range b.sessions {
-		if p.heldSlots > 0 {
+		if p.mostHolds() > 0 {
 			at(p.holdsEnd)
 		}
+	}
+	if lapse := s.Failing.nextLapse; !lapse.IsZero() { // it may outlast the marks; the pools test when those end
+		at(lapse)
 	}
 	if len(b.kept) > 0 {
 		at(b.kept[0].keptUntil)

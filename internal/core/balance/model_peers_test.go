@@ -40,7 +40,9 @@ func (b *model) session(ses *Session) *modelSession {
 	return nil
 }
 
-func (p *modelSession) free() bool { return !p.draining && len(p.held)+p.heldSlots < p.slots }
+func (p *modelSession) freeFor(function string) bool {
+	return !p.draining && len(p.held)+p.holds[function] < p.slots
+}
 
 // hasSuspect reports whether the worker has a suspect, so that it may not get another.
 func (p *modelSession) hasSuspect() bool {
@@ -139,7 +141,7 @@ func (b *model) join(ses *Session, r *Registration) {
 		}
 	}
 	p := &modelSession{ses: ses, worker: r.WorkerID, offers: r.Functions, slots: r.Slots, maxPayload: r.MaxPayload, text: r.Text}
-	p.errors, p.timeouts = map[string]int{}, map[string]int{}
+	p.modelHealth = newModelHealth()
 	b.restrict(p)
 	b.sessions = append(b.sessions, p)
 	for _, c := range r.Running {

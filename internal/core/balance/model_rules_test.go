@@ -14,16 +14,49 @@ import (
 // specified, so the model computes bounds: when a rule must act, and when it may. Outside these, the other checks
 // demand exact turns and the exact order.
 
-// modelHealth is what the model knows of the errors of one session.
+// modelHealth is what the model knows of the errors and the link of one session.
 type modelHealth struct {
-	// By function, since the session's last other answer.
-	errors, timeouts map[string]int
+	streaks map[string]*modelStreak // by function
 
-	failing   []string // as last listed
-	heldSlots int      // likewise
-	mayHold   bool     // the present fact is an error for which a slot may be held
-	holdsEnd  time.Time
+	failing    []string       // as last listed
+	holds      map[string]int // by function, as last seen
+	mayHold    string         // the present fact is an error of this function, for which a slot may be held
+	holdsEnd   time.Time
+	hadTrouble bool // it has ever been failing, or has had a hold
+
+	congested bool
 }
+
+// modelStreak is what has happened since a session's last other answer.
+type modelStreak struct {
+	erred           map[string]bool // the IDs of the tasks
+	timeouts        int
+	successesBefore int // of the function
+	lastError       time.Time
+}
+
+func newModelHealth() modelHealth {
+	return modelHealth{streaks: map[string]*modelStreak{}, holds: map[string]int{}}
+}
+
+func (b *model) streakOf(p *modelSession, j *job) *modelStreak {
+	function := j.t.Function
+	if p.streaks[function] == nil {
+		p.streaks[function] = &modelStreak{erred: map[string]bool{}, successesBefore: b.rules.successes[function]}
+	}
+	return p.streaks[function]
+}
+
+func (k *modelStreak) mayBeComplete() bool { return k != nil && len(k.erred)+k.timeouts >= 5 }
+
+func (p *modelSession) mostHolds() (most int) {
+	for _, n := range p.holds {
+		most = max(most, n)
+	}
+	return most
+}
+
+func (p *modelSession) heldSlots() int { return min(p.mostHolds(), p.slots-len(p.held)) }
 
 type functionOwner struct{ function, owner string }
 
@@ -33,7 +66,7 @@ type modelRules struct {
 	wastedStarts map[functionOwner]int
 	overloadEnds map[functionOwner]time.Time
 
-	reorderings, holds int
+	reorderings, holds, blames, congestedStarts int
 }
 
 func newModelRules() modelRules {
@@ -57,21 +90,24 @@ func (b *model) noteAnswer(j *job, f *task.Failure) {
 		b.rules.successes[function]++
 		fallthrough
 	case isReturn:
-		p.errors[function], p.timeouts[function] = 0, 0
+		delete(p.streaks, function)
 	case b.isAtDeadline(j):
 		b.noteTimeout(j)
 	case f.Reason != "HANDLER_ERROR" && f.Reason != task.ReasonCancelled:
-		p.errors[function], p.timeouts[function] = 0, 0
+		delete(p.streaks, function)
 	case !p.draining && !b.big(&j.t):
-		p.errors[function]++
-		p.mayHold = p.errors[function]+p.timeouts[function] >= 5 && b.rules.successes[function] > 0
+		k := b.streakOf(p, j)
+		k.erred[j.t.ID], k.lastError = true, b.now
+		if k.mayBeComplete() && b.rules.successes[function] > 0 {
+			p.mayHold = function
+		}
 	}
 }
 
 // noteTimeout records that the caller of j has left, or that its time is up, during its current attempt.
 func (b *model) noteTimeout(j *job) {
 	if waited, ran := j.since.Sub(j.accepted), b.now.Sub(j.since); waited <= ran {
-		b.session(j.current.ses).timeouts[j.t.Function]++
+		b.streakOf(b.session(j.current.ses), j).timeouts++
 		return
 	}
 	if b.isAtDeadline(j) && j.attempt == 1 {
@@ -85,44 +121,92 @@ func (b *model) noteTimeout(j *job) {
 
 // mayOvertake reports whether overload lets j start before the first of its queue.
 func (b *model) mayOvertake(j *job) bool {
-	if b.opt.NoOverloadReordering || !b.now.Before(b.rules.overloadEnds[functionOwner{j.t.Function, j.t.Owner}]) {
-		return false
-	}
-	if j.isLateAt(b.now) || b.big(&j.t) || j.losses > 1 {
+	ends := b.rules.overloadEnds[functionOwner{j.t.Function, j.t.Owner}]
+	if b.opt.NoOverloadReordering || ends.IsZero() || b.big(&j.t) || j.losses > 1 {
 		return false
 	}
 	queue := slices.DeleteFunc(slices.Clone(b.waiting[j.t.Function]), func(w *job) bool { return !b.sameQueue(w, j) })
 	givesItsTurn := func(w *job) bool { return b.isFirst(w) && w.isLateAt(b.now) }
 	isNewer := func(w *job) bool { return b.goesBefore(j, w) && w.timeLimit() <= j.timeLimit() }
 	b.rules.reorderings++
-	return slices.ContainsFunc(queue, givesItsTurn) && !slices.ContainsFunc(queue, isNewer)
+	isNewest := b.now.Before(ends) && !j.isLateAt(b.now) && !slices.ContainsFunc(queue, isNewer)
+	isNoLeftover := func(w *job) bool {
+		return b.goesBefore(w, j) && (!w.accepted.Before(ends) || b.now.Sub(w.accepted) <= j.timeLimit()*7/10)
+	}
+	return slices.ContainsFunc(queue, givesItsTurn) && (isNewest || !slices.ContainsFunc(queue, isNoLeftover))
 }
 
-// checkHealth verifies which sessions are listed as failing, and their held slots.
+// checkHealth verifies the marks and the holds of the sessions.
 func (b *model) checkHealth(s *State) {
 	for _, info := range s.Sessions(b.now, "", "", 1000, 0) {
 		p := b.session(s.FindSession(info.WorkerID))
-		for _, function := range p.offers {
-			errors, timeouts := p.errors[function], p.timeouts[function]
-			failing := slices.Contains(info.Failing, function)
-			if failing && errors+timeouts < 5 || !failing && errors >= 5 {
-				b.fail("%s is failing for %s: %v, after %d errors and %d timeouts",
-					p.worker, function, failing, errors, timeouts)
-			}
+		for _, o := range p.ses.offers {
+			b.checkMark(p, &o, slices.Contains(info.Failing, o.fn.name))
+			b.checkHolds(p, &o)
 		}
 		if !b.opt.NoFailingWorkerAvoidance {
 			for _, function := range slices.Concat(p.failing, info.Failing) {
 				delete(b.taskCounts[function], p.ses)
 			}
 		}
-		if more := info.HeldSlots - p.heldSlots; more > 0 {
-			if more > 1 || !p.mayHold || b.opt.NoFailingWorkerAvoidance {
-				b.fail("%d more slots of %s are held without a cause", more, p.worker)
-			}
-			p.holdsEnd = b.now.Add(10 * time.Second)
-			b.rules.holds++
+		p.failing, p.mayHold = info.Failing, ""
+		p.hadTrouble = p.hadTrouble || len(p.failing) > 0 || p.mostHolds() > 0
+	}
+}
+
+func (b *model) checkMark(p *modelSession, o *offer, listed bool) {
+	function := o.fn.name
+	k := p.streaks[function]
+	switch {
+	case o.mark != unmarked && !k.mayBeComplete():
+		b.fail("%s is marked for %s without a streak: %+v", p.worker, function, k)
+	case o.mark == unmarked && k != nil && len(k.erred) >= 5 && b.now.Sub(k.lastError) < time.Minute:
+		b.fail("%s is not marked for %s after %+v", p.worker, function, k)
+	case listed && b.rules.successes[function]-k.successesBefore < 4:
+		b.fail("%s is failing for %s, although other workers have hardly succeeded meanwhile", p.worker, function)
+	case listed:
+		b.rules.blames++
+	}
+}
+
+func (b *model) checkHolds(p *modelSession, o *offer) {
+	function := o.fn.name
+	if more := o.holds.slots - p.holds[function]; more > 0 {
+		if more > 1 || p.mayHold != function || b.opt.NoFailingWorkerAvoidance {
+			b.fail("%d more slots of %s are held against %s without a cause", more, p.worker, function)
 		}
-		p.failing, p.heldSlots, p.mayHold = info.Failing, info.HeldSlots, false
+		p.holdsEnd = b.now.Add(10 * time.Second)
+		b.rules.holds++
+	}
+	p.holds[function] = o.holds.slots
+}
+
+// checkCongestion verifies that a congested session gets a task only if no healthy one is free for it.
+func (b *model) checkCongestion(j *job, p *modelSession) {
+	if !p.congested {
+		return
+	}
+	b.rules.congestedStarts++
+	for _, other := range b.sessions {
+		mayTake := other.freeFor(j.t.Function) && slices.Contains(other.offers, j.t.Function)
+		isOrdinary := j.losses < 2 && !b.big(&j.t) // others may be assigned before a session becomes eligible
+		if mayTake && isOrdinary && !other.congested && !other.hadTrouble {
+			b.fail("%s was assigned to %s, which is congested, while %s is free", j.t.ID, p.worker, other.worker)
+		}
+	}
+}
+
+// toggleCongestion slows the link of a session down, or clears it.
+func (x *schedule) toggleCongestion() {
+	if len(x.model.sessions) == 0 {
+		return
+	}
+	p := x.model.sessions[x.pick(len(x.model.sessions))]
+	p.congested = !p.congested
+	x.note("congested %s: %v", p.worker, p.congested)
+	p.ses.SetCongested(p.congested)
+	for _, counts := range x.model.taskCounts {
+		delete(counts, p.ses)
 	}
 }
 
@@ -138,13 +222,15 @@ func (x *schedule) badDayStep() {
 	case n < 94:
 		x.model.now = x.model.now.Add(time.Duration(x.pick(20)) * time.Millisecond)
 		x.tickNow()
+	case n < 95:
+		x.toggleCongestion()
 	default:
 		x.step()
 	}
 }
 
 func TestSimulation_BadDays_RulesActOnlyWithCause(t *testing.T) {
-	reordered, held, seeds := 0, 0, testkit.Scale(40, 1000)
+	reordered, held, blamed, congested, seeds := 0, 0, 0, 0, testkit.Scale(40, 1000)
 	for seed := range uint64(seeds) {
 		x := newSchedule(rand.New(rand.NewPCG(seed, 8)).IntN)
 		o := x.s.Options()
@@ -155,9 +241,12 @@ func TestSimulation_BadDays_RulesActOnlyWithCause(t *testing.T) {
 		}
 		reordered += min(x.model.rules.reorderings, 1)
 		held += min(x.model.rules.holds, 1)
+		blamed += min(x.model.rules.blames, 1)
+		congested += min(x.model.rules.congestedStarts, 1)
 	}
-	t.Logf("of %d seeds, %d have reordered calls, and %d have held slots", seeds, reordered, held)
-	if min(reordered, held) < seeds/5 {
+	t.Logf("of %d seeds, %d have reordered calls, %d have held slots, %d have blamed a worker, and %d have used a slow link",
+		seeds, reordered, held, blamed, congested)
+	if min(reordered, held, congested) < seeds/5 || blamed < seeds/10 {
 		t.Error("too few seeds have reached each rule")
 	}
 }

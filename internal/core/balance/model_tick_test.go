@@ -21,7 +21,7 @@ func (b *model) tick() {
 			due = append(due, j)
 		case j.state == task.Running && j.t.AttemptTimeout > 0 && !j.since.Add(j.t.AttemptTimeout).After(b.now):
 			h := j.current
-			b.session(h.ses).timeouts[j.t.Function]++
+			b.streakOf(b.session(h.ses), j).timeouts++
 			j.current = nil
 			j.past[h.token] = &past{attempt: h.attempt}
 			j.late = append(j.late, h)

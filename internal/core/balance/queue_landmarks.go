@@ -25,13 +25,20 @@ func (l *priorityQueues) successor(q *queue, e *entry) *entry {
 	if q.tail == nil || q.tail.before(e) {
 		return nil
 	}
-	known := l.landmarks()[e.queueIndex()]
-	i, at := countBefore(known, e), q.head
+	return l.search(q, func(other *entry) bool { return other.before(e) })
+}
+
+// search returns the first entry of q for which isEarlier is false, which it must be for the tail. If it is true again
+// for entries behind that one, search may return a later one for which it is false.
+func (l *priorityQueues) search(q *queue, isEarlier func(*entry) bool) *entry {
+	index := q.head.queueIndex()
+	known := l.landmarks()[index]
+	i, at := sort.Search(len(known), func(i int) bool { return !isEarlier(known[i]) }), q.head
 	if i > 0 {
 		at = known[i-1].next
 	}
 	var added []*entry
-	for passed := 1; at.before(e); passed++ {
+	for passed := 1; isEarlier(at); passed++ {
 		if passed%landmarkGap == 0 {
 			at.landmark = true
 			added = append(added, at)
@@ -42,7 +49,7 @@ func (l *priorityQueues) successor(q *queue, e *entry) *entry {
 		if l.landmarks() == nil {
 			l.ensureRare().landmarks = landmarks{}
 		}
-		l.rare.landmarks[e.queueIndex()] = slices.Insert(known, i, added...)
+		l.rare.landmarks[index] = slices.Insert(known, i, added...)
 	}
 	return at
 }

@@ -108,7 +108,7 @@ func (bd *Bidding) urgentBid(ses *Session, own *entry) (*bidder, *openBid) {
 		return nil, nil
 	}
 	eligible := func(bid *openBid) bool {
-		if bid.Priority != task.Urgent || !ses.mayRun(bid.fn, bid.PayloadBytes) {
+		if bid.Priority != task.Urgent || !ses.mayReserveFor(bid) {
 			return false
 		}
 		if own == nil {

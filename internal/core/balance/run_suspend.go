@@ -168,7 +168,7 @@ func (s *State) slotNeeded(e *entry) bool {
 	ses := e.current.session
 	ready := func(o offer) bool { return o.fn.queue.first != nil && !o.fn.paused && !o.fn.queue.closed() }
 	return s.draining || ses.draining || e.fn.held || len(e.fn.queue.activeKeys) > 0 ||
-		ses.free() <= 0 && (len(s.Bidding.bidders) > 0 || slices.ContainsFunc(ses.offers, ready))
+		ses.free() <= ses.heldSlots() && (len(s.Bidding.bidders) > 0 || slices.ContainsFunc(ses.offers, ready))
 }
 
 // suspension is the sum of the waits with which a handler has ended its attempt.

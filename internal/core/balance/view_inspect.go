@@ -178,7 +178,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 			accepting = append(accepting, ses)
 			x.Workers++
 			x.Slots += ses.Slots
-			x.FreeSlots += ses.free()
+			x.FreeSlots += ses.freeFor(ses.offerOf(e.fn))
 			x.StuckSlots += ses.stuckSlots(now)
 		}
 	}

@@ -17,6 +17,9 @@ type stopwatch struct{ started time.Time }
 // now is cheaper than time.Now.
 func (w stopwatch) now() time.Time { return w.started.Round(0).Add(time.Since(w.started)) }
 
+// elapsed returns the time since the start.
+func (w stopwatch) elapsed() time.Duration { return time.Since(w.started) }
+
 // at converts t, which must have a monotonic reading, to the stopwatch's time.
 func (w stopwatch) at(t time.Time) time.Time { return w.started.Round(0).Add(t.Sub(w.started)) }
 

@@ -23,10 +23,15 @@ func logWarnings(log *slog.Logger, warnings []balance.Warning) {
 				"function", w.Function, "worker_id", w.WorkerID, "slots", w.Slots,
 				"took_alone", w.Alone.Round(time.Millisecond), "took_lately", w.Lately.Round(time.Millisecond),
 				"do", "set slots to what the worker really runs at once, or "+refuseExcess)
+		case balance.FunctionFailing:
+			log.Warn("function is failing: five tasks in a row ended with errors or timeouts", "function", w.Function,
+				"task_id", w.TaskID, "reason", w.Reason,
+				"do", "no worker is blamed, since no other one has kept succeeding: check "+commonCauses(w.LatestError))
 		case balance.WorkerFailing:
 			log.Warn("worker is failing: five errors or timeouts in a row", "worker_id", w.WorkerID,
 				"function", w.Function, "task_id", w.TaskID, "reason", w.Reason, "passed_over", w.PassedOver,
-				"do", failingCure(w))
+				"do", "other workers have succeeded meanwhile: see this one's log, and repair or stop it; "+
+					"if it is healthy, check "+commonCauses(w.LatestError))
 		case balance.WorkerRecovered:
 			log.Info("worker has recovered", "worker_id", w.WorkerID, "function", w.Function)
 		}
@@ -41,10 +46,10 @@ func overloadCure(w balance.Overloaded) string {
 	return cure
 }
 
-func failingCure(w balance.WorkerFailing) string {
-	const alone = "see the worker's log; if other workers succeed, repair or stop it; otherwise check "
-	if w.TimedOut {
-		return alone + "what the handler waits for, the timeout, and whether the worker has too many slots"
+// commonCauses names what can fail tasks in this way at a healthy worker.
+func commonCauses(latest balance.LatestError) string {
+	if latest.TimedOut {
+		return "what the handler waits for, the timeout, and whether workers have too many slots"
 	}
-	return alone + "the handler, the services that it uses, and the payloads"
+	return "the handler, the services that it uses, and the payloads"
 }

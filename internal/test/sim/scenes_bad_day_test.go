@@ -71,7 +71,8 @@ func (p *callPool) handlers(w int) worker.Handlers {
 		}
 		return nil, worker.Sleep(ctx, "pause", 72*time.Hour)
 	}
-	return worker.Handlers{"f": work, "remind": remind, "run": func(ctx context.Context, t worker.Task) ([]byte, error) {
+	quick := func(context.Context, worker.Task) ([]byte, error) { return nil, nil }
+	return worker.Handlers{"f": work, "quick": quick, "remind": remind, "run": func(ctx context.Context, t worker.Task) ([]byte, error) {
 		if w == 0 && p.broken.Load() {
 			return work(ctx, t)
 		}
@@ -159,8 +160,8 @@ func TestBadDay_LateCallsThatSucceed_KeepTheirOrder(t *testing.T) {
 func TestBadDay_TwiceTheCapacity_CallsSucceedAndNoWorkerIsBlamed(t *testing.T) {
 	playPools(t, func(p *callPool) {
 		p.wantExactTurns()
-		if got := p.offer(720, 8, p.call); got < 325 {
-			p.Errorf("%d calls have succeeded; the workers can finish 360", got)
+		if got := p.offer(720, 8, p.call); got < 295 {
+			p.Errorf("%d calls have succeeded; the workers can finish 360, of which 60 in one time limit", got)
 		}
 		p.wantExactTurns()
 		p.wantWarnings(1, 0)
@@ -206,6 +207,35 @@ func TestBadDay_BrokenWorker_IsPassedOverAlsoUnderOverloadUntilItRecovers(t *tes
 		p.wantExactTurns()
 		p.wantWarnings(1, 1)
 		p.host.log.WaitFor(p, `worker has recovered" worker_id=w0`)
+	})
+}
+
+// The other workers are busy with a backlog, so only the held slots of the broken one can serve the quick calls in time.
+func TestBadDay_SlotsAreHeld_TheWorkersOtherFunctionStillGetsThem(t *testing.T) {
+	playPools(t, func(p *callPool) {
+		p.wantExactTurns()
+		p.broken.Store(true)
+		var backlog sync.WaitGroup
+		defer backlog.Wait()
+		backlog.Go(func() { p.offer(240, 4, p.call) })
+		time.Sleep(20 * time.Second)
+		held := 0
+		for range 40 {
+			for w, err := range admin.New(p.host.Client).Workers(p.Context(), "") {
+				p.check(err)
+				if w.HeldSlots == w.Slots {
+					held++
+				}
+			}
+			_, err := p.door.Submit(p.Context(), client.Task{Function: "quick", Timeout: 500 * time.Millisecond})
+			if err != nil {
+				p.Error(err)
+			}
+			time.Sleep(time.Second)
+		}
+		if held < 10 {
+			p.Errorf("all slots were held at only %d of 40 calls", held)
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 """A client reads queue sizes and workers, and pauses functions."""
 
 import asyncio
+import contextlib
 import re
 from collections.abc import Callable
 from datetime import timedelta
@@ -116,16 +117,20 @@ def test_copied_fields_are_those_of_the_contract() -> None:
     assert copied and copied <= fields(SDK / "../../proto/reparto/v1/admin.proto")
 
 
-async def test_worker_that_keeps_raising_is_failing(client, balancer):
-    worker = Worker(balancer.address)
+async def test_worker_that_keeps_raising_beside_a_sound_one_is_failing(client, balancer):
+    broken, sound = Worker(balancer.address, id="broken"), Worker(balancer.address, id="sound")
+    sound.task("ocr")(lambda page: page)
 
-    @worker.task("ocr")
-    def ocr() -> None:
+    @broken.task("ocr")
+    def ocr(page: bytes) -> None:
         raise RuntimeError("no data file")
 
-    async with worker:
-        for _ in range(5):
-            with pytest.raises(TaskFailed):
-                await client.submit("ocr")
-        [live] = await client.admin.workers()
-    assert (live.tasks_failed, live.failing_functions, live.held_slots) == (5, ("ocr",), 0)
+    async with broken, sound:
+        while len(await client.admin.workers()) < 2:  # noqa: ASYNC110 (no event announces them)
+            await asyncio.sleep(0.01)
+        for _ in range(10):
+            with contextlib.suppress(TaskFailed):
+                await client.submit("ocr", b"page")
+        listed = await client.admin.workers()
+    assert [(w.tasks_failed, w.failing_functions) for w in listed] == [(5, ("ocr",)), (0, ())]
+    assert listed[1].held_slots == 0

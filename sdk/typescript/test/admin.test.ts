@@ -83,12 +83,15 @@ test("an old balancer and the fake refuse", async () => {
   await expect(new Admin(c).functions()).rejects.toThrow("use startBalancer");
 });
 
-test("a worker whose handler keeps throwing is listed as failing", async () => {
+test("a worker whose handler keeps throwing beside a sound one is listed as failing", async () => {
   const started = await balancer();
   const c = client(started.grpc, "grpc");
-  worker(started.grpc, { ocr: () => Promise.reject(new Error("no data file")) });
-  for (let i = 0; i < 5; i++) await expect(c.submit("ocr", "page")).rejects.toThrow("no data file");
+  worker(started.grpc, { ocr: () => Promise.reject(new Error("no data file")) }, { id: "broken" });
+  worker(started.grpc, { ocr: () => "text" }, { id: "sound" });
+  await expect.poll(() => new Admin(c).workers(), { timeout: 60_000 }).toHaveLength(2);
+  for (let i = 0; i < 10; i++) await Promise.allSettled([c.submit("ocr", "page")]);
   expect(await new Admin(c).workers()).toMatchObject([
-    { tasksFailed: 5, failingFunctions: ["ocr"], heldSlots: 0 },
+    { tasksFailed: 5, failingFunctions: ["ocr"] },
+    { tasksFailed: 0, failingFunctions: [], heldSlots: 0 },
   ]);
 });

@@ -16,7 +16,9 @@ func TestPassesOver_OtherMembersTakeNoTurns_CountsOnlyActiveWorkers(t *testing.T
 		for _, others := range []string{remote, draining} {
 			r := &Ring[string]{}
 			for n := range c.workers {
-				r.SetFailing(r.Join(named("worker"), Member{}), n < c.failing)
+				if pos := r.Join(named("worker"), Member{}); n < c.failing {
+					r.SetTrouble(pos, Failing)
+				}
 			}
 			for range 3 {
 				pos := r.Join(named(others), Member{Remote: others == remote})

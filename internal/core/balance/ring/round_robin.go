@@ -12,7 +12,7 @@ func (r *Ring[S]) Next() *S { return r.inTurn(&r.free) }
 
 // inTurn returns the first member of t at or after the cursor, or else the first of all. It returns nil if t is empty.
 func (r *Ring[S]) inTurn(t *roundRobin) *S {
-	if r.PassesOver() { // a failing worker gets fewer turns
+	if r.prefersSome() { // a failing or congested worker gets fewer turns
 		if s := r.nextPreferred(t, t.has); s != nil {
 			return s
 		}

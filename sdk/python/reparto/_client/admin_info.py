@@ -74,8 +74,8 @@ class WorkerInfo:
         tasks_done: Outcomes since the worker connected.
         running: At most 100 of the worker's tasks, oldest first.
         tasks_failed: Attempts that the worker has failed, and timeouts that count against it.
-        failing_functions: Those for which its last five attempts were errors or timeouts.
-        held_slots: Slots that get no task for up to 10 s, because the worker is failing.
+        failing_functions: Those of which it keeps failing tasks, while other workers succeed.
+        held_slots: Slots that get no task of some function for up to 10 s after an error.
     """
 
     id: str

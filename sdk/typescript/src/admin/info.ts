@@ -75,9 +75,9 @@ export interface WorkerInfo {
   tasksDone: number;
   /** Attempts that the worker has failed, and timeouts that count against it. */
   tasksFailed?: number;
-  /** The functions for which the worker's last five attempts were errors or timeouts. */
+  /** The functions of which the worker keeps failing tasks, while other workers succeed. */
   failingFunctions?: string[];
-  /** Slots that get no task for up to 10 s, because the worker is failing. */
+  /** Slots that get no task of some function for up to 10 s after an error. */
   heldSlots?: number;
   /** At most 100 of the worker's tasks, oldest first. */
   running: RunningTask[];

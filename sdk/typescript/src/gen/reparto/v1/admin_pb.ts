@@ -326,15 +326,15 @@ export type Worker = Message<"reparto.v1.Worker"> & {
   tasksFailed: bigint;
 
   /**
-   * The functions for which it is failing: it has had five errors or timeouts in a row, and has given
-   * no other answer since.
+   * The functions for which it is failing: five tasks in a row have failed there while other workers
+   * have succeeded, the latest within a minute.
    *
    * @generated from field: repeated string failing_functions = 18;
    */
   failingFunctions: string[];
 
   /**
-   * Slots that get no task for up to 10 s, because the worker is failing and has answered with an error.
+   * Free slots that get no task of some function for up to 10 s, because its tasks keep failing there.
    *
    * @generated from field: int32 held_slots = 19;
    */

@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package listen
+
+func limitUnsent(uintptr, int) {}

@@ -40,7 +40,7 @@ func TestServe_TCPConnection_KernelHoldsFewUnsentBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = c.Close() }() // nothing was written
+	defer func() { _ = c.Close() }()                   // nothing was written
 	if _, err := c.Read(make([]byte, 1)); err != nil { // the server's settings follow Accept
 		t.Fatal(err)
 	}

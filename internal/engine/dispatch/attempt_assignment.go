@@ -50,8 +50,8 @@ type Assignment struct {
 	Foreign bool
 	// Origin is set if the worker is another balancer. Do not modify it.
 	Origin *Origin
-
-	queued time.Duration // when it entered the send queue; see stopwatch.elapsed
+	// Queued is when it entered the send queue, after the start of the Dispatcher. It is not sent.
+	Queued time.Duration
 }
 
 // Cancel asks a worker to stop an assignment.

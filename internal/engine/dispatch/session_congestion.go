@@ -49,13 +49,13 @@ type transit struct {
 
 	// sendQueue.mu guards these.
 	hasTasks bool          // false once all tasks that were taken are known to have left
-	queued   time.Duration // Assignment.queued of the oldest task in the latest frame that had tasks
+	queued   time.Duration // Assignment.Queued of the oldest task in the latest frame that had tasks
 }
 
 // frameTaken must be called with each frame that leaves the send queue.
 func (t *transit) frameTaken(f *Frame) {
 	if len(f.Assign) > 0 {
-		t.hasTasks, t.queued = true, f.Assign[0].queued
+		t.hasTasks, t.queued = true, f.Assign[0].Queued
 	} else if t.buffers.Load() == 0 {
 		t.hasTasks = false
 	}
@@ -73,7 +73,7 @@ func (o *sendQueue) longestUnsent() time.Duration {
 	}
 	for _, waiting := range [][]Assignment{o.pending[o.head:], o.large} {
 		if len(waiting) > 0 {
-			oldest = min(oldest, waiting[0].queued)
+			oldest = min(oldest, waiting[0].Queued)
 		}
 	}
 	return now - oldest

@@ -85,6 +85,13 @@ func (f *filler) detailed(name string) *pb.EnqueueTask {
 	return task
 }
 
+// delayed returns a task that starts in decades.
+func (f *filler) delayed() *pb.EnqueueTask {
+	task := f.detailed("delayed")
+	task.Delay = durationpb.New(60 * year)
+	return task
+}
+
 // add enqueues a task, and records the request without the options that the balancer ignored.
 func (f *filler) add(principal string, task *pb.EnqueueTask) *pb.EnqueueTask {
 	f.t.Helper()
@@ -177,10 +184,9 @@ func (f *filler) addWaitingTasks() {
 	large.Payload = content("large", 200<<10)
 	f.add(shop, large)
 
-	delayed, timed := f.detailed("delayed"), f.plain("timed")
-	delayed.Delay = durationpb.New(60 * year)
+	timed := f.plain("timed")
 	timed.RunAt, timed.ExpireTime = timestamppb.New(time.Now().Add(60*year)), timestamppb.New(time.Now().Add(61*year))
-	f.add(shop, delayed)
+	f.add(shop, f.delayed())
 	f.add(billing, timed)
 
 	must(f.tasks().CancelTask(f.as(shop), &pb.CancelTaskRequest{TaskId: f.add(shop, f.detailed("cancelled")).TaskId}))(f.t)

@@ -19,7 +19,7 @@ const lastWithoutMerges = "0fc7295b"
 
 // Each balancer starts beside the previous one, and leaves more delayed tasks than fit into its memory.
 func TestMerges_BesideTheLastReleaseWithout_KeepEveryTask(t *testing.T) {
-	testkit.Long(t)
+	testkit.BeforeRelease(t)
 	t.Parallel()
 	old, next := released(t, lastWithoutMerges), today(t)
 	url := servers.SharedPostgres(t).Database(t)

@@ -31,6 +31,7 @@ type stage struct {
 //
 //	COMMAND          its exit code and the shape of its output are facts
 //	usage COMMAND    likewise, for a command that may exit with 2; otherwise that is an error
+//	table COMMAND    the place of each column in the tables that it prints is a fact
 //	until COMMAND    is repeated until it succeeds
 //	start COMMAND    runs until the scenario ends
 //
@@ -117,7 +118,7 @@ func (s *stage) step(ctx context.Context, line string) (facts []string, err erro
 			}
 		}
 		return nil, nil
-	case "usage":
+	case "usage", "table":
 		line = rest
 	}
 	c := s.command(limited, line)
@@ -129,7 +130,14 @@ func (s *stage) step(ctx context.Context, line string) (facts []string, err erro
 	if code == 2 && verb != "usage" || code == 127 {
 		return nil, fmt.Errorf("the command line is refused with exit code %d", code)
 	}
-	for _, shape := range append(shapeOf(string(out)), fmt.Sprint("exit code ", code)) {
+	shapes := shapeOf(string(out))
+	if verb == "table" {
+		shapes = columnsOf(string(out))
+		if len(shapes) == 0 {
+			return nil, errors.New("the command prints no table")
+		}
+	}
+	for _, shape := range append(shapes, fmt.Sprint("exit code ", code)) {
 		facts = append(facts, line+": "+shape)
 	}
 	return facts, nil

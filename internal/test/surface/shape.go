@@ -51,6 +51,19 @@ var (
 	namedLine = regexp.MustCompile(`^(# TYPE (reparto|grpc)_\w+ \w+|REPARTO_\w+=|event: \w+|[a-z][a-z0-9-]*:)`)
 )
 
+// headings matches the first line of a table. Two or more spaces separate its columns.
+var headings = regexp.MustCompile(`(?m)^[A-Z][A-Z0-9 -]*  [A-Z][A-Z0-9/s -]*$`)
+
+// columnsOf returns the place of each column in the tables of an output. Scripts cut columns by their number.
+func columnsOf(out string) (facts []string) {
+	for _, line := range headings.FindAllString(out, -1) {
+		for i, head := range regexp.MustCompile(`  +`).Split(line, -1) {
+			facts = append(facts, fmt.Sprintf("column %d is %s", i+1, head))
+		}
+	}
+	return facts
+}
+
 func shapeOfHead(head string) []string {
 	lines := strings.Split(head, "\r\n")
 	facts := []string{"status " + strings.Fields(lines[0])[1]}

@@ -61,6 +61,18 @@ x --all defaults to nothing`
 	}
 }
 
+func TestColumnsOf_NewColumn_IsABreakUnlessItIsLast(t *testing.T) {
+	old := columnsOf("task: a\n\nWORKER  SENT BY  IN/s\nw1      shop     7\n")
+	for table, want := range map[string][]string{
+		"WORKER     SENT BY  IN/s  FAILED\n": nil,
+		"WORKER  SENT BY  FAILED  IN/s\n":    {"gone: column 3 is IN/s"},
+	} {
+		if got := missing(old, columnsOf(table)); !slices.Equal(got, want) {
+			t.Errorf("%q breaks %q, want %q", table, got, want)
+		}
+	}
+}
+
 func TestShapeOf_EachFormat_GivesNamesAndTypes(t *testing.T) {
 	for out, want := range map[string]string{
 		`{"a":[{"state":"X"}],"n":1}`: ".a;.a[].state;.a[].state is X;.n;.n is a float64",

@@ -77,8 +77,8 @@ func Usagef(format string, args ...any) error {
 
 // Run runs the command or subcommand that line names, and returns the exit code. A flag
 // that line does not set is taken from the environment (see envName), or else from the
-// file of --config if the command has that flag. A flag that overrides a different value
-// there causes a warning on stderr. An error is printed as one line on
+// file of --config if the command has that flag. In such a command, a flag that overrides
+// a different value causes a warning on stderr. An error is printed as one line on
 // stderr.
 //
 // An error from a command's RunE determines the code: the code given to Exit, else

@@ -145,13 +145,14 @@ func inFile(f *pflag.Flag) bool {
 }
 
 // resolve sets the flags that args did not set, from the environment and then from the
-// file. It reads the file with read. It returns the values that args have overridden.
+// file. It reads the file with read. For a server, which is a command with --config, it returns the values that args
+// have overridden. For a client, a flag that overrides a variable is normal.
 func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) ([]override, error) {
-	c, overrides := configOf(flags), overriddenVariables(flags)
+	c := configOf(flags)
 	if c == nil {
-		return overrides, applyEnv(flags)
+		return nil, applyEnv(flags)
 	}
-	c.overrides = overrides
+	c.overrides = overriddenVariables(flags)
 	err := c.resolve(ctx, flags, read)
 	return c.overrides, err
 }

@@ -30,12 +30,9 @@ func AddLogFlags(flags *pflag.FlagSet, level slog.Level) *Log {
 	return l
 }
 
-// logOf returns a Log with the format and the level of a command's flags, or nil if it has no such flags.
+// logOf returns a Log with the format and the level of a command's flags; see AddLogFlags.
 func logOf(flags *pflag.FlagSet) *Log {
 	form, level := flags.Lookup("log"), flags.Lookup("log-level")
-	if form == nil || level == nil {
-		return nil
-	}
 	l := &Log{form: Choice{Value: form.Value.String()}}
 	_ = (*logLevel)(&l.level).Set(level.Value.String()) // the flag has accepted this text
 	return l

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"reflect"
@@ -18,12 +17,6 @@ import (
 type override struct {
 	flag    string // with its dashes
 	ignored string // the name of a variable, or FILE:LINE
-}
-
-// Comparer is a flag's value that can't be compared by its String method.
-type Comparer interface {
-	// Equals reports whether the value is what one call of Set with text would have made it.
-	Equals(text string) bool
 }
 
 // overriddenVariables returns the variables that differ from their flags. Call it while only the command line has
@@ -48,9 +41,6 @@ func overriddenVariables(flags *pflag.FlagSet) (all []override) {
 // holds reports whether f has the value that setAll would give it, in any spelling. It does not change f. It returns
 // an error if the values are invalid.
 func holds(f *pflag.Flag, values []string, listed bool) (bool, error) {
-	if c, is := f.Value.(Comparer); is {
-		return len(values) == 1 && c.Equals(values[0]), nil
-	}
 	scratch := pflag.NewFlagSet("", pflag.ContinueOnError)
 	other := scratch.VarPF(blank(f.Value), f.Name, "", "")
 	if err := setAll(scratch, other, values, listed); err != nil {
@@ -91,28 +81,9 @@ func logOverrides(log *slog.Logger, all []override) {
 	}
 }
 
-// warnOfOverrides writes the warnings to standard error, in the format of the command's log if it has one.
+// warnOfOverrides writes the warnings to standard error, in the format of the server's log.
 func warnOfOverrides(c *cobra.Command, all []override) {
-	if len(all) == 0 {
-		return
-	}
-	if l := logOf(c.Flags()); l != nil {
-		logOverrides(l.Logger(io.Discard, c.ErrOrStderr(), classiclog.Options{}), all)
-		return
-	}
-	for _, o := range all {
-		o.print(c.ErrOrStderr())
-	}
-}
-
-func (o override) print(stderr io.Writer) {
-	// An error on standard error can't be reported.
-	_, _ = fmt.Fprintf(stderr, "warning: %s overrides a different value in %s\n", o.flag, o.ignored)
-}
-
-// WarnOfOverriddenToken is for a command that has called Dial without a log.
-func (p *Peer) WarnOfOverriddenToken(stderr io.Writer) {
-	if p.token != nil && p.token.overrides {
-		tokenOverride.print(stderr)
+	if len(all) > 0 {
+		logOverrides(logOf(c.Flags()).Logger(io.Discard, c.ErrOrStderr(), classiclog.Options{}), all)
 	}
 }

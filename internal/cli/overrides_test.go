@@ -68,6 +68,8 @@ func TestOverrides_VariableThatWouldNotApply_DoesNotWarn(t *testing.T) {
 		for _, name := range []string{"none", "shared", "needs", "plain", "other"} {
 			c.Flags().Int(name, 0, "")
 		}
+		AddConfigFlags(c.Flags())
+		AddLogFlags(c.Flags(), slog.LevelInfo)
 		NoVariable(c.Flags(), "none")
 		PreferVariable(c.Flags(), "shared", "REPARTO_OWN")
 		VariableNeeds(c.Flags(), "needs", "other")
@@ -81,7 +83,8 @@ func TestOverrides_VariableThatWouldNotApply_DoesNotWarn(t *testing.T) {
 	if said := stderr("--none=1 --shared=1 --needs=1 --plain=1"); said != "" {
 		t.Error(said)
 	}
-	if said := stderr("--needs=1 --other=1 --plain=1"); said != "warning: --needs overrides a different value in REPARTO_NEEDS\n" {
+	said := stderr("--needs=1 --other=1 --plain=1")
+	if strings.Count(said, "\n") != 1 || !strings.Contains(said, "flag=--needs ignored=REPARTO_NEEDS") {
 		t.Errorf("got %q", said)
 	}
 }
@@ -103,14 +106,13 @@ func TestOverrides_TokenFileBesideTheVariable_WarnsOnlyIfTheyDiffer(t *testing.T
 	if err := os.WriteFile(file, []byte("secret1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for variable, warnings := range map[string]int{"": 0, "secret1": 0, "secret2": 2} {
+	for variable, warnings := range map[string]int{"": 0, "secret1": 0, "secret2": 1} {
 		t.Setenv(TokenVariable, variable)
 		var said bytes.Buffer
 		p := Peer{tokenFile: file}
 		if err := p.read(t.Context(), slog.New(slog.NewTextHandler(&said, nil))); err != nil {
 			t.Fatal(err)
 		}
-		p.WarnOfOverriddenToken(&said)
 		if strings.Count(said.String(), TokenVariable) != warnings || strings.Contains(said.String(), "secret") {
 			t.Errorf("with %q: %s", variable, &said)
 		}

@@ -31,8 +31,6 @@ type token struct {
 	secure bool   // TLS is in use, and the token must not be sent without it
 	file   string // empty: the value never changes
 	log    *slog.Logger
-	// overrides says that the file held another token than TokenVariable when it was first read.
-	overrides bool
 
 	mu     sync.Mutex
 	value  string
@@ -69,8 +67,7 @@ func openToken(ctx context.Context, file, value string, log *slog.Logger) (*toke
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
 	smallfile.CheckSecret(log, file)
-	t.overrides = value != "" && strings.TrimSpace(value) != t.value
-	if t.overrides {
+	if value != "" && strings.TrimSpace(value) != t.value { // only servers pass a log
 		logOverrides(log, []override{tokenOverride})
 	}
 	return t, nil

@@ -27,7 +27,6 @@ func connect(ctx context.Context, balancer *cli.Peer, within time.Duration, noti
 	if err != nil {
 		return nil, err
 	}
-	balancer.WarnOfOverriddenToken(notices)
 	if err := awaitAnswer(ctx, conn, balancer, within, notices); err != nil {
 		_ = conn.Close() // nothing came of it
 		return nil, err

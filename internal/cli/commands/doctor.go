@@ -108,7 +108,6 @@ func (d *doctorFlags) examine(cmd *cobra.Command) error {
 		return err
 	}
 	_ = first.Close() // it was never used
-	d.balancer.WarnOfOverriddenToken(cmd.ErrOrStderr())
 	o := doctor.Options{
 		Target: d.balancer.Target, ServerName: d.balancer.ServerName(), Timeout: d.timeout, ExpiryWarning: d.expiryWarning,
 		Idle: d.idle, Largest: d.largest,

@@ -32,11 +32,7 @@ func (w *payloadFlags) addFlags(f *pflag.FlagSet) {
 type payloadFlag struct {
 	to     *payloadFlags
 	inFile bool
-	texts  []string // as they were typed
 }
-
-// Equals implements cli.Comparer.
-func (f *payloadFlag) Equals(text string) bool { return len(f.texts) == 1 && f.texts[0] == text }
 
 // String and the two below implement pflag.Value.
 func (*payloadFlag) String() string { return "" }
@@ -50,7 +46,7 @@ func (f *payloadFlag) Set(s string) error {
 	if w.inFile && w.text == "" {
 		return errors.New("the name of the file is empty")
 	}
-	f.to.given, f.texts = append(f.to.given, w), append(f.texts, s)
+	f.to.given = append(f.to.given, w)
 	return nil
 }
 

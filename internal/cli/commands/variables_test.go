@@ -1,6 +1,11 @@
 package commands
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"reparto/internal/cli"
@@ -38,5 +43,22 @@ func TestVariables_SetForAnotherCommand_DoNotSteerThisOne(t *testing.T) {
 			}
 			b.want(t, c.code, c.want, c.args...)
 		})
+	}
+}
+
+func TestVariables_OverriddenByFlags_CauseNoWarning(t *testing.T) {
+	b := startBalancer(t, nil)
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(tokenFile, []byte("of-the-file"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("REPARTO_BALANCER", "127.0.0.1:1")
+	t.Setenv("REPARTO_TOKEN", "of-the-variable")
+	for _, command := range [][]string{{"submit", "echo", "hi"}, {"functions"}} {
+		args := slices.Insert(command, 1, "-b", b.address, "--token-file", tokenFile)
+		var out, errs bytes.Buffer
+		if code := Run(t.Context(), args, strings.NewReader(""), &out, &errs); code != cli.OK || errs.Len() > 0 {
+			t.Errorf("%s: exit code %d, stderr %q", args, code, &errs)
+		}
 	}
 }

@@ -54,6 +54,8 @@ type Merge struct {
 	Into uint32
 	// From has the IDs of the tasks to move, by their present node journal.
 	From map[uint32][]string
+	// Partial is a journal of From that keeps some of its tasks; 0: there is none.
+	Partial uint32
 }
 
 // Message is sent through a shared store to the balancer that holds a node journal, whichever

@@ -41,6 +41,10 @@ type sharedStore struct {
 	unloadableJournal atomic.Uint32               // Load fails for it
 	staleRead         atomic.Pointer[task.Record] // the next GetMany returns it
 
+	perMovedTask atomic.Int64 // the time.Duration that MergeJournals takes for each task
+	failsOver    atomic.Bool  // each Write succeeds only after a recovery
+	recoveries   atomic.Uint64
+
 	mu              sync.Mutex // guards what follows
 	adopted, loaded []uint32   // journals, in the order of the calls
 }
@@ -63,6 +67,9 @@ func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.
 	s.others.Add(1)
 	if err := s.reach(); err != nil {
 		return nil, err
+	}
+	if s.failsOver.Load() {
+		s.recoveries.Add(1)
 	}
 	verdicts, err := s.Store.Write(ctx, changes)
 	if s.unsure.Load() {
@@ -135,6 +142,15 @@ func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[st
 	return journals, err
 }
 
+func (s *sharedStore) MergeJournals(ctx context.Context, m task.Merge) (moved int, _ error) {
+	for _, tasks := range m.From {
+		if !loop.Sleep(ctx, time.Duration(len(tasks))*time.Duration(s.perMovedTask.Load())) {
+			return 0, ctx.Err()
+		}
+	}
+	return s.Store.MergeJournals(ctx, m)
+}
+
 func (s *sharedStore) Send(ctx context.Context, messages []task.Message) error {
 	s.sent.Add(int64(len(messages)))
 	return s.Store.Send(ctx, messages)
@@ -170,6 +186,7 @@ func startBalancerWith(t *testing.T, s *memory.Store, o Options, local dispatch.
 		t.Fatal(err)
 	}
 	local.Store, local.Cold, local.Peers = b.store, s, c
+	local.StoreRecoveries = b.store.recoveries.Load
 	d, err := dispatch.Open(local)
 	if err != nil {
 		t.Fatal(err)

@@ -15,8 +15,10 @@ import (
 // At that moment it still holds them, and no balancer has their tasks in memory (ADR 71).
 
 const (
-	// mergeLimit is how long a merge may delay a stop. Reading may take half of it.
-	mergeLimit = 2 * time.Second
+	// mergeLimit is how long a merge may delay a stop.
+	mergeLimit = 3 * time.Second
+	// mergeStepLimit is the part of mergeLimit for reading, and for one write.
+	mergeStepLimit = time.Second
 	// MaxMovedTasks is how many tasks one stop moves. A journal with more is never merged into another.
 	MaxMovedTasks = 5000
 	// maxMergedTasks is the size from which a journal gets no more tasks, since one balancer must have room for all.
@@ -38,7 +40,8 @@ func (c *Cluster) MergeJournals(ctx context.Context) {
 	m := merger{store: c.store, local: c.local, own: own}
 	moved, err := m.run(ctx)
 	if err != nil {
-		c.log.Info("the adopted node journals may not have been merged; the next stop tries again", "reason", err)
+		c.log.Info("the adopted node journals may not have been merged; the next stop tries again",
+			"moved_tasks", moved, "reason", err)
 	} else if moved > 0 {
 		c.log.Info("merged the adopted node journals", "tasks", moved)
 	}
@@ -70,7 +73,7 @@ func (m *merger) run(ctx context.Context) (moved int, _ error) {
 	if err := m.chooseTasks(ctx, sources); err != nil || len(m.plan.From) == 0 {
 		return 0, err
 	}
-	return m.store.MergeJournals(ctx, m.plan)
+	return writeMerge(ctx, m.store, m.plan)
 }
 
 // checkPeers returns an error if another balancer might drop a cancel that races with the merge.
@@ -136,7 +139,7 @@ func readAllSettings(ctx context.Context, s Store, kind task.SettingKind) (all [
 func (m *merger) chooseTasks(ctx context.Context, sources []uint32) error {
 	m.plan.From, m.room, m.movable = map[uint32][]string{}, MaxMovedTasks, map[string]bool{}
 	deadline, _ := ctx.Deadline()
-	isOver := func() bool { return m.room == 0 || time.Until(deadline) < mergeLimit/2 }
+	isOver := func() bool { return m.room == 0 || time.Until(deadline) < mergeLimit-mergeStepLimit }
 	for some := range slices.Chunk(sources, journalsPerSample) {
 		samples, err := m.store.SampleJournals(ctx, some, sampleSize)
 		if err != nil {

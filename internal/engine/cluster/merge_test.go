@@ -140,6 +140,44 @@ func TestMergeJournals_TooManyTasks_TheNewestJournalsThatFitMove(t *testing.T) {
 	})
 }
 
+func TestMergeJournals_SlowStore_EachStopMovesAPartInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, large := memory.New(), reminders("large", 3000)
+		storetest.Write(t, s, storetest.New(reminder("oldest")))
+		oldest := journalOf(t, s, "oldest")
+		if err := s.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		leaveJournal(t, s, reminder("small"))
+		leaveJournal(t, s, large...)
+		for moved := 0; moved < len(large); {
+			b := startBalancer(t, s.Share(), Options{})
+			b.store.perMovedTask.Store(int64(2 * time.Millisecond))
+			time.Sleep(time.Second)
+			began := time.Now()
+
+			b.stopAndMerge(t)
+
+			if took := time.Since(began); took > mergeLimit {
+				t.Errorf("the stop has taken %v", took)
+			}
+			if err := b.c.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			before := moved
+			moved = 0
+			for _, r := range large {
+				if journalOf(t, s, r.ID) == oldest {
+					moved++
+				}
+			}
+			if moved == before || journalOf(t, s, "small") != oldest {
+				t.Fatalf("%d tasks had moved, and now %d; the small journal must be the first", before, moved)
+			}
+		}
+	})
+}
+
 func TestMergeJournals_BesideAnotherBalancer_OnlyIfThatFollowsMerges(t *testing.T) {
 	for _, follows := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -190,6 +190,7 @@ func TestID_TwoRuns_Differ(t *testing.T) {
 func TestDefaultOptions_AreThoseInForceWithoutAny(t *testing.T) {
 	got, want := open(t, Options{}).Options(), DefaultOptions()
 	got.Log, got.OnStore, got.StoreFull, got.WallClock, got.Balance.TokenKey = nil, nil, nil, nil, want.Balance.TokenKey
+	got.StoreRecoveries = nil
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("in force: %+v\ndefaults: %+v", got, want)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -23,6 +24,9 @@ type storeWriter struct {
 	// largestSet is the cost up to which related changes stay together; see writeParts. It is task.WriteCost, except
 	// after such a set has proved too large, until size has grown back to it.
 	largestSet int
+	// patience is the time limit of a part that is too large and can't be divided, since it has the changes of one
+	// task. It begins at that of limit, and doubles whenever such a part times out, until a whole write has succeeded.
+	patience time.Duration
 }
 
 func newStoreWriter(o *Options) storeWriter {
@@ -31,6 +35,7 @@ func newStoreWriter(o *Options) storeWriter {
 		limit:      writeLimit{o.StoreLimit, o.StoreProgress},
 		size:       portion.NewSize(leastWriteCost, cmp.Or(o.MaxWriteCost, task.WriteCost), o.StoreLimit),
 		largestSet: task.WriteCost,
+		patience:   o.StoreLimit,
 	}
 }
 
@@ -52,9 +57,9 @@ func (w *storeWriter) write(ctx context.Context, changes []task.Change) (verdict
 		}
 		some, err := w.writePart(ctx, part, cost)
 		if err != nil {
-			isLateSet := portion.TimedOut(err) && cost > size && len(part) > 1
-			if isLateSet && w.works(ctx) { // an outage is no reason to divide it
-				w.largestSet = min(w.largestSet, cost/2)
+			isLateSet := portion.TimedOut(err) && cost > size
+			if isLateSet && w.works(ctx) { // an outage is no reason to treat it differently
+				w.makeRoomFor(part, cost)
 			}
 			return nil, err
 		}
@@ -65,16 +70,34 @@ func (w *storeWriter) write(ctx context.Context, changes []task.Change) (verdict
 			verdicts[indexes[n]] = v
 		}
 	}
+	w.patience = w.limit.span
 	return verdicts, nil
+}
+
+// makeRoomFor prepares the next attempt at a set of related changes that the store could not write in time.
+func (w *storeWriter) makeRoomFor(set []task.Change, cost int) {
+	if isOfOneTask(set) {
+		w.patience *= 2
+	} else {
+		w.largestSet = min(w.largestSet, cost/2)
+	}
+}
+
+func isOfOneTask(changes []task.Change) bool {
+	return !slices.ContainsFunc(changes, func(c task.Change) bool { return c.Key() != changes[0].Key() })
 }
 
 // writePart writes changes to the store, within the time limit. cost is their writeCost.
 func (w *storeWriter) writePart(ctx context.Context, changes []task.Change, cost int) ([]task.Verdict, error) {
-	ctx, timer := w.limit.start(ctx)
+	limit := w.limit
+	if cost > w.size.Get() && isOfOneTask(changes) {
+		limit.span = w.patience
+	}
+	ctx, timer := limit.start(ctx)
 	defer timer.stop()
 	began := time.Now()
 	verdicts, err := w.store.Write(ctx, changes)
-	err = w.limit.explain(ctx, err)
+	err = limit.explain(ctx, err)
 	w.size.Note(cost, time.Since(began), err)
 	if err == nil && verdicts != nil && len(verdicts) != len(changes) {
 		err = fmt.Errorf("the store has %d verdicts on %d changes", len(verdicts), len(changes))

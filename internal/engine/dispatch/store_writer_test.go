@@ -16,12 +16,16 @@ import (
 // pacedWrites is a store that only takes time. It refuses the task "t7".
 type pacedWrites struct {
 	Store
-	perWrite, perChange time.Duration
-	stored              [][]string // the keys of each write that has succeeded
+	perWrite, perChange, perNote time.Duration
+	stored                       [][]string // the keys of each write that has succeeded
 }
 
 func (s *pacedWrites) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
-	if !loop.Sleep(ctx, s.perWrite+time.Duration(len(changes))*s.perChange) {
+	takes := s.perWrite
+	for i := range changes {
+		takes += s.perChange + time.Duration(len(changes[i].Notes))*s.perNote
+	}
+	if !loop.Sleep(ctx, takes) {
 		return nil, ctx.Err()
 	}
 	keys, verdicts := make([]string, len(changes)), make([]task.Verdict, len(changes))
@@ -54,7 +58,7 @@ func writeUntilStored(t *testing.T, w *storeWriter, changes []task.Change) (verd
 		if err == nil {
 			return verdicts, failures
 		}
-		if !strings.Contains(err.Error(), "5s (--store-limit)") {
+		if !strings.Contains(err.Error(), "s (--store-limit)") {
 			t.Fatalf("the error %q does not name the limit", err)
 		}
 	}
@@ -132,6 +136,27 @@ func TestStoreWriter_RelatedChangesNeverFit_WritesTheirTasksInOrder(t *testing.T
 		}
 		if !slices.Equal(slices.Concat(s.stored...), want) {
 			t.Error("the tasks were not written in their order")
+		}
+	})
+}
+
+func TestStoreWriter_ChangesOfOneTaskNeverFit_GetMoreTimeUntilTheyAreStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, changes := &pacedWrites{perNote: 3 * time.Millisecond}, changesOfKeys(3, 1)
+		changes[1].Notes = make([]task.Note, task.MaxSteps) // 30 s
+		w := writerOn(s)
+		writeUntilStored(t, w, changes)
+		if stored := slices.Compact(slices.Concat(s.stored...)); !slices.Equal(stored, []string{"t0", "t1", "t2"}) {
+			t.Errorf("%v were written", stored)
+		}
+
+		s.perWrite = time.Hour
+		for range 3 {
+			began := time.Now()
+			_, err := w.write(t.Context(), changes[1:2])
+			if took := time.Since(began); err == nil || took > 2*w.limit.span { // the write, and the test of the store
+				t.Errorf("in a later outage, the write has returned %v after %v", err, took)
+			}
 		}
 	})
 }

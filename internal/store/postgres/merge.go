@@ -28,7 +28,7 @@ const sampleJournals = `SELECT t.* FROM unnest($1::int[]) j (id), LATERAL (
 //   - sources leaves out journals with mail, and those whose cold tasks an older release has not counted.
 //   - The counts of cold tasks follow the rows that have moved.
 //   - The new beat fails an adoption that has seen the journals before the merge.
-//   - A size of 0 makes the next holder try to drop the journal.
+//   - A size of 0 makes the next holder try to drop the journal. That of $4, which keeps tasks, becomes unknown.
 const mergeJournals = `WITH sources AS (
 	SELECT id FROM reparto.journal j WHERE id = ANY($1::int[]) AND abs(counted) = epoch
 	AND NOT EXISTS (SELECT FROM reparto.mail WHERE journal + 0 = j.id)),
@@ -36,7 +36,9 @@ found AS (
 	SELECT id, journal, shelf, bytes, seq FROM reparto.task
 	WHERE id = ANY($3::text[]) AND journal - 0 = ANY(ARRAY(SELECT id FROM sources))),
 moved AS (UPDATE reparto.task SET journal = $2 WHERE id = ANY(ARRAY(SELECT id FROM found))),
-emptied AS (UPDATE reparto.journal SET beat = beat + 1, tasks = 0 WHERE id = ANY(ARRAY(SELECT id FROM sources))),
+emptied AS (
+	UPDATE reparto.journal SET beat = beat + 1, tasks = CASE WHEN id = $4 THEN -1 ELSE 0 END
+	WHERE id = ANY(ARRAY(SELECT id FROM sources))),
 filled AS (
 	UPDATE reparto.journal SET beat = beat + 1, name = '` + mergedName + `',
 		tasks = CASE WHEN tasks < 0 THEN tasks ELSE tasks + (SELECT count(*) FROM found) END
@@ -70,8 +72,8 @@ func (s *Store) SampleJournals(ctx context.Context, journals []uint32, each int)
 }
 
 // MergeJournals moves tasks between journals of this Store in one fenced transaction, and returns how many. It leaves
-// a journal as it is if that has mail. The caller must have forgotten the tasks, and must call Close next, also after
-// an error.
+// a journal as it is if that has mail. The caller must have forgotten the tasks, and may only merge more and call
+// Close afterwards, also after an error.
 func (s *Store) MergeJournals(ctx context.Context, m task.Merge) (moved int, _ error) {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {
@@ -106,7 +108,7 @@ func (s *Store) merge(ctx context.Context, conn *pgxpool.Conn, m task.Merge) (mo
 		sources, ids = append(sources, int32(journal)), append(ids, tasks...)
 	}
 	t.begin()
-	t.batch.Queue(mergeJournals, sources, m.Into, stringArray(ids)).QueryRow(func(row pgx.Row) error {
+	t.batch.Queue(mergeJournals, sources, m.Into, stringArray(ids), m.Partial).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&moved)
 	})
 	if err := t.commit(ctx, conn, true); err != nil {

@@ -231,11 +231,16 @@ func (w *taskNotes) QueueChanges(b *pgx.Batch) {
 	}
 }
 
+// notesPerStatement keeps each statement within statement_timeout on a slow server. A smaller write can't do that, since
+// all notes of a task change in one transaction, as when a long run begins again.
+const notesPerStatement = 2000
+
 // queue changes the notes that a statement like changedTasks selects. condition is its $2.
 func (c *noteChanges) queue(b *pgx.Batch, selection string, condition any) {
 	queue := func(sql string, n *noteColumns) {
-		if len(n.names) > 0 {
-			b.Queue(selection+sql, c.tasks, condition, n.numbers, n.owners, n.names, n.bodies)
+		for from := 0; from < len(n.names); from += notesPerStatement {
+			to := min(from+notesPerStatement, len(n.names))
+			b.Queue(selection+sql, c.tasks, condition, n.numbers[from:to], n.owners[from:to], n.names[from:to], n.bodies[from:to])
 		}
 	}
 	queue(setNotes, &c.set)

@@ -43,6 +43,7 @@ type shared struct {
 	limits    limits
 	admission *admission.Admission
 	log       *taskLog
+	confirmer Confirmer
 }
 
 // Tasks implements TaskService, except the streams, and the calls to methods of workers.
@@ -90,7 +91,7 @@ func New(b Backend, o Options) *Services {
 	l := b.Limits()
 	o = o.withDefaults(l)
 	all := &shared{
-		opt: o, limits: limits{l}, log: newTaskLog(o.Log),
+		opt: o, limits: limits{l}, log: newTaskLog(o.Log), confirmer: b,
 		admission: admission.New(admission.Options{Directory: o.Directory, Principal: usual(o.PrincipalLimits, l), Address: o.AddressLimits}),
 	}
 	all.Refusals.log, all.Refusals.local = o.Log, o.LocalPrincipal

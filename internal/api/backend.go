@@ -18,6 +18,7 @@ type Backend interface {
 	TaskBackend
 	AdminBackend
 	Workers
+	Confirmer
 	scheduler.Backend
 
 	// LimitOwners limits the unfinished tasks of each owner.

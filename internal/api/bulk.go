@@ -58,7 +58,10 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	}
 }
 
-func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
+func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (_ *pb.RetryTasksResponse, err error) {
+	if !req.GetDryRun() {
+		defer s.confirmAnswer(ctx, &err)
+	}
 	var ordered, denied, withCleanUps int64
 	var unread error
 	graph := newRetrier(s.backend, req.GetIncludeDependents())

@@ -13,7 +13,10 @@ import (
 // CancelTasks implements TaskService. No selected task may start because another has ended. So the
 // first call holds all that wait for other tasks or in a line, and running tasks, whose end frees a
 // slot, are left to the end of the last call.
-func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
+func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ *pb.CancelTasksResponse, err error) {
+	if !req.GetDryRun() {
+		defer s.confirmAnswer(ctx, &err)
+	}
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err

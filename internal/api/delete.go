@@ -15,7 +15,8 @@ import (
 )
 
 // DeleteTask implements TaskService.
-func (s *Tasks) DeleteTask(ctx context.Context, req *pb.DeleteTaskRequest) (*pb.DeleteTaskResponse, error) {
+func (s *Tasks) DeleteTask(ctx context.Context, req *pb.DeleteTaskRequest) (_ *pb.DeleteTaskResponse, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -63,7 +64,10 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 
 // DeleteTasks implements TaskService. It leaves out the tasks that a dependent needs, unless it deletes
 // that one too.
-func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
+func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (_ *pb.DeleteTasksResponse, err error) {
+	if !req.GetDryRun() {
+		defer s.confirmAnswer(ctx, &err)
+	}
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err

@@ -85,7 +85,8 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 	return &pb.GetTaskResponse{Task: t}, err
 }
 
-func (s *Tasks) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (*pb.CancelTaskResponse, error) {
+func (s *Tasks) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (_ *pb.CancelTaskResponse, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, s.cancel)
 	if err != nil {
 		return nil, err
@@ -107,14 +108,17 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 	return s.retryTask(ctx, &pb.RepairTaskRequest{Retry: req})
 }
 
-func (s *Tasks) retryTask(ctx context.Context, repair *pb.RepairTaskRequest) (*pb.RetryTaskResponse, error) {
+func (s *Tasks) retryTask(ctx context.Context, repair *pb.RepairTaskRequest) (_ *pb.RetryTaskResponse, err error) {
+	if !repair.GetDryRun() {
+		defer s.confirmAnswer(ctx, &err)
+	}
 	req := repair.GetRetry()
 	opt := dispatch.RetryOptions{DryRun: repair.GetDryRun(), Limits: admission.From(ctx).RetryLimits()}
 	opt.Retry = task.Retry{
 		From: req.GetFromName(), Repeat: task.Repeat{All: req.GetRepeatFailed(), Steps: req.GetRepeatSteps()},
 		DropSignal: req.GetDropSignal(), KeepFailures: repair.GetKeepFailures(),
 	}
-	err := cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat), s.checkDropSignal(opt), s.checkKeepFailures(opt))
+	err = cmp.Or(s.checkFromName(opt.From), s.checkRepeat(opt.Repeat), s.checkDropSignal(opt), s.checkKeepFailures(opt))
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,10 @@ import (
 )
 
 // RescheduleTask implements TaskService. It needs the same rights as RetryTask.
-func (s *Tasks) RescheduleTask(ctx context.Context, req *pb.RescheduleTaskRequest) (*pb.RescheduleTaskResponse, error) {
+func (s *Tasks) RescheduleTask(
+	ctx context.Context, req *pb.RescheduleTaskRequest,
+) (_ *pb.RescheduleTaskResponse, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	to, err := s.newTime(req)
 	if err != nil {
 		return nil, err
@@ -60,7 +63,10 @@ func explainNotRescheduled(err error) error {
 // RescheduleTasks implements TaskService.
 func (s *Tasks) RescheduleTasks(
 	ctx context.Context, req *pb.RescheduleTasksRequest,
-) (*pb.RescheduleTasksResponse, error) {
+) (_ *pb.RescheduleTasksResponse, err error) {
+	if !req.GetDryRun() {
+		defer s.confirmAnswer(ctx, &err)
+	}
 	to, err := s.newTime(req)
 	if err != nil {
 		return nil, err

@@ -48,7 +48,10 @@ func mayOverride(ctx context.Context, of *schedule.Schedule, o schedule.Overlap)
 	return admission.From(ctx).MayChange(of.Owner)
 }
 
-func (s *Schedules) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) (*pb.PutScheduleResponse, error) {
+func (s *Schedules) PutSchedule(
+	ctx context.Context, req *pb.PutScheduleRequest,
+) (_ *pb.PutScheduleResponse, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	if err := maySchedule(ctx, req.GetSchedule().GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -115,7 +118,10 @@ func (s *Schedules) ListSchedules(ctx context.Context, req *pb.ListSchedulesRequ
 	return resp, nil
 }
 
-func (s *Schedules) DeleteSchedule(ctx context.Context, req *pb.DeleteScheduleRequest) (*pb.DeleteScheduleResponse, error) {
+func (s *Schedules) DeleteSchedule(
+	ctx context.Context, req *pb.DeleteScheduleRequest,
+) (_ *pb.DeleteScheduleResponse, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	if err := maySchedule(ctx, req.GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -126,7 +132,10 @@ func (s *Schedules) DeleteSchedule(ctx context.Context, req *pb.DeleteScheduleRe
 }
 
 // changeSchedule is Scheduler.Change for a caller that may manage the schedule.
-func (s *Schedules) changeSchedule(ctx context.Context, id string, change func(*schedule.Schedule) error) (*schedule.Schedule, error) {
+func (s *Schedules) changeSchedule(
+	ctx context.Context, id string, change func(*schedule.Schedule) error,
+) (_ *schedule.Schedule, err error) {
+	defer s.confirmAnswer(ctx, &err)
 	if err := maySchedule(ctx, id); err != nil {
 		return nil, err
 	}

@@ -50,9 +50,11 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 		return err
 	}
 	var letters []taskLetter
+	hasFinished := false
 	for i := range records {
 		r := &records[i]
 		if r.State.Terminal() {
+			hasFinished = true
 			continue
 		}
 		if held, loaded := c.journalState(r.Journal.ID); held {
@@ -65,7 +67,10 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 			letters = append(letters, taskLetter{taskID: r.ID, journal: r.Journal.ID, body: message{Result: result}})
 		}
 	}
-	return c.sendAbout(ctx, mail.LateResult, letters)
+	if err := c.sendAbout(ctx, mail.LateResult, letters); err != nil || !hasFinished {
+		return err
+	}
+	return c.local.ConfirmReads(ctx) // if a failover undoes the outcome, the worker must still have its result
 }
 
 // takeResult accepts a result that another balancer has forwarded.

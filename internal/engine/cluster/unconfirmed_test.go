@@ -3,8 +3,10 @@ package cluster
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 )
@@ -40,5 +42,58 @@ func TestEnqueue_FullBalancerFindsAnUnconfirmedTask_JoinsOnlyIfTheStoreConfirmsA
 				t.Errorf("the store confirms writes: %v; the repeat is acknowledged: %v", confirms, got)
 			}
 		})
+	}
+}
+
+// readsOfOthers are calls that rely on the tasks of another balancer: "queued", which is unique, and "cancelled".
+var readsOfOthers = map[string]func(*testing.T, *balancer) error{
+	"confirmation":               func(t *testing.T, b *balancer) error { return b.ConfirmReads(t.Context()) },
+	"repeat of a cancelled task": func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, durable("cancelled")) },
+	"duplicate":                  func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, uniqueTask("other")) },
+	"result of a finished task": func(t *testing.T, b *balancer) error {
+		return b.c.Forward(t.Context(), []dispatch.LateResult{{Result: dispatch.Result{TaskID: "cancelled"}}})
+	},
+}
+
+func uniqueTask(id string) task.Task {
+	unique := durable(id)
+	unique.Durable.Unique = "value"
+	return unique
+}
+
+// tryEnqueue returns nil if the task is accepted, joined, or dropped as a duplicate.
+func (b *balancer) tryEnqueue(t *testing.T, one task.Task) error {
+	batch := []dispatch.Enqueuing{{Task: one}}
+	b.Enqueue(t.Context(), batch)
+	if batch[0].First() != nil {
+		return nil
+	}
+	return batch[0].Err
+}
+
+func TestReads_NoLaterWriteOnTheSameServer_AreNotAcknowledged(t *testing.T) {
+	for name, call := range readsOfOthers {
+		for _, failsOver := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				s := memory.New()
+				holder, b := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{})
+				holder.enqueue(t, "cancelled")
+				_, err := holder.CancelTask(t.Context(), "cancelled")
+				if err != nil || holder.tryEnqueue(t, uniqueTask("queued")) != nil {
+					t.Fatal("the tasks are not stored")
+				}
+				b.store.unsure.Store(!failsOver)
+				b.store.failsOver.Store(failsOver)
+				if call(t, b) == nil {
+					t.Errorf("%s: acknowledged; the store has failed over: %v", name, failsOver)
+				}
+				b.store.unsure.Store(false)
+				b.store.failsOver.Store(false)
+				time.Sleep(5 * time.Second)
+				if err := call(t, b); err != nil {
+					t.Errorf("%s: once the store works: %v", name, err)
+				}
+			})
+		}
 	}
 }

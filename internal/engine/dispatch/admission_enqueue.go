@@ -92,6 +92,9 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing, roun
 			}
 			continue
 		}
+		if b.Err != nil && b.First() == nil { // confirmRepeats has refused it
+			continue
+		}
 		if b.Err = err; err == nil {
 			b.Err = g.refusedRefs[p.ref]
 		}

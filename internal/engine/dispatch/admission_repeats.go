@@ -93,24 +93,24 @@ func (d *Dispatcher) joinStored(ctx context.Context, b *Enqueuing, r *task.Recor
 	}
 }
 
-// confirmRepeats refuses the repeats of unfinished tasks unless a write succeeds after they were read. A shared store
-// may show a task that its standby lacks, and a standby that has a later write has that task too. g is the batch's own
-// write, or nil if it has none.
+// confirmRepeats refuses the repeats and duplicates of stored tasks unless a write confirms what was read; see
+// ConfirmReads. A task that has succeeded needs none, since it could start only after a confirmed write. g is the
+// batch's own write, or nil if it has none.
 func (d *Dispatcher) confirmRepeats(ctx context.Context, batch []Enqueuing, g *group) {
 	if !d.shared() {
 		return
 	}
 	confirm := sync.OnceValue(func() error {
 		if g == nil {
-			return d.CheckStore(ctx)
+			return d.ConfirmReads(ctx)
 		}
-		return g.await(ctx)
+		return g.awaitConfirmation(ctx)
 	})
 	for i := range batch {
 		b := &batch[i]
-		joined := b.Err == nil && b.Existed
-		if joined && !b.State.Terminal() {
-			b.Err = confirm()
+		joined := b.Err == nil && b.Existed && b.State != task.Succeeded
+		if joined || b.First() != nil {
+			b.Err = orError(confirm(), b.Err)
 		}
 	}
 }

@@ -42,10 +42,13 @@ func (i *Info) AddStoreError(err error) {
 
 // CheckStore tests the store now. It returns a *StoreError if that fails, and durable tasks are then
 // refused with it.
-func (d *Dispatcher) CheckStore(ctx context.Context) error {
+func (d *Dispatcher) CheckStore(ctx context.Context) error { return d.joinCheck().await(ctx) }
+
+// joinCheck returns the group of the next write, which happens also without changes.
+func (d *Dispatcher) joinCheck() *group {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	g := d.committer.join()
 	g.checks = true
-	d.mu.Unlock()
-	return g.await(ctx)
+	return g
 }

@@ -101,6 +101,7 @@ func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
 		storetest.Write(t, s, storetest.New(storetest.Full("first", c.stored)))
 		storetest.Write(t, s, storetest.Later(storetest.Full("first", c.lost), c.stored))
 		storetest.Write(t, s, task.Change{Forget: "first"}, storetest.New(storetest.Full(c.name, c.stored)))
+		recoveries := s.Recoveries()
 		relay.Set(servers.LoseAnswers)
 		if _, err := s.Write(t.Context(), []task.Change{storetest.Later(storetest.Full(c.name, c.lost), c.stored)}); err == nil {
 			t.Fatal("the Write did not fail")
@@ -109,6 +110,9 @@ func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
 		storetest.Want(t, s, c.name, storetest.Full(c.name, c.lost)) // it took effect
 		storetest.Write(t, s, storetest.Later(storetest.Full(c.name, c.now), c.stored))
 		storetest.Want(t, s, c.name, storetest.Full(c.name, c.now))
+		if s.Recoveries() == recoveries {
+			t.Errorf("%s: the recovery is not counted", c.name)
+		}
 	}
 }
 

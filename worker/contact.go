@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
@@ -87,15 +86,12 @@ func (p *pool) endContact() {
 	}
 }
 
-// errNotBegun makes a job give its task back.
-var errNotBegun = errors.New("the worker lost contact before the task began")
-
 // mayStillBegin is called after each download that precedes a handler, since that may take any time. It returns
-// errNotBegun if the balancer may have given the task to another worker meanwhile.
+// failure.ErrNotBegun if the balancer may have given the task to another worker meanwhile.
 func mayStillBegin(ctx context.Context) error {
 	if j, ok := ctx.Value(jobKey{}).(*job); ok {
 		if _, current := j.isCurrent(); !current {
-			return errNotBegun
+			return failure.ErrNotBegun
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/worker/internal/failure"
+	"reparto/worker/internal/standin"
 	"reparto/worker/internal/steps"
 )
 
@@ -68,6 +69,7 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 		err = &failure.Error{Err: err, RetryByDefault: failure.No}
 		e = failure.Combine(err)
 	}
+	defer standin.Unnoticed(err)()
 	retriesAll := len(p.On) == 0 && p.If == nil
 	matches := e.NeedsRollback() || retriesAll && e.Unexpected() ||
 		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
@@ -90,6 +92,7 @@ var errUnknown = errors.New("")
 
 // names reports whether the policy has retried an error for what it is, and not as it would any other.
 func (p RetryPolicy) names(err error) (named bool) {
+	defer standin.Unnoticed(err)()
 	if slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) {
 		return true
 	}

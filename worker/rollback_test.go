@@ -118,6 +118,8 @@ func (r *rollout) wantEnd(state client.State, effects string) {
 	r.want(r.site, effects)
 }
 
+const rollbackAdvice = "roll back if a deploy has caused this; otherwise cancel the run"
+
 // wantRollback checks that the order is being retried for a reason, and that the old release then completes it.
 func (r *rollout) wantRollback(old release, reason, effects string) {
 	r.Helper()
@@ -127,7 +129,8 @@ func (r *rollout) wantRollback(old release, reason, effects string) {
 		r.Errorf("the order is %s after %+v, want a retry after %s", info.State, last, reason)
 	}
 	log := r.logged()
-	if !strings.Contains(log, "task_id=run function=run") || !strings.Contains(log, "roll back the deploy") {
+	hasEvidence := reason == "STEP_OUTCOME_CHANGED" && strings.Contains(log, "roll back the deploy")
+	if !strings.Contains(log, "task_id=run function=run") || !hasEvidence && !strings.Contains(log, rollbackAdvice) {
 		r.Errorf("the log advises no rollback:\n%s", log)
 	}
 	for _, text := range []string{"secret", "--repeat", "new name", "another one"} {

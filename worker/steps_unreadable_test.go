@@ -78,7 +78,7 @@ func TestStep_UnreadableValue_LeavesTheRunForARollback(t *testing.T) {
 					s.serve(at, runs(payAndNap))
 					at.wantResult("ok")
 					s.want(at, "")
-					s.wantWarnings(at, "roll back the deploy", 1)
+					s.wantWarnings(at, rollbackAdvice, 1)
 					s.wantWarnings(at, "task_id=run function=run name=", 1)
 					s.wantWarnings(at, "secret", 0)
 				})

@@ -11,6 +11,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"reparto/worker/internal/standin"
 )
 
 // MaxBytes is the contract's limit for all records of a task, each of which counts RecordOverhead more than it has.
@@ -76,6 +78,9 @@ type Note struct {
 	Name string `json:"name"`
 	// Outlived means that the handler has since changed a checkpoint that it had read before the call.
 	Outlived bool `json:"outlived,omitempty"`
+	// Tests are those that the handler has made of a copy of the error, on its way to Failure.Then. They must stay the
+	// last fields: a worker up to 0.10.0 takes them for a part of the error, and keeps them there.
+	standin.Tests
 }
 
 // NextTry is the pause between a failed try of a step and the next one.

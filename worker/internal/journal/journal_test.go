@@ -1,10 +1,13 @@
 package journal
 
 import (
+	"bytes"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
+
+	"reparto/worker/internal/standin"
 )
 
 func TestLoad_EachItem_ComesBack(t *testing.T) {
@@ -93,5 +96,19 @@ func TestRepeat_FailuresWithoutNames_AreFoundWithTheirTries(t *testing.T) {
 	j.Repeat(false, []string{"charge"}, nil)
 	if len(j.failures) != 1 || j.Failure(mail) == nil {
 		t.Errorf("got %v", j.failures)
+	}
+}
+
+func TestSplitNote_OlderWorkerHasRewrittenIt_KeepsTheTests(t *testing.T) {
+	for _, tests := range []standin.Tests{{}, {Hits: []uint32{}}, {Hits: []uint32{1}, Misses: []uint32{2, 3}}} {
+		const savedError = `{"m":"e"}`
+		joined := Note{Name: "card", Tests: tests}.join([]byte(savedError))
+		// An older worker knows only the name, and takes the rest for the error.
+		rest, isRead := bytes.CutPrefix(joined, Note{Name: "card"}.opening())
+		rewritten := Note{Name: "card", Outlived: true}.join(append([]byte("{"), rest...))
+		note, got := splitNote(rewritten)
+		if !isRead || !note.Outlived || !note.Tests.Equal(tests) || string(got) != savedError {
+			t.Errorf("%s has the note %+v and the error %s", rewritten, note, got)
+		}
 	}
 }

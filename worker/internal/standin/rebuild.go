@@ -20,6 +20,7 @@ type Copy struct {
 	Err                   error
 	originals             *Originals
 	recognized, gaveAPart atomic.Bool
+	tests                 testLog
 }
 
 // Recognized reports whether Err is the original, or has matched a target of errors.Is or errors.As as that would.
@@ -67,6 +68,7 @@ func (c *Copy) rebuild(n *node) error {
 		return wellKnown[n.Known-1]
 	}
 	if sentinel := c.originals.sentinel(n); sentinel != nil {
+		c.tests.noteIs(sentinel, true) // errors.Is finds it without asking the copy
 		return sentinel
 	}
 	e := standIn{node: n, copy: c}
@@ -120,6 +122,7 @@ func (e *standIn) OriginalType() string { return e.node.Type }
 // Is reports whether the original would have matched the target, as far as its type, text and fields tell.
 func (e *standIn) Is(target error) bool {
 	matches := e.is(target)
+	e.copy.tests.noteIs(target, matches)
 	if matches {
 		e.copy.recognized.Store(true)
 	}
@@ -151,7 +154,9 @@ func (e *standIn) As(target any) bool {
 	if to.Kind() == reflect.Interface {
 		return e.asInterface(to)
 	}
-	if to.Type().String() != e.node.Type {
+	matches := to.Type().String() == e.node.Type
+	e.copy.tests.noteAs(to.Type(), matches)
+	if !matches {
 		return false
 	}
 	built, whole := e.node.build(to.Type(), e.causes)

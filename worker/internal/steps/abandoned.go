@@ -4,6 +4,8 @@ package steps
 // handler has sent an invoice. A deploy rewords the error, so errors.Is no longer matches its copy, and the handler
 // skips the invoice. The card's failure is then abandoned: it must stay in the journal, with its Failure.Then, so that
 // the old code can continue after a rollback.
+//
+// A skipped call alone shows no deploy: the same code may skip it because of the clock or the attempt's number.
 
 import (
 	"slices"
@@ -11,7 +13,11 @@ import (
 	"reparto/gen/reason"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
+	"reparto/worker/internal/standin"
 )
+
+// abandonedAdvice needs no condition, unlike RollbackAdvice: the copy has shown that the code has changed.
+const abandonedAdvice = "roll back the deploy"
 
 // awaitFallback notes a replayed failure, if it is the copy of a step's error on which an earlier pass has acted.
 func (r *Run) awaitFallback(f *received) {
@@ -25,11 +31,22 @@ func (r *Run) awaitFallback(f *received) {
 	f.followsRetry = f.age != journal.Fresh && r.sequels.hasNewValue
 }
 
-// skipsFallback reports whether this pass has not made the call with which an earlier one has acted on a failure, and
-// neither a cursor nor another goroutine explains that.
+// noteTests stores how the handler has tested the copy of a failure, on its way to the call that follows that.
+func (r *Run) noteTests(f *received, tests standin.Tests) {
+	if !f.entry.Tests.Equal(tests) {
+		f.entry.Tests = tests
+		r.journal.Changed(f.call.failureID)
+	}
+}
+
+// skipsFallback reports whether the copy of a failure no longer matches the handler's test, and this pass has not made
+// the call with which an earlier one has acted on it. A cursor or another goroutine would explain that too.
 func (r *Run) skipsFallback(f *received) bool {
 	isSkipped := r.recorded(f) && slices.Contains(r.sequels.fallbacks[f.entry.Then], f)
-	return isSkipped && !r.journal.Parallel() && !r.checkpoints.explainsTurn(f)
+	if !isSkipped || r.journal.Parallel() || r.checkpoints.explainsTurn(f) {
+		return false
+	}
+	return f.replay.copy.NoLongerMatches(f.entry.Tests)
 }
 
 // abandoned reports whether a failed attempt must leave a failure as it is.
@@ -56,7 +73,8 @@ func (r *Run) keepUncaught(err error, escaped naming) {
 	if f == nil || len(r.retryRules) == 0 || failure.ChosenAround(err, f.err) {
 		return
 	}
-	r.stop(needsRollback(f.name, reason.StepOutcomeChanged, "the handler no longer catches this step's saved error"))
+	const problem = "the handler no longer catches this step's saved error: " + abandonedAdvice
+	r.stop(misfit(f.name, reason.StepOutcomeChanged, problem))
 }
 
 // dropEnclosing is called when an attempt fails. It drops the failures of the steps around an abandoned one, which the

@@ -61,6 +61,7 @@ func (r *Run) meet(then journal.ID) {
 	for _, f := range r.sequels.expected[then] {
 		if f.replay.copy != nil {
 			r.trust(f)
+			r.noteTests(f, f.replay.copy.Tests())
 		}
 		r.signalChange()
 	}

@@ -33,6 +33,8 @@ type rehearsal struct {
 	escaped map[any]int
 	// missing has the calls that have followed the first failure in the real pass, and that it has not made.
 	missing map[sighting]bool
+	// tests has, for the copies, those that it has made before the call that follows their failure.
+	tests map[journal.ID]standin.Tests
 }
 
 type sighting struct {
@@ -73,7 +75,13 @@ func (r *Run) rehearse(copied []*received, toEnd bool) *rehearsal {
 	if r.host.Attempt.Err() != nil {
 		return nil
 	}
-	return &rehearsal{dry.given, wrapped(err, dry.failures.all), missing}
+	tests := map[journal.ID]standin.Tests{}
+	for _, f := range dry.failures.all {
+		if f.entry != nil {
+			tests[f.call.failureID] = f.entry.Tests
+		}
+	}
+	return &rehearsal{dry.given, wrapped(err, dry.failures.all), missing, tests}
 }
 
 func (r *Run) dryCopy(ctx context.Context, copied []*received) *Run {
@@ -136,6 +144,11 @@ func (r *Run) tryCopies() {
 	}
 	if len(suspects) > 0 {
 		r.blame(suspects, all)
+	}
+	for _, f := range untried {
+		if f.entry.Rehearsed {
+			r.noteTests(f, all.tests[f.call.failureID])
+		}
 	}
 }
 
@@ -223,9 +236,9 @@ func (r *Run) remedyForCopy(f *received, t turn) func(*received) {
 // askOperator fails the attempt, since both to go on and to call the step could take a second branch.
 func (r *Run) askOperator(f *received) {
 	r.sequels.doubted = append(r.sequels.doubted, f)
-	r.verdict = needsRollback(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of "+
+	r.verdict = misfit(f.name, reason.StepOutcomeChanged, "the handler goes on differently with the copy of "+
 		"this step's error, and an operator's retry with this code would take that second branch: "+CopyAdvice+
-		"; if a deploy has changed the error")
+		"; or "+RollbackAdvice)
 }
 
 // leaveToOperator is called if the verdict ends the task. An operator's retry then gets past askOperator.
@@ -246,8 +259,8 @@ func (r *Run) guardDecision(c *call) {
 func (r *Run) refuseRepeat(f *received) { r.verdict = errDecision(f.name) }
 
 func errDecision(step string) error {
-	return needsRollback(step, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
-		"a decision is not repeated: list the error in Options.Errors; if a deploy has changed the error")
+	return misfit(step, reason.StepOutcomeChanged, "the handler needs the original of this step's error, but "+
+		"a decision is not repeated: list the error in Options.Errors, or "+RollbackAdvice)
 }
 
 // checkOutcome fails the attempt if a step has succeeded after the handler had acted on its failure.

@@ -182,7 +182,7 @@ func (r *Run) warnOfKept(n naming) {
 	}
 	if f := r.uncaught(n); f != nil {
 		r.host.Warn(Warning{Name: f.name, Unproven: true,
-			Message: "the handler has ended with a kept failure that an earlier pass has handled: " + RollbackAdvice})
+			Message: "the handler has ended with a kept failure that an earlier pass has handled: " + abandonedAdvice})
 		return
 	}
 	for _, f := range lastOfEachName(n.named) {

@@ -12,19 +12,24 @@ import (
 	"reparto/worker/internal/failure"
 )
 
-// RollbackAdvice is the remedy for these errors.
-const RollbackAdvice = "roll back the deploy"
+// RollbackAdvice is the remedy for these errors. Bad data causes them too, so it names no culprit.
+const RollbackAdvice = "roll back if a deploy has caused this; otherwise cancel the run"
 
 // needsRollback returns such an error. problem goes into the log, so it must not quote a value.
 func needsRollback(name string, why reason.Reason, problem string) error {
-	err := &Error{name, string(why), problem + ": " + RollbackAdvice}
+	return misfit(name, why, problem+": "+RollbackAdvice)
+}
+
+// misfit is needsRollback for a message that has its own advice.
+func misfit(name string, why reason.Reason, message string) error {
+	err := &Error{name, string(why), message}
 	return failure.Wrap(err, failure.Error{Reason: string(why), Type: new(failure.StepErrorType), Rollback: err.Error()})
 }
 
 // HasHistory reports whether earlier attempts have saved anything. r may be nil.
 func (r *Run) HasHistory() bool { return r != nil && r.hasHistory }
 
-// DecodeResult is Decode for the result of a child. If a worker has written the result, only a deploy makes it unfit.
+// DecodeResult is Decode for the result of a child. If a worker has written the result, a deploy may have made it unfit.
 // The answer to a manual child may just be malformed, so its error is final.
 func DecodeResult[T any](r *Run, name string, result []byte) (T, error) {
 	r.mu.Lock()

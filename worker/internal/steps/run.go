@@ -18,6 +18,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/standin"
 )
@@ -29,7 +30,7 @@ const (
 )
 
 // ErrSuspended unwinds a handler.
-var ErrSuspended = errors.New("the task is suspended: return this error, and the handler runs again after the wait")
+var ErrSuspended = failure.ErrSuspended
 
 // ErrReturned is the error of a call from a goroutine that has outlived its handler.
 var ErrReturned = errors.New("the task's handler has returned: wait for its goroutines first")

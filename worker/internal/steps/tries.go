@@ -63,6 +63,7 @@ func (o *Options) retries(err error) bool {
 	case len(o.RetryOn) == 0 && o.RetryIf == nil:
 		return true
 	}
+	defer standin.Unnoticed(err)()
 	matches := func(target error) bool { return errors.Is(err, target) }
 	return slices.ContainsFunc(o.RetryOn, matches) || o.RetryIf != nil && o.RetryIf(err)
 }

@@ -12,7 +12,7 @@ import (
 	"reparto/worker/internal/failure"
 )
 
-const unreadableAdvice = RollbackAdvice + ", or make the type read the old value"
+const unreadableAdvice = "make the type read the old value, or " + RollbackAdvice
 
 // Read decodes the saved value of a step or a checkpoint. If the value does not fit T, the whole attempt fails, even if
 // the handler ignores the returned error.

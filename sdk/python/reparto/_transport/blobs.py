@@ -22,6 +22,7 @@ from .._errors import Code, NoVerdict
 from .._threads import Threads
 from .._time import backoff
 from ..v1 import payload_pb2 as pb
+from . import proxy as _proxy
 from . import store_errors as _store_errors
 from .status import closed
 from .unary import Unary
@@ -193,7 +194,7 @@ class Blobs:
             raise NoVerdict(Code.NOT_FOUND, "BLOB_MISSING", "the blob's URL is not one of HTTP")
         context = self._tls if request.type == "https" else None
         try:
-            return urllib.request.urlopen(request, timeout=_PATIENCE, context=context)
+            return _proxy.urlopen(request, _PATIENCE, context)
         except urllib.error.HTTPError as answer:
             raise _store_errors.refusal(answer, uploading=request.data is not None) from None
 

@@ -18,6 +18,7 @@ from . import address as _address
 from . import forks as _forks
 from . import green as _green
 from . import lookup as _lookup
+from . import proxy as _proxy
 from .credentials import LastGood, clean_token, read_pem, read_token
 from .status import Unsent
 
@@ -118,6 +119,11 @@ class Endpoint:
         options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS, *([_HURRY] if hurried else [])]
         if addresses:
             target = ("ipv6:" if addresses[0].startswith("[") else "ipv4:") + ",".join(addresses)
+        # NO_PROXY may have the name, although the SDK has replaced that with its addresses.
+        if _proxy.exempts_target(self._name) or _proxy.exempts_target(target):
+            options.append(("grpc.enable_http_proxy", 0))
+        elif _proxy.applies_to_grpc():
+            target = self.address  # grpcio would ask the proxy for the whole list, as one host
         if self.tls and self.tls.server_name:
             options.append(("grpc.default_authority", self.tls.server_name))
             options.append(("grpc.ssl_target_name_override", self.tls.server_name))

@@ -9,7 +9,8 @@ from ._errors import Fail
 from ._raised import attribute
 
 #: The worker's log ends with this. Other remedies, such as a new name, could repeat a payment.
-ADVICE = "roll back the deploy, then retry the task if needed"
+#: Bad data causes these failures too, so it names no culprit.
+ADVICE = "roll back if a deploy has caused this; otherwise cancel the run"
 
 _MARK = "_reparto_needs_rollback"
 

@@ -21,7 +21,7 @@ __all__ = ["runs_fixture"]
 
 QUICK = {"max_attempts": 5, "backoff": Backoff("1ms", maximum="1ms")}
 AS_JOB = {"retry_on": Exception, **QUICK}
-ADVICE = "roll back the deploy"
+ADVICE = "roll back if a deploy has caused this; otherwise cancel the run"
 
 
 @dataclass
@@ -100,9 +100,13 @@ ACCOUNT = Account("secret")
 
 
 def serve_provision(shop, result=ACCOUNT):
-    @shop.runs.worker.job("provision")
-    async def provision() -> object:
+    """With None, the job is as before it gained its result."""
+
+    async def provision():
         return result
+
+    provision.__annotations__["return"] = object if result else None
+    shop.runs.worker.job("provision")(provision)
 
 
 OLD_JOB, NEW_JOB = Job[None, Account]("provision"), Job[None, WithRegion]("provision")
@@ -244,6 +248,53 @@ async def test_a_parent_that_uses_a_result_that_was_not_stored_waits(shop, use):
             await pending
 
     await shop.check_waits(shop.order(middle), "STEP_VALUE_INVALID")
+
+
+def serve_faulty_provision(shop):
+    @shop.runs.worker.job("provision")
+    async def provision(ctx: Context) -> Account:
+        assert ctx.metadata == {}
+        return None
+
+
+@pytest.mark.parametrize("way", [call, start, start_all, beside_a_step])
+async def test_a_parent_catches_the_none_of_a_job_that_declares_a_result(shop, way):
+    serve_faulty_provision(shop)
+
+    async def middle(ctx, new):
+        try:
+            await way(ctx, OLD_JOB)
+        except Fail as error:
+            await shop.do(ctx, error.reason)
+
+    await shop.runs.run(shop.order(middle), **AS_JOB)
+    assert shop.effects == ["paid", "STEP_VALUE_INVALID", "shipped"]
+    assert not await shop.failed_attempts() and not shop.caplog.messages
+
+
+async def test_other_readers_of_that_none_get_an_empty_result(shop):
+    serve_faulty_provision(shop)
+
+    async def main(ctx: Context) -> list[object]:
+        return [
+            await ctx.call("by name", "provision", returns=str),
+            await ctx.call("as text", OLD_JOB, returns=str),
+            await ctx.call("optional", Job[None, Account | None]("provision")),
+        ]
+
+    assert await shop.runs.run(main) == ["", "", None]
+    id = await shop.runs.client.enqueue(OLD_JOB)
+    assert await shop.runs.client.wait(id, returns=bytes) == b""
+
+
+async def test_a_child_may_still_have_all_the_metadata_that_a_balancer_takes(shop):
+    serve_provision(shop)
+
+    async def main(ctx: Context) -> str:
+        metadata = {str(number): "" for number in range(64)}
+        return (await ctx.call("account", OLD_JOB, metadata=metadata)).user
+
+    assert await shop.runs.run(main) == "secret"
 
 
 async def test_a_function_that_is_no_job_must_return_its_declared_result(shop):
@@ -430,7 +481,7 @@ async def test_a_moved_error_class_waits_for_the_rollback(shop, monkeypatch, oth
                 await shop.do(ctx, "second bank")
 
     await shop.check_waits(shop.order(middle), "STEP_OUTCOME_CHANGED", ["card", "invoiced"])
-    assert ":Declined is not imported" in shop.caplog.text
+    assert ":Declined no longer exists" in shop.caplog.text
 
 
 @pytest.mark.parametrize("ending", ["return", "second bank"])
@@ -508,40 +559,37 @@ async def test_a_class_that_the_except_itself_makes_gets_the_original(shop, monk
     assert shop.effects == ["card", "invoiced", "card"]
 
 
+class Declined(Exception):
+    pass
+
+
+def moved_cause(shop, bank, otherwise, kind=Declined, **options):
+    """Return a payment whose new code no longer knows the cause, and calls `otherwise` then."""
+
+    async def middle(ctx, new):
+        def with_cause(text):
+            error = kind(text)
+            error.__cause__ = bank.declined(new)()
+            return error
+
+        cause = bank.declined(new)
+        try:
+            await bank.charge(ctx, with_cause, **options)
+        except kind as error:
+            if not isinstance(error.__cause__, cause):
+                await otherwise(ctx, error)
+            await shop.do(ctx, "invoiced")
+
+    return middle
+
+
 @pytest.mark.parametrize("keeps_failures", [True, False])
 @pytest.mark.parametrize("kind", [ValueError, Fail])
 async def test_a_saved_error_that_is_no_longer_caught_waits_for_the_rollback(
     shop, monkeypatch, kind, keeps_failures
 ):
-    bank = Bank(shop, monkeypatch)
-
-    async def middle(ctx, new):
-        try:
-            await bank.charge(ctx, kind, decision=keeps_failures)
-        except kind as error:
-            if str(error) != ("reworded" if new else "secret"):
-                raise
-            await shop.do(ctx, "invoiced")
-
+    middle = moved_cause(shop, Bank(shop, monkeypatch), raises, kind, decision=keeps_failures)
     await shop.check_waits(shop.order(middle), "STEP_OUTCOME_CHANGED", ["card", "invoiced"])
-
-
-class Declined(Exception):
-    pass
-
-
-def reworded(shop, bank, otherwise, kind=Declined, **options):
-    """Return a payment whose new code no longer knows the error, and calls `otherwise` with it."""
-
-    async def middle(ctx, new):
-        try:
-            await bank.charge(ctx, kind, **options)
-        except kind as error:
-            if new:
-                await otherwise(ctx, error)
-            await shop.do(ctx, "invoiced")
-
-    return middle
 
 
 async def raises(ctx, error):
@@ -598,7 +646,7 @@ def in_a_step(middle):
 async def test_no_attempt_before_the_rollback_repeats_a_step_beside_its_fallback(
     shop, monkeypatch, otherwise, kind, reason, is_nested, decision
 ):
-    middle = reworded(shop, Bank(shop, monkeypatch), otherwise, kind, decision=decision)
+    middle = moved_cause(shop, Bank(shop, monkeypatch), otherwise, kind, decision=decision)
 
     async def main(ctx: Context) -> None:
         await (in_a_step(middle) if is_nested else middle)(ctx, 2 <= ctx.attempt <= 4)
@@ -632,7 +680,7 @@ async def test_a_retry_that_mends_an_earlier_step_is_no_deploy(shop):
 
 
 async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop, monkeypatch):
-    middle = reworded(shop, Bank(shop, monkeypatch), raises)
+    middle = moved_cause(shop, Bank(shop, monkeypatch), raises)
     is_new = iter([False, True])
 
     async def main(ctx: Context) -> None:
@@ -648,13 +696,7 @@ async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop,
 async def test_a_task_without_a_policy_is_not_advised_to_repeat_such_an_error(shop, monkeypatch):
     bank = Bank(shop, monkeypatch)
     shop.runs.worker._keep_failures = True
-
-    async def middle(ctx, new):
-        with contextlib.suppress(*([] if new else [ValueError])):
-            await bank.charge(ctx, ValueError)
-        await shop.do(ctx, "invoiced")
-
-    await shop.check_ends(shop.order(middle), "PANIC", retry_on=None)
+    await shop.check_ends(shop.order(moved_cause(shop, bank, raises)), "PANIC", retry_on=None)
     assert ADVICE in shop.caplog.text and "--repeat" not in shop.caplog.text
 
 

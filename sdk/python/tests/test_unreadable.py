@@ -75,8 +75,9 @@ class Payment:
         assert not await runs.children()
         assert caplog.messages == [
             "task main of main failed in attempt 2; retry requested: the saved value of 'paid' "
-            "does not fit its type: $: missing fee; roll back the deploy, or make the type read "
-            "the saved value; STEP_VALUE_INVALID: correct the value or its type; "
+            "does not fit its type: $: missing fee; make the type read the saved value, or "
+            "roll back if a deploy has caused this; otherwise cancel the run; "
+            "STEP_VALUE_INVALID: correct the value or its type; "
             'see "reparto get main"'
         ]
 

@@ -8,6 +8,7 @@ import types
 from collections.abc import Callable
 from typing import Any, NoReturn
 
+from .. import _lost_classes
 from .._raised import attribute
 from .._text import clip
 from . import nested
@@ -21,6 +22,7 @@ class Copy:
         # By their ids, its errors and parts with the names that they lack; None if unknown.
         self._gaps: dict[int, tuple[object, list[str] | None]] = {}
         self.error = self._error(saved)
+        self._saved = saved
         self._class_name = name = saved.get("classes", [""])[0]
         found = _classes_named(name)
         self.class_is_loaded = bool(found)
@@ -29,6 +31,14 @@ class Copy:
 
     def class_is_loaded_now(self) -> bool:
         return bool(_classes_named(self._class_name))
+
+    def class_is_lost(self) -> bool:
+        """Report whether today's code lacks the error's own class, which shows a deploy."""
+        return _is_lost(self._saved)
+
+    def has_lost_a_class(self) -> bool:
+        """Like `class_is_lost`, but its bases count too, and so do its causes and members."""
+        return _has_lost_a_class(self._saved)
 
     def explains(self, error: BaseException) -> bool:
         """Report whether an AttributeError comes from the read of what only the original had."""
@@ -231,6 +241,19 @@ def _classes_named(name: str) -> list[type]:
         if class_name(kind) == name and SAVED not in vars(kind):
             found[id(kind)] = kind
     return list(found.values())
+
+
+def _is_lost(saved: dict[str, Any]) -> bool:
+    name = saved.get("classes", [""])[0]
+    return not _classes_named(name) and _lost_classes.is_lost(name, saved.get("origin", ""))
+
+
+def _has_lost_a_class(saved: dict[str, Any]) -> bool:
+    names = saved.get("classes", [""])
+    loaded = [set(map(class_name, kind.__mro__)) for kind in _classes_named(names[0])]
+    has_lost_base = len(loaded) == 1 and not loaded[0].issuperset(names[1:])
+    inner = [*saved.get("members", ()), *([saved["cause"]] if "cause" in saved else [])]
+    return has_lost_base or _is_lost(saved) or any(map(_has_lost_a_class, inner))
 
 
 def _blank(kind: type, args: list[Any], members: list[BaseException]) -> BaseException:

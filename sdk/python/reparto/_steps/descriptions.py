@@ -2,7 +2,8 @@
 
 A description has the names of the error's `classes`, the nearest first, and its `text`; where they
 exist, its `args`, its `fields`, its `cause`, a group's `members`, and the `global` variable that
-holds it. If something was left out it is `lossy`, and `lacks` has the names of such fields.
+holds it. If something was left out it is `lossy`, and `lacks` has the names of such fields. Its
+class may have an `origin`; see `_lost_classes`.
 
 Values are in the format of `nested`, with three more classes: "error" has a description, "self" is
 the error itself, and "part" is another object, with its `class`, `fields` and `lacks`.
@@ -19,6 +20,7 @@ import types
 from collections.abc import Collection
 from typing import Any
 
+from .. import _lost_classes
 from .._raised import attribute, is_a, members_of, text_of
 from .._text import clip
 from . import nested
@@ -51,7 +53,7 @@ _URL_SECRETS = re.compile(r"(?<=//)[^/]*@|[?#].*")
 
 def describe(error: BaseException, *, brief: bool = False) -> dict[str, Any]:
     """`brief` leaves out parts and long texts, for a journal that is filling up."""
-    return _Describer(brief).describe(error)
+    return _Describer(brief).describe(error, origins=True)
 
 
 def class_name(kind: type) -> str:
@@ -70,27 +72,32 @@ class _Describer:
         self._bytes, self._errors = _TOTAL_BYTES, _MOST_ERRORS  # that are left
         self._lossy = False
 
-    def describe(self, error: BaseException) -> dict[str, Any]:
+    def describe(self, error: BaseException, origins: bool = False) -> dict[str, Any]:
         self._errors -= 1
         if SAVED in vars(type(error)):
             return dict(vars(error)[SAVED])
         kinds = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
         last = next(i for i, kind in enumerate(kinds) if kind.__module__ == "builtins")
         saved: dict[str, Any] = {"classes": [class_name(kind) for kind in kinds[: last + 1]]}
+        # A global is recognized by its whole description, which must be the same in all releases.
+        variable = _global_name(error)
+        origins = origins and not variable
+        if origins and (origin := _lost_classes.origin_of(type(error))):
+            saved["origin"] = origin
         saved["text"] = clip(text := text_of(error), self._text_bytes)
         args = attribute(error, "args")
         args = args if type(args) is tuple else ()
         if members := members_of(error):
             saved["args"] = [clip(text_of(attribute(error, "message")), self._text_bytes)]
-            saved["members"] = [self.describe(members[0])]
-            saved["members"] += [self.describe(each) for each in members[1:] if self._errors > 0]
+            saved["members"] = [self.describe(members[0], origins)]
+            saved["members"] += [self.describe(e, origins) for e in members[1:] if self._errors > 0]
         self._add_fields(saved, error, "")
         if is_a(cause := attribute(error, "__cause__"), BaseException) and self._errors > 0:
-            saved["cause"] = self.describe(cause)
+            saved["cause"] = self.describe(cause, origins)
         if not members and [arg if type(arg) is str else None for arg in args] != [text]:
             saved["args"] = [self._argument(arg) for arg in args[:_MOST_ARGS]]
-        if name := _global_name(error):
-            saved["global"] = name
+        if variable:
+            saved["global"] = variable
         if self._lossy:
             saved["lossy"] = True
         else:

@@ -219,7 +219,7 @@ class Ending:
         mismatch = mismatches.of_missing_class(self._pass, failure)
         if mismatch and not (is_interrupted or is_followed):
             self._activity.abort(mismatch)
-        elif escapes:
+        elif escapes and not failure.decision:
             self._need_original(failure)
 
     def _forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:

@@ -4,6 +4,9 @@ For example, a card was declined, and the run has sent an invoice. A deploy then
 class, so that its `except` does not match the copy. The handler must neither charge another bank,
 nor end the run and refund the order. So the attempt fails, and the journal stays as it is.
 
+Only a lost class shows such a deploy. A skipped call alone does not: the same code may skip it
+because of the clock or the attempt's number.
+
 Each function `of_...` takes a replayed failure whose next call the handler has not made. It returns
 the error that must end the attempt, or None.
 """
@@ -23,11 +26,13 @@ def of_missing_class(shared: Pass, failure: Call) -> Fail | None:
     """Without its class, the copy can't match the `except` that the original has matched."""
     if not failure.copy or failure.copy.class_is_loaded or _has_resumed(shared, failure):
         return None
+    if not failure.copy.class_is_lost():
+        return None
     assert failure.entry and failure.entry.error
     kind = failure.entry.error.get("classes", [""])[0]
     problem = (
         f"the handler goes another way after the failed step {quote(failure.name)}, "
-        f"whose error's class {kind} is not imported"
+        f"whose error's class {kind} no longer exists"
     )
     return _rollback.fail(problem, reason=_REASON)
 
@@ -43,7 +48,7 @@ def of_escape(shared: Pass, failure: Call, error: BaseException | None) -> Fail 
 def abandoned(shared: Pass, failures: Failures) -> list[Call]:
     """Return the failures on which an earlier pass has acted, in a way that today's code has not.
 
-    To repeat the step of such a failure could pay beside its fallback.
+    Their errors have lost a class. To repeat the step of one could pay beside its fallback.
     """
     # Among parallel branches, the call that comes next may differ in each pass.
     comparable = set(failures.in_doubt()) if shared.overlaps else failures.acted_on
@@ -52,6 +57,7 @@ def abandoned(shared: Pass, failures: Failures) -> list[Call]:
         for failure, next_call in failures.acted_on.items()
         if failure in comparable and next_call not in failures.called
         if not _has_resumed(shared, failure)
+        if failure.copy and failure.copy.has_lost_a_class()
     ]
 
 

@@ -100,7 +100,7 @@ class Executor:
             if ctx._is_void() and hasattr(result, "read") and hasattr(result, "close"):
                 result.close()
             ctx._raise_if_void()
-            stored = await self.store(handler.encode(result), ctx)
+            stored = await self.store(handler.encode_for(ctx._assignment, result), ctx)
         return stored
 
     async def store(self, result: Content, ctx: Context) -> bytes | str:

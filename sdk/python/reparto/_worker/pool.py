@@ -330,7 +330,7 @@ class Pool:
                     if ctx._reason:
                         ctx._raise_if_void()
                     if type(result) is not bytes or handler.returns is not bytes:
-                        result = handler.encode(result)
+                        result = handler.encode_for(task, result)
                     is_plain = type(result) is bytes and not ctx._run
                     if is_plain and not 0 < answers.min_blob <= len(result):
                         frame = result_frame(task.task_id, task.attempt, token, result)

@@ -5,6 +5,8 @@ import { z } from "zod";
 
 const { balancer, version } = JSON.parse(process.argv[2]);
 const worker = new Worker({ balancer, slots: 1, processes: { module: import.meta.url } });
+class Declined extends Error {}
+class Refused extends Error {}
 const Regional = z.object({ region: z.string() });
 const parse = (value) => (version === 2 && value.id === "payload" ? Regional.parse(value) : value);
 
@@ -15,10 +17,10 @@ worker.task(defineJob("order", { input: parse }), async (task, { step, call, sle
   const does = (effect) => () => console.log("effect", task.id, effect);
   const decline = () => {
     does("card")();
-    throw new RangeError("secret");
+    throw new Declined("secret");
   };
   await step("card", decline).catch((error) => {
-    if (changes("error")) throw error;
+    if (!(error instanceof (changes("error") ? Refused : Declined))) throw error;
     return step("invoice", does("invoice"));
   });
   if (changes("name")) await sleep("child", "1h");

@@ -21,6 +21,8 @@ class Refused extends Error {}
 class FinallyDeclined extends Fail {}
 class FinallyRefused extends Fail {}
 
+const REBASED = class Declined extends RangeError {};
+
 /** The class of an error in each version. */
 type Renamed = [old: new (text: string) => Error, renamed: new (text: string) => Error];
 
@@ -471,6 +473,15 @@ describe.each(KINDS)("with the %s", (kind) => {
         expect([await deploys.outcome(), deploys.effects]).toEqual(expected);
       },
     );
+  });
+
+  test.each<[string, Renamed]>([
+    ["is renamed", [Declined, Refused]],
+    ["gets another base", [Declined, REBASED]],
+  ])("waits for the rollback if a class that is not declared %s", async (_, classes) => {
+    const line = /no longer catches, in task a, the error of "card"/;
+    const app = paid(invoices(undefined, classes));
+    await expectRollback(app, "STEP_OUTCOME_CHANGED", line, ["pay", "invoice", "ship"]);
   });
 
   test("the warning about a class that is not declared advises a rollback after a renaming", async () => {

@@ -134,7 +134,8 @@ describe("a saved value that the schema rejects", () => {
     const { log } = await redeploy(({ step }) => step("pay", pay, { schema }), "order");
     expect(log).toEqual([
       `order can't read what task a has saved as "pay": ${reason}: ` +
-        "roll back, or make the schema read the old value; then retry the task, which has failed with STEP_VALUE_INVALID",
+        "make the schema read the old value, or roll back if a deploy has caused this; otherwise cancel the run; " +
+        "the task has failed with STEP_VALUE_INVALID: correct the code, then retry the task",
     ]);
   });
 

@@ -7,7 +7,7 @@ import { describeMisfit } from "../misfit.js";
 import { Fail } from "./fail.js";
 import { ofSdk } from "./failure-log.js";
 import { childId, type Input } from "./inputs.js";
-import { asMisfit } from "./steps/misfits.js";
+import { asMisfit, ROLLBACK_ADVICE } from "./steps/misfits.js";
 
 export { Fail, Retry, Snooze, type RetryOptions } from "./fail.js";
 
@@ -125,7 +125,7 @@ export class Task<T = unknown> extends Content<T> {
       error,
       (task) =>
         `can't read the payload of task ${task}, which earlier attempts have begun: ${describeMisfit(cause)}: ` +
-        "roll back, or make the schema read the old value",
+        `make the schema read the old value, or ${ROLLBACK_ADVICE}`,
     );
   }
 }

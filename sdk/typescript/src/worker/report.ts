@@ -80,7 +80,7 @@ function logMisfit({ logger }: Settings, misfit: Fail, job: Job, failure: Failur
   const { function: name, taskId } = job.assigned;
   const outlook = willRetry(job, failure)
     ? "the task is retried"
-    : `then retry the task, which has failed with ${failure.reason}`;
+    : `the task has failed with ${failure.reason}: correct the code, then retry the task`;
   const text = logTextOf(misfit, taskId, quote(failure.step));
   warnSparingly(logger, `misfit ${failure.reason} ${name} ${outlook}`, `${name} ${text}; ${outlook}`);
 }

@@ -72,7 +72,7 @@ export class Detours {
       const next = [...new Set(failure.next).add(id)].filter(
         (each) => !(failure.acted && isCheckpoint(each)),
       );
-      if (!value && !failure.then) this.failures.note(followed.call, { then: id });
+      if (!value && !failure.then) this.failures.note(followed.call, { then: id, ...copy.tests?.soFar });
       if (!copy.exact && next.length <= NEXT_CALLS) this.failures.note(followed.call, { next });
       else if (failure.then) this.#unfollowed.delete(followed);
     }
@@ -80,8 +80,11 @@ export class Detours {
 
   /** Notes that the code has made a call, or need not make it. */
   confirm(call: Call): void {
-    for (const detour of this.#unconfirmed)
-      if (detour.before.then === call.id) this.#unconfirmed.delete(detour);
+    for (const detour of this.#unconfirmed) {
+      if (detour.before.then !== call.id) continue;
+      this.#unconfirmed.delete(detour);
+      this.failures.note(detour.call, { ...detour.copy.tests?.soFar });
+    }
     for (const detour of this.#open) {
       detour.instead ??= call;
       detour.missing.delete(call.id);

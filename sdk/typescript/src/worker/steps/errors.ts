@@ -6,7 +6,7 @@ import type { Error as Refusal, Input } from "../../gen/reparto/v1/task_pb.js";
 import { describeMisfit } from "../../misfit.js";
 import { Fail, Retry } from "../fail.js";
 import { ofSdk } from "../failure-log.js";
-import { asMisfit } from "./misfits.js";
+import { asMisfit, ROLLBACK_ADVICE } from "./misfits.js";
 import { unnoticed } from "./stand-in.js";
 
 /** Unwinds a handler whose task waits. It is no failure, and a `catch` should throw it again. */
@@ -92,7 +92,7 @@ export function unreadable(name: string, cause: unknown): Fail {
     unfitValue(name, cause),
     (task) =>
       `can't read what task ${task} has saved as ${quote(name)}: ${describeMisfit(cause)}: ` +
-      "roll back, or make the schema read the old value",
+      `make the schema read the old value, or ${ROLLBACK_ADVICE}`,
   );
 }
 
@@ -100,7 +100,7 @@ export function unreadable(name: string, cause: unknown): Fail {
 export function ofOtherKind(name: string, error: Fail): Fail {
   return asMisfit(
     error,
-    (task) => `uses ${quote(name)} for another kind of call than task ${task} has saved: roll back`,
+    (task) => `uses ${quote(name)} for another kind of call than task ${task} has saved: ${ROLLBACK_ADVICE}`,
   );
 }
 

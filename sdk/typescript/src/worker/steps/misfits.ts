@@ -9,6 +9,9 @@ import { unnoticed } from "./stand-in.js";
 /** Returns what the log says after the function's name: the problem, and the advice. It must not quote user data. */
 type Description = (taskId: string) => string;
 
+/** Bad data causes misfits too, so this names no culprit. */
+export const ROLLBACK_ADVICE = "roll back if a deploy has caused this; otherwise cancel the run";
+
 /** The copy of an error keeps this field, so a misfit stays one if the handler throws it again after a wait. */
 const MARK = Symbol.for("reparto.misfit");
 const descriptions = new WeakMap<Fail, Description>();
@@ -36,7 +39,7 @@ export function passesOn(thrown: unknown, inner: unknown): boolean {
 
 /** Returns the text for the log. `call` is the name of the call that has failed with the misfit, in quotes. */
 export function logTextOf(misfit: Fail, taskId: string, call: string): string {
-  const ofCopy = `did not fit what task ${taskId} has saved, in ${call}: roll back`;
+  const ofCopy = `did not fit what task ${taskId} has saved, in ${call}: ${ROLLBACK_ADVICE}`;
   return descriptions.get(misfit)?.(taskId) ?? ofCopy;
 }
 

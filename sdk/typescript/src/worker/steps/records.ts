@@ -36,6 +36,9 @@ export interface FailureNote {
    * include checkpoints as `ID=HASH`, without which a worker of 0.5.0 would call the step again.
    */
   next?: string[];
+  /** If its class is not declared: the tests of its error before the call in `then`. 0.10.0 does not write them. */
+  hits?: string[];
+  misses?: string[];
   /** The handler has gone on to a sleep or a checkpoint, or has `acted`: by another step, a child or a receive. */
   handled?: true;
   acted?: true;

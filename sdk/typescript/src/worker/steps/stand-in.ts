@@ -1,6 +1,8 @@
 // For handlers that ask more of an error than its copy has: `instanceof` with a class that is not declared, or a member
 // that was left out. Programs of 0.4.0 do that, since their failed steps ran again in each pass.
 
+import { noteTest, type ClassTests } from "./class-tests.js";
+
 /** What a replay throws in place of the first error. */
 export interface Copy {
   thrown: unknown;
@@ -10,6 +12,8 @@ export interface Copy {
   unknown?: string;
   /** What code has asked of it in vain, although the original had it. */
   needed?: Set<string>;
+  /** With `unknown`: what code has asked with `instanceof`, of the copy or of its original. */
+  tests?: ClassTests;
 }
 
 /** What a copy knows about one object of the original. */
@@ -59,7 +63,7 @@ export class StandIn implements ProxyHandler<object> {
     const prototype = new Proxy(this.target, this);
     if (!this.#isKnown) this.target.constructor.prototype = prototype;
     standIns.set(Object.setPrototypeOf(object, prototype) as object, this);
-    if (this.copy.unknown && this.options.onUse) isHooked ||= hookInstanceof();
+    if (this.copy.unknown && this.options.onUse) observeInstanceof();
   }
 
   /** Answers `instanceof`. A class with the original's name, and the same names above it, becomes the copy's. */
@@ -149,12 +153,20 @@ export class StandIn implements ProxyHandler<object> {
   }
 }
 
+/** From now on, the SDK sees each `instanceof` with a class that extends `Error`. Returns false if it can't. */
+export function observeInstanceof(): boolean {
+  return (isHooked ||= hookInstanceof());
+}
+
 /** Each class that extends `Error` inherits this. Its answer changes only for copies. Fails if `Error` is frozen. */
 function hookInstanceof(): boolean {
   const usual = Error[Symbol.hasInstance];
   function hasInstance(this: { prototype?: object }, value: object): boolean {
     const standIn = standIns.get(value);
-    return standIn && this.prototype ? standIn.isInstanceOf(this.prototype) : usual.call(this, value);
+    const { prototype } = this;
+    const matches = standIn && prototype ? standIn.isInstanceOf(prototype) : usual.call(this, value);
+    if (prototype) noteTest(value, prototype, matches);
+    return matches;
   }
   return Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true });
 }

@@ -4,6 +4,7 @@ Both store an empty result. The first is a fault of the child, which the parent 
 call. The second has run on a worker from before the job gained a result, and must not disturb a
 parent that ignores the result. So a parent whose type refuses None asks for `RESULT` in its place,
 in the child's metadata. All other readers, such as clients and older parents, get what they did.
+A job whose result is `object` or `Any` promises nothing, so its None stays empty.
 """
 
 import functools

@@ -22,6 +22,7 @@ __all__ = ["runs_fixture"]
 QUICK = {"max_attempts": 5, "backoff": Backoff("1ms", maximum="1ms")}
 AS_JOB = {"retry_on": Exception, **QUICK}
 ADVICE = "roll back if a deploy has caused this; otherwise cancel the run"
+AFTER_DEPLOY = "roll back the deploy"
 
 
 @dataclass
@@ -79,7 +80,8 @@ class Shop:
         assert self.effects == ["paid", *effects, "shipped"]
         assert await self.failed_attempts() == [reason]
         [line] = self.caplog.messages
-        assert line.startswith("task main of main failed in attempt") and ADVICE in line
+        advice = AFTER_DEPLOY if reason == "STEP_OUTCOME_CHANGED" else ADVICE
+        assert line.startswith("task main of main failed in attempt") and advice in line
         assert "secret" not in line and "--repeat" not in line and "another:" not in line
 
     async def check_ends(self, main, reason, **options):
@@ -100,13 +102,9 @@ ACCOUNT = Account("secret")
 
 
 def serve_provision(shop, result=ACCOUNT):
-    """With None, the job is as before it gained its result."""
-
-    async def provision():
+    @shop.runs.worker.job("provision")
+    async def provision() -> object:
         return result
-
-    provision.__annotations__["return"] = object if result else None
-    shop.runs.worker.job("provision")(provision)
 
 
 OLD_JOB, NEW_JOB = Job[None, Account]("provision"), Job[None, WithRegion]("provision")
@@ -215,6 +213,13 @@ async def test_a_job_that_gains_a_result_does_not_disturb_a_parent_that_ignores_
     job = Job[None]("provision") if stored else OLD_JOB
     await shop.runs.run(shop.order(lambda ctx, new: way(ctx, job)), **AS_JOB)
     assert shop.effects == ["paid", "shipped"]
+    assert not await shop.failed_attempts()
+
+
+async def test_a_parent_can_ignore_the_result_of_a_job_from_before_it_had_one(shop):
+    shop.runs.worker.job("provision")(shop.job("provided"))
+    await shop.runs.run(shop.order(lambda ctx, new: call(ctx, OLD_JOB)), **AS_JOB)
+    assert shop.effects == ["paid", "provided", "shipped"]
     assert not await shop.failed_attempts()
 
 
@@ -481,7 +486,7 @@ async def test_a_moved_error_class_waits_for_the_rollback(shop, monkeypatch, oth
                 await shop.do(ctx, "second bank")
 
     await shop.check_waits(shop.order(middle), "STEP_OUTCOME_CHANGED", ["card", "invoiced"])
-    assert ":Declined no longer exists" in shop.caplog.text
+    assert ":Declined is not imported" in shop.caplog.text
 
 
 @pytest.mark.parametrize("ending", ["return", "second bank"])
@@ -655,7 +660,7 @@ async def test_no_attempt_before_the_rollback_repeats_a_step_beside_its_fallback
     await shop.runs.run(main, **AS_JOB)
     assert shop.effects == ["card", "invoiced"]
     assert await shop.failed_attempts() == [reason] * 3
-    assert ADVICE in shop.caplog.text and "--repeat" not in shop.caplog.text
+    assert AFTER_DEPLOY in shop.caplog.text and "--repeat" not in shop.caplog.text
 
 
 async def test_a_retry_that_mends_an_earlier_step_is_no_deploy(shop):
@@ -697,7 +702,7 @@ async def test_a_task_without_a_policy_is_not_advised_to_repeat_such_an_error(sh
     bank = Bank(shop, monkeypatch)
     shop.runs.worker._keep_failures = True
     await shop.check_ends(shop.order(moved_cause(shop, bank, raises)), "PANIC", retry_on=None)
-    assert ADVICE in shop.caplog.text and "--repeat" not in shop.caplog.text
+    assert AFTER_DEPLOY in shop.caplog.text and "--repeat" not in shop.caplog.text
 
 
 async def test_a_running_step_finishes_when_a_moved_class_ends_the_attempt(shop, monkeypatch):

@@ -263,7 +263,8 @@ class Ending:
         self._host.warn(
             "abandoned",
             "the handler has failed without the call that followed the failed step "
-            f"{quote(failure.name)} in an earlier pass, so that failure stays: {_rollback.ADVICE}",
+            f"{quote(failure.name)} in an earlier pass, so that failure stays: "
+            f"{_rollback.AFTER_DEPLOY}",
         )
 
     def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:

@@ -32,9 +32,9 @@ def of_missing_class(shared: Pass, failure: Call) -> Fail | None:
     kind = failure.entry.error.get("classes", [""])[0]
     problem = (
         f"the handler goes another way after the failed step {quote(failure.name)}, "
-        f"whose error's class {kind} no longer exists"
+        f"whose error's class {kind} is not imported"
     )
-    return _rollback.fail(problem, reason=_REASON)
+    return _rollback.fail_after_deploy(problem, reason=_REASON)
 
 
 def of_escape(shared: Pass, failure: Call, error: BaseException | None) -> Fail | None:
@@ -42,7 +42,7 @@ def of_escape(shared: Pass, failure: Call, error: BaseException | None) -> Fail 
     if not (shared.host.policy.has_retry_on and _passes_on(error, failure.error)):
         return None
     problem = f"the handler no longer catches the saved error of the step {quote(failure.name)}"
-    return _rollback.fail(problem, reason=_REASON)
+    return _rollback.fail_after_deploy(problem, reason=_REASON)
 
 
 def abandoned(shared: Pass, failures: Failures) -> list[Call]:

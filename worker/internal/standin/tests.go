@@ -51,7 +51,8 @@ func (l *testLog) note(target string, matches bool) {
 
 // noteIs ignores the errors that no deploy can change.
 func (l *testLog) noteIs(target error, matches bool) {
-	isFixed := slices.Contains(wellKnown, target) || same(target, failure.ErrSuspended) || same(target, failure.ErrNotBegun)
+	isSignal := same(target, failure.ErrSuspended) || same(target, failure.ErrNotBegun)
+	isFixed := isSignal || slices.Contains(wellKnown, target)
 	if t := reflect.TypeOf(target); t != nil && !isFixed && !isOfSDK(t) {
 		l.note(t.String()+" "+cutText(target), matches)
 	}
@@ -120,7 +121,7 @@ func Unnoticed(err error) (resume func()) {
 }
 
 func logsWithin(err error) (logs []*testLog) {
-	if e, ok := err.(interface{ log() *testLog }); ok { //nolint:errorlint // this walks the tree
+	if e, ok := err.(interface{ log() *testLog }); ok {
 		return []*testLog{e.log()}
 	}
 	for _, cause := range failure.Causes(err) {

@@ -29,7 +29,7 @@ func misfit(name string, why reason.Reason, message string) error {
 // HasHistory reports whether earlier attempts have saved anything. r may be nil.
 func (r *Run) HasHistory() bool { return r != nil && r.hasHistory }
 
-// DecodeResult is Decode for the result of a child. If a worker has written the result, a deploy may have made it unfit.
+// DecodeResult is Decode for the result of a child. If a worker has written the result, a deploy may make it unfit.
 // The answer to a manual child may just be malformed, so its error is final.
 func DecodeResult[T any](r *Run, name string, result []byte) (T, error) {
 	r.mu.Lock()

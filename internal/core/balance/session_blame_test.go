@@ -46,6 +46,16 @@ func TestFailing_NoOtherWorkerSucceeds_OnlyTheFunctionIsNamed(t *testing.T) {
 	}
 }
 
+func TestFailing_OutageSoonAfterABrokenWorker_TheFunctionIsNamedAgain(t *testing.T) {
+	batch, outage := callers{batch: 8, loop: true, total: 200, from: 5}, callers{batch: 40, from: 100, fails: handlerError}
+	p := poolOf(1, fixedTime, callers{batch: 4}, batch, outage).with(broken(1))
+	p.trouble.from, p.trouble.to = 5, 20
+	r := p.run(t, 0)
+	if named := warningsOf[balance.FunctionFailing](r); len(named) != 2 || !slices.Equal(r.blamed(), []string{"w0"}) {
+		t.Errorf("warned of %+v, want the function, w0, and the function again", r.warnings)
+	}
+}
+
 func TestFailing_BadJobsWithManyAttempts_EachCountsOnce(t *testing.T) {
 	for jobs, wantWarnings := range map[int]int{1: 0, 4: 0, 5: 1} {
 		bad := callers{batch: jobs, job: true, attempts: 10, fails: &task.Failure{Reason: "HANDLER_ERROR", Retry: true}}

@@ -26,7 +26,7 @@ func logWarnings(log *slog.Logger, warnings []balance.Warning) {
 		case balance.FunctionFailing:
 			log.Warn("function is failing: five tasks in a row ended with errors or timeouts", "function", w.Function,
 				"task_id", w.TaskID, "reason", w.Reason,
-				"do", "no worker is blamed, since no other one has kept succeeding: check "+commonCauses(w.LatestError))
+				"do", "no worker is blamed so far, since no other one has kept succeeding: check "+commonCauses(w.LatestError))
 		case balance.WorkerFailing:
 			log.Warn("worker is failing: five errors or timeouts in a row", "worker_id", w.WorkerID,
 				"function", w.Function, "task_id", w.TaskID, "reason", w.Reason, "passed_over", w.PassedOver,

@@ -27,7 +27,7 @@ def note_imports() -> None:
 def origin_of(kind: type) -> str:
     """Return what `is_lost` needs to know later; empty for nothing."""
     module = str(kind.__module__)
-    if module.partition(".")[0] in sys.stdlib_module_names:
+    if _is_standard(module):
         return ""
     outermost = kind.__qualname__.partition(".")[0]
     is_named = outermost in getattr(sys.modules.get(module), "__dict__", {})
@@ -39,6 +39,8 @@ def origin_of(kind: type) -> str:
 def is_lost(name: str, origin: str) -> bool:
     """Report whether today's code has no class of this name, which is not loaded."""
     module, _, qualname = name.rpartition(":")
+    if _is_standard(module):
+        return False
     is_imported = module in sys.modules
     if not is_imported and (origin == _EAGER or not _find_spec(module)):
         return True
@@ -47,6 +49,10 @@ def is_lost(name: str, origin: str) -> bool:
     if is_imported and not _is_local(qualname):
         return True
     return not _may_define(module, qualname.rpartition(".")[2])
+
+
+def _is_standard(module: str) -> bool:
+    return module.partition(".")[0] in sys.stdlib_module_names
 
 
 def _is_local(name: str) -> bool:
@@ -67,10 +73,9 @@ def _find_spec(module: str) -> ModuleSpec | None:
 
 
 def _may_define(module: str, short_name: str) -> bool:
-    """The name in quotes counts too: a package may list a class of an inner module as its own."""
+    """Any use of the name counts, and so does `import *`: the class may be an extension's."""
     source = _source_of(module)
-    name = re.escape(short_name)
-    return source is None or bool(re.search(rf"""\bclass\s+{name}\b|["']{name}["']""", source))
+    return source is None or bool(re.search(rf"\b{re.escape(short_name)}\b|\bimport\s+\*", source))
 
 
 def _source_of(module: str) -> str | None:

@@ -165,6 +165,7 @@ class Library:
         self._package.mkdir()
         (self._package / "__init__.py").touch()
         self._classes = []
+        self.name = self._package.name
 
     def write(self, source):
         (self._package / "errors.py").write_text(source)
@@ -270,6 +271,40 @@ async def test_a_kept_failure_whose_class_is_not_loaded_may_end_the_run(shop, li
     assert "roll back" not in shop.caplog.text
 
 
-def test_a_class_of_the_standard_library_is_not_lost_before_its_import():
-    assert not _lost_classes.is_lost("xmlrpc.client:Fault", "")
-    assert _lost_classes.is_lost("xmlrpc.client:Renamed", "")
+@pytest.mark.parametrize("name", ["xmlrpc.client:Fault", "sqlite3:OperationalError"])
+def test_a_class_of_the_standard_library_is_not_lost_before_its_import(name, monkeypatch):
+    monkeypatch.delitem(sys.modules, name.partition(":")[0], raising=False)
+    assert not _lost_classes.is_lost(name, "")
+
+
+@pytest.mark.parametrize(
+    ("source", "is_lost"),
+    [("from ._native import *", False), ("from ._native import Refused", False), ("x = 1", True)],
+)
+def test_a_class_that_its_module_takes_from_an_extension_is_not_lost(library, source, is_lost):
+    library.write(source)
+    assert _lost_classes.is_lost(f"{library.name}.errors:Refused", "") == is_lost
+
+
+@pytest.mark.parametrize("wraps", [False, True])
+async def test_a_poller_whose_kept_error_has_a_local_class_is_refunded_at_once(shop, wraps):
+    classes = []  # each pass defines another
+
+    async def middle(ctx, new):
+        class NotReady(Fail):
+            pass
+
+        classes.append(NotReady)
+        for turn in range(10):
+            try:
+                error = functools.partial(NotReady, "not yet", reason="DECLINED")
+                await card(shop, ctx, error, f"poll/{turn}", decision=True)
+            except Fail as last:
+                if ctx.attempt > 2 and wraps:
+                    raise declined() from last
+                if ctx.attempt > 2:
+                    raise
+                await ctx.sleep_durably(f"pause/{turn}", "20ms")
+
+    await shop.check_ends(shop.order(middle), "DECLINED")
+    assert "roll back" not in shop.caplog.text

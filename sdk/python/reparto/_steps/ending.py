@@ -210,6 +210,8 @@ class Ending:
         if not (copy := failure.copy) or copy.has_class:
             return
         escapes = failure is scope.failures.source_of(error)
+        if escapes and failure.decision and not copy.class_is_lost():
+            return  # no pass can get the original, and nothing shows a deploy
         # Some libraries make a class only when an `except` names it.
         if copy.class_is_loaded or escapes and copy.class_is_loaded_now():
             return self._need_original(failure)

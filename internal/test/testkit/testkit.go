@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"reparto/internal/test/testkit/freeport"
-	_ "reparto/internal/test/testkit/systempath" // tests run sh and other programs of the system
+	_ "reparto/internal/test/testkit/surroundings" // the same on every machine
 )
 
 // Patience is the time limit of every wait. It is far longer than any wait should take,

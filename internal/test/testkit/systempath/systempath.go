@@ -2,7 +2,7 @@
 // only Go. Importing it adds the system's directories to the end of such a PATH. Servers need them too: PostgreSQL's
 // and RabbitMQ's scripts call these programs by name.
 //
-// The packages testkit and servers import it, so a test needs no import of its own.
+// The packages surroundings and servers import it, so a test needs no import of its own.
 package systempath
 
 import (

@@ -1,0 +1,3 @@
+package addresses
+
+import _ "reparto/internal/test/testkit/surroundings" // the same on every machine

@@ -29,7 +29,12 @@ type member struct {
 func (g *group) dial(address netip.AddrPort) (m *member, err error) {
 	m = &member{resolver: manual.NewBuilderWithScheme("dns")} // the scheme of HOST:PORT
 	m.connectTo(address)
-	m.conn, err = g.Dial(grpc.WithResolvers(m.resolver), grpc.WithChainStreamInterceptor(g.guard(m)))
+	m.conn, err = g.Dial(
+		grpc.WithResolvers(m.resolver),
+		// With HTTPS_PROXY, gRPC would otherwise skip the resolver, and let the proxy choose an address of the name.
+		grpc.WithLocalDNSResolution(),
+		grpc.WithChainStreamInterceptor(g.guard(m)),
+	)
 	return m, err
 }
 

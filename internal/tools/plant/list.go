@@ -12,16 +12,18 @@ import (
 //
 //	=== line-skips-its-head: promise 6
 //	What the product does wrong, in any number of lines.
+//	theme: ordered graphs
 //	@@ internal/core/balance/key_lines.go
 //	 a line that stays
 //	-a line that is replaced
 //	+a line that replaces it, in which PLANTED is true while this fault is switched on
 //
-// It may have several hunks, each with its own @@. Indentation does not count. Text before the first
-// entry is ignored.
+// The theme is optional. It names the seeds that are most likely to find the fault, as the simulation's flag
+// -sim.theme does. A fault may have several hunks, each with its own @@. Indentation does not count. Text before the
+// first entry is ignored.
 type fault struct {
-	name, promise string
-	hunks         []*hunk
+	name, promise, theme string
+	hunks                []*hunk
 }
 
 // A hunk changes the one place of a file that has its old lines.
@@ -52,6 +54,7 @@ func parseList(text string) (faults []*fault, _ error) {
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimRight(line, " \t\r")
 		file, beginsHunk := strings.CutPrefix(line, "@@ ")
+		theme, namesTheme := strings.CutPrefix(line, "theme: ")
 		switch {
 		case strings.HasPrefix(line, "==="):
 			parts := heading.FindStringSubmatch(line)
@@ -63,6 +66,8 @@ func parseList(text string) (faults []*fault, _ error) {
 			last := faults[len(faults)-1]
 			current = &hunk{file: file}
 			last.hunks = append(last.hunks, current)
+		case namesTheme && current == nil && len(faults) > 0:
+			faults[len(faults)-1].theme = theme
 		case current == nil || line == "":
 		case strings.ContainsAny(line[:1], " -+"):
 			current.lines = append(current.lines, line)

@@ -1,3 +1,0 @@
-package smallfile
-
-import _ "reparto/internal/test/testkit/surroundings" // the same on every machine

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"reparto/client"
+	"reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 )
@@ -54,7 +55,7 @@ func TestExec_OutputFlags_SelectWhatTheTaskGets(t *testing.T) {
 // hold, and ends long before that is acknowledged.
 func TestExecEmit_LongText_ArrivesLiveAndInWholeCharacters(t *testing.T) {
 	gate, text := filepath.Join(t.TempDir(), "gate"), strings.Repeat("✓", 200_000)
-	ctx, c := execTask(t, `printf 'a\342\234'; until [ -e `+gate+` ]; do sleep 0.01; done; printf '\223'; cat`, text, "--exec-emit")
+	ctx, c := execTask(t, `printf 'a\342\234'; until [ -e `+shell.Word(gate)+` ]; do sleep 0.01; done; printf '\223'; cat`, text, "--exec-emit")
 	var data bytes.Buffer
 	for item, err := range c.Output(ctx, "a", client.OutputOptions{Follow: true}) {
 		if err = errors.Join(err, os.WriteFile(gate, nil, 0o600)); err != nil || !utf8.Valid(item.Data) {

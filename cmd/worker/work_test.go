@@ -17,6 +17,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/cli"
+	"reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
 )
 
@@ -132,7 +133,7 @@ func TestWorker_Functions_OffersOnlyThose(t *testing.T) {
 func TestWorker_Stop_FinishesItsTasks(t *testing.T) {
 	b := startBalancer(t, "127.0.0.1:0")
 	dir := t.TempDir()
-	p := start(t, "--balancer", b.address, "--exec", "slow=echo 1 > "+dir+"/ready; until [ -e "+dir+"/go ]; do sleep 0.02; done; echo done")
+	p := start(t, "--balancer", b.address, "--exec", "slow=cd "+shell.Word(dir)+"; echo 1 > ready; until [ -e go ]; do sleep 0.02; done; echo done")
 	result := make(chan string, 1)
 	go func() { result <- string(b.submit(t, "slow", "x").GetResult()) }()
 	testkit.Eventually(t, "it runs", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -56,8 +57,12 @@ func with(t *testing.T, file string, args ...string) (o *configured, said string
 	c, o := newConfigured()
 	var out bytes.Buffer
 	code = Run(context.Background(), c, append([]string{"--config", path}, args...), strings.NewReader(""), &out, &out)
-	return o, strings.ReplaceAll(out.String(), path, "c.yaml"), code
+	said = strings.ReplaceAll(out.String(), path, "c.yaml")
+	return o, quotedPlace.ReplaceAllString(said, "=$1"), code
 }
+
+// quotedPlace matches a line of that file as a value in the log, which has quotes if the whole path has a space.
+var quotedPlace = regexp.MustCompile(`="(c\.yaml:\d+)"`)
 
 const whole = `# all of it
 grpc: 0.0.0.0:9090

@@ -94,16 +94,16 @@ backend balancers
 const configOfNginx = `
 daemon off;
 worker_processes 1;
-pid DIR/pid;
+pid "DIR/pid";
 error_log stderr;
 events {}
 http {
     access_log off;
-    client_body_temp_path DIR/body;
-    proxy_temp_path DIR/proxy;
-    fastcgi_temp_path DIR/fastcgi;
-    uwsgi_temp_path DIR/uwsgi;
-    scgi_temp_path DIR/scgi;
+    client_body_temp_path "DIR/body";
+    proxy_temp_path "DIR/proxy";
+    fastcgi_temp_path "DIR/fastcgi";
+    uwsgi_temp_path "DIR/uwsgi";
+    scgi_temp_path "DIR/scgi";
     server {
         listen ADDRESS http2;
         LINES

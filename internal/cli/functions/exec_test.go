@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	quoting "reparto/internal/core/shell"
 	"reparto/worker"
 )
 
@@ -175,7 +176,7 @@ func end(t *testing.T, command string, o ExecOptions) (took time.Duration, pids 
 		began = time.Now()
 		cancel(gone)
 	})
-	_, err := Exec("cd "+dir+"; "+command, o)(ctx, worker.Task{ID: "t1"})
+	_, err := Exec("cd "+quoting.Word(dir)+"; "+command, o)(ctx, worker.Task{ID: "t1"})
 	if !errors.Is(err, gone) {
 		t.Errorf("%s: got %v, want the context's cause", command, err)
 	}
@@ -247,7 +248,7 @@ func TestExec_SIGTERMIgnored_KillsTheCommand(t *testing.T) {
 
 func TestExec_Cancelled_AllowsCleanup(t *testing.T) {
 	dir := t.TempDir()
-	end(t, `sh -c "trap 'sleep 0.2; echo tidy > `+dir+`/done; exit' TERM; echo 1 > ready; while :; do sleep 0.05; done" >/dev/null 2>&1 & wait`, ExecOptions{KillAfter: 5 * time.Minute})
+	end(t, `export done=`+quoting.Word(dir+"/done")+`; sh -c "trap 'sleep 0.2; echo tidy > \"\$done\"; exit' TERM; echo 1 > ready; while :; do sleep 0.05; done" >/dev/null 2>&1 & wait`, ExecOptions{KillAfter: 5 * time.Minute})
 	if b, err := os.ReadFile(dir + "/done"); err != nil || string(b) != "tidy\n" {
 		t.Errorf("what SIGTERM started did not come to its end: %q, %v", b, err)
 	}
@@ -258,7 +259,7 @@ func TestExec_TaskEnds_LeavesNoProcess(t *testing.T) {
 	dir := t.TempDir()
 	// A background process that has closed its output does not delay the result.
 	start := time.Now()
-	got, err := run(t, "sleep 3600 >/dev/null 2>&1 & echo $! > "+dir+"/pid; echo fine", "", ExecOptions{KillAfter: 5 * time.Minute})
+	got, err := run(t, "sleep 3600 >/dev/null 2>&1 & echo $! > "+quoting.Word(dir)+"/pid; echo fine", "", ExecOptions{KillAfter: 5 * time.Minute})
 	if err != nil || got != "fine\n" || time.Since(start) > time.Minute {
 		t.Errorf("got %q, %v after %v", got, err, time.Since(start))
 	}
@@ -279,7 +280,7 @@ func TestExec_TaskEnds_LeavesNoProcess(t *testing.T) {
 func TestExec_EndedContext_DoesNotStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Exec("touch "+t.TempDir()+"/x", ExecOptions{})(ctx, worker.Task{}); !errors.Is(err, context.Canceled) {
+	if _, err := Exec("touch "+quoting.Word(t.TempDir())+"/x", ExecOptions{})(ctx, worker.Task{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

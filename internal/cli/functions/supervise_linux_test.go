@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	quoting "reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
@@ -85,7 +86,7 @@ func TestExec_TaskEnds_LeavesNoDescendant(t *testing.T) {
 	needSupervisor(t)
 	for command, want := range map[string]string{aTree + "echo fine": "fine\n", aTree + "echo bad >&2; exit 3": ""} {
 		dir := t.TempDir()
-		out, err := Exec("cd "+dir+";"+command, ExecOptions{KillAfter: 100 * time.Millisecond})(t.Context(), worker.Task{})
+		out, err := Exec("cd "+quoting.Word(dir)+";"+command, ExecOptions{KillAfter: 100 * time.Millisecond})(t.Context(), worker.Task{})
 		if string(out) != want || want == "" && (err == nil || err.Error() != "bad") || want != "" && err != nil {
 			t.Errorf("got %q, %v", out, err)
 		}
@@ -116,7 +117,7 @@ func TestExec_ProgramKilled_LeavesNoProcess(t *testing.T) {
 	needSupervisor(t)
 	dir := t.TempDir()
 	program := exec.Command(os.Args[0], "-test.run=^TestExecHelper_StartedByTest_RunsCommand$")
-	program.Env = append(os.Environ(), "FUNCTIONS_TEST_COMMAND=cd "+dir+";"+aTree+"wait")
+	program.Env = append(os.Environ(), "FUNCTIONS_TEST_COMMAND=cd "+quoting.Word(dir)+";"+aTree+"wait")
 	if err := program.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +155,7 @@ func TestExec_SupervisorKilled_FailsAndKillsGroup(t *testing.T) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}()
-	command := "cd " + dir + "; sleep 3600 & echo $! > a.pid; echo $$ > b.pid; echo 1 > ready; wait"
+	command := "cd " + quoting.Word(dir) + "; sleep 3600 & echo $! > a.pid; echo $$ > b.pid; echo 1 > ready; wait"
 	_, err := Exec(command, ExecOptions{KillAfter: 10 * time.Second})(t.Context(), worker.Task{})
 	if err == nil || !strings.Contains(err.Error(), "its supervisor was killed") {
 		t.Errorf("got %v", err)

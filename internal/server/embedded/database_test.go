@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -140,7 +141,8 @@ func TestStart_SurprisingDirectory_WarnsWithItsPath(t *testing.T) {
 	t.Chdir(dir)
 	for store, path := range map[string]string{"file:~/jobs": dir + "/~/jobs", "file:/" + dir + "/a": dir + "/a"} {
 		b, log := startWithLog(t, reparto.Options{Store: store})
-		if !strings.Contains(log.String(), `keep its jobs" directory=`+path) {
+		warning := regexp.MustCompile(`keep its jobs" directory="?` + regexp.QuoteMeta(path))
+		if !warning.MatchString(log.String()) {
 			t.Errorf("%s: no warning names %s", store, path)
 		}
 		id, err := double.Enqueue(t.Context(), b.Client(), 21, typed.Options{})

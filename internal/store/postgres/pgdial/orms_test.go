@@ -2,6 +2,7 @@ package pgdial
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 func TestParse_URLOfAnORM_HasItsMeaning(t *testing.T) {
 	ca := securetest.Write(t.TempDir(), "ca.pem", securetest.NewCA("ca").PEM)
+	ca = (&url.URL{Path: ca}).EscapedPath()
 	for query, want := range map[string]string{
 		"": "h:5432 map[] optional",
 		"?schema=public&connection_limit=1&pgbouncer=true": "h:5432 map[] optional",

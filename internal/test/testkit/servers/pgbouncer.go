@@ -21,7 +21,7 @@ func (p *Postgres) Pooler(t T, mode string, roles ...string) (address string) {
 	if err != nil {
 		missing(t, "pgbouncer")
 	}
-	dir, err := os.MkdirTemp("", "reparto-pooler-")
+	dir, err := os.MkdirTemp(p.Dir, "pooler-") // the server's user, which runs PgBouncer too, can reach it
 	if err == nil {
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 		address, err = p.configurePooler(dir, mode, roles)

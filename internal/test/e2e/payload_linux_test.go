@@ -81,10 +81,10 @@ func peakMemory(t *testing.T, pid int) int {
 	return kibibytes >> 10
 }
 
-// payloadSize is the size of the large payload, in MiB. With REPARTO_PAYLOAD_MIB=5120 the test
+// payloadSize is the size of the large payload, in MiB. With REPARTO_TEST_PAYLOAD_MIB=5120 the test
 // takes minutes.
 func payloadSize(t *testing.T, otherwise int) int {
-	if s := os.Getenv("REPARTO_PAYLOAD_MIB"); s != "" {
+	if s := os.Getenv("REPARTO_TEST_PAYLOAD_MIB"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil {
 			t.Fatal(err)

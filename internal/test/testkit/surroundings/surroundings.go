@@ -45,7 +45,6 @@ func startedByTest() bool {
 
 func prepare() error {
 	restartWithout(readAtStart)
-	forDownloads = variablesMatching(downloadVariables)
 	downloadModules()
 
 	known := knownValues()

@@ -18,7 +18,6 @@ import (
 // A report is what a test binary finds when its TestMain begins.
 type report struct {
 	Variables map[string]string
-	Downloads []string
 	Zone      string
 	GCPercent int
 	// Shell is what a child prints: its umask, its soft limit of open files, and the signals that it survives.
@@ -37,7 +36,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	r := report{Variables: map[string]string{}, Downloads: ForDownloads(), GCPercent: debug.SetGCPercent(100)}
+	r := report{Variables: map[string]string{}, GCPercent: debug.SetGCPercent(100)}
 	r.Shell = strings.Join(strings.Fields(string(shell)), " ")
 	r.Zone, _ = time.Now().Zone()
 	for _, variable := range os.Environ() {
@@ -161,9 +160,10 @@ func TestImport_UsersProxy_ServesOnlyDownloads(t *testing.T) {
 	bin := t.TempDir()
 	calls := filepath.Join(bin, "calls")
 	script := fmt.Sprintf("#!/bin/sh\necho \"$* with $https_proxy\" >>'%s'\necho {}\n", calls)
-	r := reportAfter(t, `printf %s "$SCRIPT" >"$BIN/go"; chmod +x "$BIN/go"; PATH=$BIN:$PATH`, "SCRIPT="+script, "BIN="+bin, proxy)
-	if _, stays := r.Variables["https_proxy"]; stays || !slices.Contains(r.Downloads, proxy) {
-		t.Errorf("got %+v, want the proxy among the downloads' variables only", r)
+	r := reportAfter(t, `printf %s "$SCRIPT" >"$BIN/go"; chmod +x "$BIN/go"; PATH=$BIN:$PATH`,
+		"SCRIPT="+script, "BIN="+bin, "GOPROXY=", proxy)
+	if _, stays := r.Variables["https_proxy"]; stays {
+		t.Error("the proxy stays")
 	}
 	if text, _ := os.ReadFile(calls); !strings.Contains(string(text), "mod download with http://127.0.0.1:1") {
 		t.Errorf("go has not fetched the modules through the proxy: %q", text)

@@ -74,11 +74,6 @@ func userKeeps(name string) bool {
 	return matches(name, strings.Split(os.Getenv("REPARTO_TEST_KEEP"), ","))
 }
 
-// variablesMatching returns a part of os.Environ().
-func variablesMatching(patterns []string) []string {
-	return slices.DeleteFunc(os.Environ(), func(variable string) bool { return !matches(nameOf(variable), patterns) })
-}
-
 // nameOf returns the name in NAME=VALUE. It is empty for entries such as "=C:=C:\work", which Windows keeps for drives.
 func nameOf(variable string) string {
 	name, _, _ := strings.Cut(variable, "=")

@@ -80,6 +80,7 @@ const (
 	replicas      feature = "replicas"     // see plan.Replicas
 	deploys       feature = "deploys"      // see deploys_test.go
 	merges        feature = "merges"       // see merges_test.go
+	lostHolders   feature = "lost holders" // see lost_holders_test.go; only the theme "cancels" has it
 )
 
 // featureShares has the percentage of the plans that draw each feature. Themes add to that. Each feature has dice of
@@ -215,6 +216,9 @@ func (p *plan) fitFeatures(d dice) {
 	}
 	if p.has(deploys) {
 		p.addDeploys(d)
+	}
+	if p.has(lostHolders) {
+		p.fitLostHolders(d)
 	}
 	if !p.keepsTasks() {
 		p.remove(repeats)

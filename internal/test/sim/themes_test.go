@@ -35,6 +35,9 @@ var themes = []theme{
 			p.ClaimWindow, p.Link, p.LongShare = 20*time.Second, false, 40
 			p.FaultTime, p.FaultsApart = loadTime/2, 20*time.Second
 			p.enoughWorkers()
+			if diceOf(p.Seed, string(lostHolders)).chance(50) {
+				p.Features = append(p.Features, lostHolders)
+			}
 		},
 	},
 	{

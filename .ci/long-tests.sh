@@ -1,7 +1,10 @@
 # shellcheck shell=bash
-# What the stages long, seeds and scale share.
+# What the stages long, more-long, seeds and scale share.
 
 simulation=internal/test/sim
+
+# An ordinary change seldom breaks the long tests of these packages, so the stage more-long runs them.
+long_before_release=(./internal/test/{proxies,recipes})
 
 # These packages run alone. Linux may give each process of PostgreSQL as much
 # processor time as all tests together (autogroup), so the kill matrix starves whatever runs beside it.
@@ -18,6 +21,16 @@ marked() {
       print "./" package, test
     }
     /^}/ { test = "" }' | sort -u
+}
+
+# killing PACKAGE... is like marked, for the tests that call a method Kill or kill.
+killing() {
+  local package
+  for package; do
+    awk -v package="$package" '
+      /^func / { test = $2; sub(/\(.*/, "", test) }
+      /\.[Kk]ill\(/ && test ~ /^Test/ { print package, test }' "$package"/*_test.go
+  done
 }
 
 # run_tests ARGUMENT... runs the tests that it reads from marked. Arguments go to go test.

@@ -60,7 +60,7 @@ func FreePort(t testing.TB) string {
 }
 
 // Slow marks a test that takes seconds, at least with the race detector. It is skipped with -short,
-// and so by "make quick" and .ci/race: use it for tests of size or cost, not of concurrency.
+// and so by .ci/race: use it for tests of size or cost, not of concurrency.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -1,3 +1,7 @@
+import { prepareSurroundings } from "./surroundings.mjs";
+
+prepareSurroundings();
+
 export default {
   test: {
     testTimeout: 120_000,

@@ -11,6 +11,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import surroundings
+
+surroundings.prepare()  # gRPC reads some variables during its import
+
 import grpc
 import pytest
 

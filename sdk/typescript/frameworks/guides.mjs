@@ -11,6 +11,9 @@ import { setTimeout } from "node:timers/promises";
 import { Queue } from "bullmq";
 import { createClient, Schedules } from "../dist/node.js";
 import { startBalancer } from "../dist/testing.js";
+import { prepareSurroundings } from "../surroundings.mjs";
+
+prepareSurroundings();
 
 const here = import.meta.dirname;
 const sdk = dirname(here);

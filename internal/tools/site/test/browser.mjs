@@ -1,5 +1,8 @@
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
+import { prepareSurroundings } from "../../../../sdk/typescript/surroundings.mjs";
+
+prepareSurroundings();
 
 const dist = fileURLToPath(new URL("../dist", import.meta.url));
 

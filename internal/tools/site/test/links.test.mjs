@@ -3,6 +3,9 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
+import { prepareSurroundings } from "../../../../sdk/typescript/surroundings.mjs";
+
+prepareSurroundings();
 
 for (const [link, message] of [
   ["gone.md", /docs\/README.md has a dead link: gone.md/],

@@ -102,6 +102,10 @@ export function prepareSurroundings() {
     TMPDIR: temporary,
     TZ: "UTC",
     AWS_EC2_METADATA_DISABLED: "true",
+    // The checkout may belong to another user. Git's exception for that is in the user's home.
+    GIT_CONFIG_COUNT: "1",
+    GIT_CONFIG_KEY_0: "safe.directory",
+    GIT_CONFIG_VALUE_0: "*",
     npm_config_update_notifier: "false", // in a new home, npm would ask its registry each time
   });
   process.umask(0o022);

@@ -1,7 +1,11 @@
 package sim
 
 import (
+	"os"
+	"regexp"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 )
 
@@ -130,4 +134,34 @@ func (p *plan) several(d dice) {
 // enoughWorkers replaces the workers by two that serve every balancer.
 func (p *plan) enoughWorkers() {
 	p.Workers = []workerPlan{{Serves: everyBalancer, Slots: 16, Prefetch: p.Workers[0].Prefetch}, {Serves: everyBalancer, Slots: 16}}
+}
+
+// hasAll reports whether the plan has each theme or feature of a list that is separated by commas.
+func (p *plan) hasAll(names string) bool {
+	for name := range strings.SplitSeq(names, ",") {
+		if name != "" && p.Theme != name && !p.has(feature(name)) {
+			return false
+		}
+	}
+	return true
+}
+
+func TestThemes_OfThePlantedFaults_HaveSeeds(t *testing.T) {
+	list, err := os.ReadFile("testdata/planted.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var plans []*plan
+	for seed := range uint64(1000) {
+		plans = append(plans, planOf(seed))
+	}
+	lines := regexp.MustCompile(`(?m)^theme: ([^\r\n]+)`).FindAllStringSubmatch(string(list), -1)
+	if len(lines) == 0 {
+		t.Error("no fault names a theme")
+	}
+	for _, line := range lines {
+		if !slices.ContainsFunc(plans, func(p *plan) bool { return p.hasAll(line[1]) }) {
+			t.Errorf("no seed has the %s: name one theme of this file, or features of plan_test.go", line[0])
+		}
+	}
 }

@@ -42,6 +42,10 @@ def prepare() -> None:
         "TERM": "xterm",
         "TZ": "UTC",
         "AWS_EC2_METADATA_DISABLED": "true",
+        # The checkout may belong to another user. Git's exception for that is in the user's home.
+        "GIT_CONFIG_COUNT": "1",
+        "GIT_CONFIG_KEY_0": "safe.directory",
+        "GIT_CONFIG_VALUE_0": "*",
         "PYTHONUSERBASE": site.getuserbase(),  # it would move with the home directory
         "TMPDIR": choose_temporary_directory(),
     }

@@ -18,7 +18,7 @@ import conftest, json, os, subprocess, tempfile, time
 script = 'umask; for s in HUP INT QUIT; do sh -c "ulimit -c 0; kill -s $s \\\\$\\\\$; echo $s"; done'
 shell = subprocess.run(["sh", "-c", script], capture_output=True, text=True).stdout.split()
 files = subprocess.check_output(["sh", "-c", "ulimit -Sn"], text=True).strip()
-found = {"shell": shell, "files": files, "zone": time.tzname[0], "temporary": tempfile.gettempdir()}
+found = {"shell": shell, "files": files, "zone": time.tzname[0], "tmp": tempfile.gettempdir()}
 print(json.dumps({**os.environ, **found, "home": os.listdir(os.environ["HOME"])}))
 """
 
@@ -41,7 +41,7 @@ def test_the_users_surroundings_are_replaced(tmp_path: Path) -> None:
     found = report_after(f"{shell}; trap '' HUP INT QUIT", unwanted | others | kept)
     assert not unwanted.keys() & found.keys()
     assert kept.items() <= found.items()
-    wanted = {"shell": ["0022"], "files": "200", "zone": "UTC", "temporary": "/tmp", "home": []}
+    wanted = {"shell": ["0022"], "files": "200", "zone": "UTC", "tmp": "/tmp", "home": []}
     assert {name: found[name] for name in wanted} == wanted
 
 
@@ -74,4 +74,4 @@ async def test_helpers_ignore_the_variables_of_production(
         production.setblocking(False)
         with pytest.raises(BlockingIOError):
             production.accept()
-    assert not list(tmp_path.iterdir())
+    assert not os.listdir(tmp_path)

@@ -50,6 +50,8 @@ func knownValues() map[string]string {
 		"TZ":          "UTC",
 		// Without credentials, the SDK of AWS would ask the machine's metadata service for real ones.
 		"AWS_EC2_METADATA_DISABLED": "true",
+		// The checkout may belong to another user, as in a container. Git's exception for that is in the home directory.
+		"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": "safe.directory", "GIT_CONFIG_VALUE_0": "*",
 	}
 }
 

@@ -13,9 +13,9 @@ from conftest import PATIENCE, SDK
 
 from reparto import Client, Context, Worker, testing
 
-REPORT = """
+REPORT = r"""
 import conftest, json, os, subprocess, tempfile, time
-script = 'umask; for s in HUP INT QUIT; do sh -c "ulimit -c 0; kill -s $s \\\\$\\\\$; echo $s"; done'
+script = r'umask; for s in HUP INT QUIT; do sh -c "ulimit -c 0; kill -s $s \$\$; echo $s"; done'
 shell = subprocess.run(["sh", "-c", script], capture_output=True, text=True).stdout.split()
 files = subprocess.check_output(["sh", "-c", "ulimit -Sn"], text=True).strip()
 found = {"shell": shell, "files": files, "zone": time.tzname[0], "tmp": tempfile.gettempdir()}

@@ -1,19 +1,21 @@
 package server
 
 import (
+	"context"
 	"log/slog"
 	"net/url"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
+	"reparto/worker"
 )
 
 // The old balancer keeps its worker and its store, and only its relay fails.
 func TestOutboxTurn_RelayOfTheOtherBalancerFails_ThisOneRelaysUntilItWorks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	db, err := pgx.Connect(t.Context(), database)
@@ -35,8 +37,7 @@ func TestOutboxTurn_RelayOfTheOtherBalancerFails_ThisOneRelaysUntilItWorks(t *te
 	}
 	var oldLog, nextLog testkit.Output
 	old := start("old", &oldLog)
-	testkit.Register(t.Context(), t, old.conn, &pb.Register{WorkerId: "w", Functions: []string{"other"}, Slots: 1})
-	testkit.Eventually(t, "the old balancer relays", func() bool { return old.s.relay.Ready() == nil })
+	old.work(worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }}, 1)
 	next := start("next", &nextLog)
 	const leaves = "leaves the outbox to one that has"
 	nextLog.WaitFor(t, leaves)

@@ -29,12 +29,13 @@ type member struct {
 func (g *group) dial(address netip.AddrPort) (m *member, err error) {
 	m = &member{resolver: manual.NewBuilderWithScheme("dns")} // the scheme of HOST:PORT
 	m.connectTo(address)
-	m.conn, err = g.Dial(
-		grpc.WithResolvers(m.resolver),
-		// With HTTPS_PROXY, gRPC would otherwise skip the resolver, and let the proxy choose an address of the name.
-		grpc.WithLocalDNSResolution(),
-		grpc.WithChainStreamInterceptor(g.guard(m)),
-	)
+	options := []grpc.DialOption{grpc.WithResolvers(m.resolver), grpc.WithChainStreamInterceptor(g.guard(m))}
+	// With HTTPS_PROXY, gRPC skips the resolver, and lets the proxy choose an address of the name. That is right for a
+	// single address, and a proxy may allow only names.
+	if len(g.listed) > 1 {
+		options = append(options, grpc.WithLocalDNSResolution())
+	}
+	m.conn, err = g.Dial(options...)
 	return m, err
 }
 

@@ -51,7 +51,7 @@ func TestServe_TCPConnection_KernelHoldsFewUnsentBytes(t *testing.T) {
 	}
 	limit := 0
 	controlErr := raw.Control(func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
-	if controlErr != nil || err != nil || limit != maxUnsent {
-		t.Errorf("the limit is %d, want %d; %v, %v", limit, maxUnsent, controlErr, err)
+	if controlErr != nil || err != nil || limit != 256<<10 {
+		t.Errorf("the limit is %d, want the manual's 256 KiB; %v, %v", limit, controlErr, err)
 	}
 }

@@ -65,3 +65,12 @@ func TestOverload_LastsAtAnyLoad_NearlyAllWorkIsUseful(t *testing.T) {
 		}
 	}
 }
+
+func TestOverload_BesideABrokenWorker_TimeoutsInWavesCount(t *testing.T) {
+	for _, load := range []float64{2, 4} {
+		p := poolOf(4, fixedTime, callers{rate: 4 * load, timeout: 15, length: 4}).with(broken(1))
+		if got := p.runFor(t, 1500).useful(12); got < 0.9 {
+			t.Errorf("at %v times the capacity, %.2f of the other workers' time was useful", load, got)
+		}
+	}
+}

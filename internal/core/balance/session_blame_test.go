@@ -172,3 +172,37 @@ func TestHolds_OneSlotIsHeld_TheFunctionGetsOnlyTheOtherSlots(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestHolds_AllFreeSlotsAreHeld_OtherBalancersCanReserveThemOnlyForOtherFunctions(t *testing.T) {
+	for function, want := range map[string]int{"f": 2, "g": 3} {
+		r := holdOneSlot(t)
+		for _, bidder := range []balance.Bidder{1, 2} { // a single one needs no reservation
+			r.s.Bidding.SetBids(r.time(), bidder, []balance.Bid{{Function: function, Priority: 3, Tasks: 5}}, nil)
+		}
+		_, err := r.s.Submit(r.time(), &task.Task{ID: "frees a slot", Function: "first", Deadline: poolTime(1000)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		assigned := r.s.Take()[0]
+		r.s.Result(r.time(), assigned.Session, &balance.Result{TaskID: assigned.TaskID, Token: assigned.Token})
+		reserved := 0
+		for _, o := range r.s.Offers() {
+			reserved += o.Reserved[1] + o.Reserved[2]
+		}
+		if reserved != want {
+			t.Errorf("%d slots are reserved for %s, want %d", reserved, function, want)
+		}
+	}
+}
+
+// A service fails for all workers. The calls that had passed it before still succeed.
+func TestFailing_OnlyEarlierAttemptsSucceed_NoWorkerIsBlamed(t *testing.T) {
+	p := poolOf(0, fixedTime, callers{batch: 6, from: 0.1, length: 3},
+		callers{batch: 1, function: "first", length: 0.5},                  // so the second worker gets those six
+		callers{batch: 1, every: 0.5, from: 1, to: 3, fails: handlerError}, // four errors at the first worker
+		callers{batch: 2, from: 3.5, fails: handlerError})
+	r := p.with(withSlots(1, 6)).runFor(t, 4)
+	if got := r.s.Failing.Of("f"); r.tallies[0].succeeded != 6 || got.Unblamed != 1 || r.blamed() != nil {
+		t.Errorf("%d calls succeeded; listed as %+v, and blamed %v", r.tallies[0].succeeded, got, r.blamed())
+	}
+}

@@ -199,8 +199,8 @@ func TestBadDay_BrokenWorker_IsPassedOverAlsoUnderOverloadUntilItRecovers(t *tes
 		if got := p.offer(200, 2, p.call); got < 185 {
 			p.Errorf("%d of 200 calls have succeeded", got)
 		}
-		if got := p.offer(720, 8, p.call); got < 240 {
-			p.Errorf("%d calls have succeeded; the other workers can finish 270", got)
+		if got := p.offer(720, 8, p.call); got < 225 {
+			p.Errorf("%d calls have succeeded; the other workers can finish 270, of which 45 in one time limit", got)
 		}
 		p.broken.Store(false)
 		p.offer(60, 2, p.call)

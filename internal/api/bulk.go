@@ -60,7 +60,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (_ *pb.RetryTasksResponse, err error) {
 	if !req.GetDryRun() {
-		defer s.confirmAnswer(ctx, &err)
+		defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	}
 	var ordered, denied, withCleanUps int64
 	var unread error

@@ -15,7 +15,7 @@ import (
 // slot, are left to the end of the last call.
 func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ *pb.CancelTasksResponse, err error) {
 	if !req.GetDryRun() {
-		defer s.confirmAnswer(ctx, &err)
+		defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	}
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {

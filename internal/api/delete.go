@@ -16,7 +16,7 @@ import (
 
 // DeleteTask implements TaskService.
 func (s *Tasks) DeleteTask(ctx context.Context, req *pb.DeleteTaskRequest) (_ *pb.DeleteTaskResponse, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -66,7 +66,7 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 // that one too.
 func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (_ *pb.DeleteTasksResponse, err error) {
 	if !req.GetDryRun() {
-		defer s.confirmAnswer(ctx, &err)
+		defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	}
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {

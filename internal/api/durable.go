@@ -86,7 +86,7 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 }
 
 func (s *Tasks) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (_ *pb.CancelTaskResponse, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, s.cancel)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 
 func (s *Tasks) retryTask(ctx context.Context, repair *pb.RepairTaskRequest) (_ *pb.RetryTaskResponse, err error) {
 	if !repair.GetDryRun() {
-		defer s.confirmAnswer(ctx, &err)
+		defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	}
 	req := repair.GetRetry()
 	opt := dispatch.RetryOptions{DryRun: repair.GetDryRun(), Limits: admission.From(ctx).RetryLimits()}

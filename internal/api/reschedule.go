@@ -20,7 +20,7 @@ import (
 func (s *Tasks) RescheduleTask(
 	ctx context.Context, req *pb.RescheduleTaskRequest,
 ) (_ *pb.RescheduleTaskResponse, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	to, err := s.newTime(req)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (s *Tasks) RescheduleTasks(
 	ctx context.Context, req *pb.RescheduleTasksRequest,
 ) (_ *pb.RescheduleTasksResponse, err error) {
 	if !req.GetDryRun() {
-		defer s.confirmAnswer(ctx, &err)
+		defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	}
 	to, err := s.newTime(req)
 	if err != nil {

@@ -51,7 +51,7 @@ func mayOverride(ctx context.Context, of *schedule.Schedule, o schedule.Overlap)
 func (s *Schedules) PutSchedule(
 	ctx context.Context, req *pb.PutScheduleRequest,
 ) (_ *pb.PutScheduleResponse, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	if err := maySchedule(ctx, req.GetSchedule().GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (s *Schedules) ListSchedules(ctx context.Context, req *pb.ListSchedulesRequ
 func (s *Schedules) DeleteSchedule(
 	ctx context.Context, req *pb.DeleteScheduleRequest,
 ) (_ *pb.DeleteScheduleResponse, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	if err := maySchedule(ctx, req.GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func (s *Schedules) DeleteSchedule(
 func (s *Schedules) changeSchedule(
 	ctx context.Context, id string, change func(*schedule.Schedule) error,
 ) (_ *schedule.Schedule, err error) {
-	defer s.confirmAnswer(ctx, &err)
+	defer s.confirmAnswer(ctx, s.confirmer.MarkReads(), &err)
 	if err := maySchedule(ctx, id); err != nil {
 		return nil, err
 	}

@@ -45,6 +45,7 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 		}
 		byID[r.TaskID] = append(byID[r.TaskID], r)
 	}
+	reads := c.local.MarkReads()
 	records, err := c.store.GetMany(ctx, ids)
 	if err != nil {
 		return err
@@ -70,7 +71,7 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 	if err := c.sendAbout(ctx, mail.LateResult, letters); err != nil || !hasFinished {
 		return err
 	}
-	return c.local.ConfirmReads(ctx) // if a failover undoes the outcome, the worker must still have its result
+	return c.local.ConfirmReads(ctx, reads) // if a failover undoes the outcome, the worker must still have its result
 }
 
 // takeResult accepts a result that another balancer has forwarded.

@@ -47,7 +47,7 @@ func TestEnqueue_FullBalancerFindsAnUnconfirmedTask_JoinsOnlyIfTheStoreConfirmsA
 
 // readsOfOthers are calls that rely on the tasks of another balancer: "queued", which is unique, and "cancelled".
 var readsOfOthers = map[string]func(*testing.T, *balancer) error{
-	"confirmation":               func(t *testing.T, b *balancer) error { return b.ConfirmReads(t.Context()) },
+	"confirmation":               func(t *testing.T, b *balancer) error { return b.ConfirmReads(t.Context(), b.MarkReads()) },
 	"repeat of a cancelled task": func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, durable("cancelled")) },
 	"duplicate":                  func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, uniqueTask("other")) },
 	"result of a finished task": func(t *testing.T, b *balancer) error {
@@ -96,4 +96,22 @@ func TestReads_NoLaterWriteOnTheSameServer_AreNotAcknowledged(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A bulk action may last so long that other writes have dealt with the failover before it ends.
+func TestConfirmReads_FailoverHasEndedSinceTheReads_Refuses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBalancer(t, memory.New(), Options{})
+		reads := b.MarkReads()
+		b.store.failsOver.Store(true)
+		b.enqueue(t, "during the failover")
+		b.store.failsOver.Store(false)
+		b.enqueue(t, "after it")
+		if b.ConfirmReads(t.Context(), reads) == nil {
+			t.Error("the reads from before the failover are confirmed")
+		}
+		if err := b.ConfirmReads(t.Context(), b.MarkReads()); err != nil {
+			t.Error(err)
+		}
+	})
 }

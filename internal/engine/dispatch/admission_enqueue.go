@@ -60,6 +60,7 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing, roun
 			candidates = append(candidates, b)
 		}
 	}
+	reads := d.MarkReads()
 	repeated := d.findStored(ctx, candidates)
 	unique := duplicates{d}.read(ctx, batch)
 	graph, succeeded := d.checkGraph(ctx, batch)
@@ -74,7 +75,7 @@ func (d *Dispatcher) enqueuePortion(ctx context.Context, batch []Enqueuing, roun
 			d.findConflicting(ctx, b)
 		}
 	}
-	d.confirmRepeats(ctx, batch, g)
+	d.confirmRepeats(ctx, batch, reads, g)
 	if len(pending) == 0 {
 		return
 	}

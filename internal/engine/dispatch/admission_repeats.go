@@ -96,15 +96,15 @@ func (d *Dispatcher) joinStored(ctx context.Context, b *Enqueuing, r *task.Recor
 // confirmRepeats refuses the repeats and duplicates of stored tasks unless a write confirms what was read; see
 // ConfirmReads. A task that has succeeded needs none, since it could start only after a confirmed write. g is the
 // batch's own write, or nil if it has none.
-func (d *Dispatcher) confirmRepeats(ctx context.Context, batch []Enqueuing, g *group) {
+func (d *Dispatcher) confirmRepeats(ctx context.Context, batch []Enqueuing, since ReadMark, g *group) {
 	if !d.shared() {
 		return
 	}
 	confirm := sync.OnceValue(func() error {
 		if g == nil {
-			return d.ConfirmReads(ctx)
+			return d.ConfirmReads(ctx, since)
 		}
-		return g.awaitConfirmation(ctx)
+		return d.confirmReadsBy(ctx, since, g)
 	})
 	for i := range batch {
 		b := &batch[i]

@@ -25,8 +25,6 @@ type group struct {
 	swaps       swaps
 	// checks makes the write happen also without changes.
 	checks bool
-	// followsRecovery says that the write may have reached another server than the reads of those who wait for it.
-	followsRecovery bool
 }
 
 // ack acknowledges a result: the worker need not keep it any more.
@@ -154,7 +152,6 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	if d.committer.writing = nil; d.committer.stopped { // Close no longer waits
 		return changes[:0], at, nil
 	}
-	d.committer.noteRecoveries(g, d.opt.StoreRecoveries())
 	d.committer.replaced.note(changes)
 	d.health.postponed.rejoin(g)
 	if err != nil {

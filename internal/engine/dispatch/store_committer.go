@@ -29,7 +29,6 @@ type committer struct {
 	writing        *group                  // the group that is being written
 	extra          []task.Change           // changes to write in addition to those of the state
 	settingChanges int                     // how many settings were changed here
-	recoveries     uint64                  // Options.StoreRecoveries after the last write
 	stopped        bool                    // no more writes
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
 	retrying       map[string][]*retryCall // calls of RetryTask in progress, by task ID

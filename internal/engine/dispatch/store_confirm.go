@@ -11,35 +11,28 @@ import (
 
 var errStoreRecovered = errors.New("the connection to the store has failed during the call; repeat the call")
 
-// ConfirmReads returns nil once no failover can undo what the caller has read from the store so far. In a shared store,
-// it waits for a write. The error is a *StoreError, or ctx's.
-func (d *Dispatcher) ConfirmReads(ctx context.Context) error {
+// ReadMark is the moment before a caller's reads, as a count of Options.StoreRecoveries.
+type ReadMark uint64
+
+// MarkReads must be called before the reads that ConfirmReads is to confirm. It does not block.
+func (d *Dispatcher) MarkReads() ReadMark { return ReadMark(d.opt.StoreRecoveries()) }
+
+// ConfirmReads returns nil once no failover can undo what the caller has read from the store since the mark. In a
+// shared store, it waits for a write. The error is a *StoreError, or ctx's.
+func (d *Dispatcher) ConfirmReads(ctx context.Context, since ReadMark) error {
 	if !d.shared() {
 		return nil
 	}
-	return d.joinCheck().awaitConfirmation(ctx)
+	return d.confirmReadsBy(ctx, since, d.joinCheck())
 }
 
-// awaitConfirmation is like await, for a caller that relies on what it has read before it joined the group.
-func (g *group) awaitConfirmation(ctx context.Context) error {
+// confirmReadsBy is ConfirmReads with a write that the caller has joined after its reads.
+func (d *Dispatcher) confirmReadsBy(ctx context.Context, since ReadMark, g *group) error {
 	if err := g.await(ctx); err != nil {
 		return err
 	}
-	if g.followsRecovery {
+	if d.MarkReads() != since { // the write may have reached another server than the reads
 		return &StoreError{errStoreRecovered}
 	}
 	return nil
-}
-
-// noteRecoveries sets followsRecovery in the open groups, if the store has recovered during the write that has just
-// ended. total is Options.StoreRecoveries. The caller holds Dispatcher.mu.
-func (c *committer) noteRecoveries(written *group, total uint64) {
-	if total == c.recoveries {
-		return
-	}
-	c.recoveries = total
-	written.followsRecovery = true
-	if c.next != nil {
-		c.next.followsRecovery = true
-	}
 }

@@ -25,7 +25,7 @@ type storeWriter struct {
 	// after such a set has proved too large, until size has grown back to it.
 	largestSet int
 	// patience is the time limit of a part that is too large and can't be divided, since it has the changes of one
-	// task. It begins at that of limit, and doubles whenever such a part times out, until a whole write has succeeded.
+	// task. It begins at that of limit, and doubles whenever such a part times out, until all parts of a write succeed.
 	patience time.Duration
 }
 

@@ -112,6 +112,29 @@ func TestRestart_JobPagesOnlyInItsFirstAttempt_CallsTheStepAgain(t *testing.T) {
 	}
 }
 
+func TestRestart_RetryRuleOfAStepTestsTheCopy_BlamesNoDeploy(t *testing.T) {
+	isStolen := func(err error) bool { return errors.Is(err, errStolen) }
+	for title, options := range map[string]worker.StepOptions{
+		"RetryOn": {Attempts: 2, RetryOn: []error{errStolen}},
+		"RetryIf": {Attempts: 2, RetryIf: isStolen},
+	} {
+		t.Run(title, func(t *testing.T) {
+			s := &shop{}
+			paging := pagingOnce(s, catches["errors.Is"])
+			same := release{others: jobOf[string]("run", func(ctx context.Context, task worker.Task) error {
+				return errorOf(worker.StepWith(ctx, "notify", options, func(ctx context.Context) (int, error) {
+					return 0, paging(ctx, task)
+				}))
+			})}
+			atRollout(t, same, same, func(r *rollout) {
+				r.wantEnd(client.Succeeded, "")
+				s.want(r.site, "send send")
+				r.wantNoRollback()
+			})
+		})
+	}
+}
+
 func stepsNamed(names string) part {
 	return func(ctx context.Context, s *shop) (err error) {
 		for _, name := range strings.Fields(names) {

@@ -169,6 +169,26 @@ describe.each(KINDS)("with the %s", (kind) => {
     });
   });
 
+  test("a run that has continued under a wider catch is refunded when it gives up later", async () => {
+    let isLate = false;
+    const part: Part = (context, version) =>
+      declines(context, version).catch(async (error: unknown) => {
+        const isCaught = version.isNew ? !(error instanceof Stolen) : error instanceof Declined;
+        if (!isCaught || isLate) throw error;
+        await context.step("invoice", version.does("invoice"));
+        await waits(context);
+        await context.receive("reminded", "remind");
+      });
+    const deploys = await Deploys.begin(kind, paid(part));
+    await deploys.tasks.send("a", "go");
+    await deploys.waitsFor("remind");
+    isLate = true;
+    await deploys.tasks.send("a", "remind");
+    await expect.poll(() => deploys.errors).not.toEqual([]);
+    expect(deploys.errors[0]).toMatchObject({ error: { reason: "DECLINED" }, willRetry: false });
+    await expectEnd(deploys, deploys.outcome(), "DECLINED", ["pay", "card", "invoice", "refund"]);
+  });
+
   test("a changed comparison of the text calls the step beside its fallback", async () => {
     const send = failsOnce(new Error("no funds"));
     const part: Part = (context, version) =>

@@ -19,7 +19,7 @@ const (
 // congestionWatch finds the congested sessions. Dispatcher.mu guards it.
 type congestionWatch struct{ nextCheck time.Time }
 
-// check updates the sessions if that is due, and returns when to call it next. It changes only who is preferred, so
+// check updates the sessions if that is due, and returns when to call it next. It changes only the preferences, so
 // no task can start because of it.
 func (w *congestionWatch) check(now time.Time, c *clock, sessions map[*session]struct{}) time.Time {
 	if now.Before(w.nextCheck) {

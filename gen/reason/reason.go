@@ -135,6 +135,8 @@ const (
 	TooManyKeys Reason = "TOO_MANY_KEYS"
 	// The task would probably not finish within its time limit; see ADMIT_WOULD_MEET_DEADLINE.
 	WouldMissDeadline Reason = "WOULD_MISS_DEADLINE"
+	// DATA_LOSS: pieces of a streamed answer are missing, so the rest is not sent. The task may have run.
+	StreamBroken Reason = "STREAM_BROKEN"
 	// Too many workers were lost while they ran the task.
 	WorkerLost Reason = "WORKER_LOST"
 	// The attempts took longer than `attempt_timeout`. In CancelTask: this one did.
@@ -171,6 +173,9 @@ const (
 	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
 	// task: it would have expired before that time.
 	Snoozed Reason = "SNOOZED"
+	// Of an attempt of a call that streams, before its first piece: the worker promises that the attempt had no
+	// effect. The call returns to its place in the queue, even if it may run only once.
+	NotBegun Reason = "NOT_BEGUN"
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
 	// does not count.
 	PeerLost Reason = "PEER_LOST"
@@ -465,6 +470,7 @@ func (r Reason) Known() bool {
 		RateLimited,
 		TooManyKeys,
 		WouldMissDeadline,
+		StreamBroken,
 		WorkerLost,
 		AttemptTimeout,
 		ResultTooLarge,
@@ -481,6 +487,7 @@ func (r Reason) Known() bool {
 		TextWorkerError,
 		Cancelled,
 		Snoozed,
+		NotBegun,
 		PeerLost,
 		BlobMissing,
 		ClientGone,

@@ -160,6 +160,8 @@ const (
 	Reason_TOO_MANY_KEYS Reason = 262
 	// The task would probably not finish within its time limit; see ADMIT_WOULD_MEET_DEADLINE.
 	Reason_WOULD_MISS_DEADLINE Reason = 263
+	// DATA_LOSS: pieces of a streamed answer are missing, so the rest is not sent. The task may have run.
+	Reason_STREAM_BROKEN Reason = 760
 	// Too many workers were lost while they ran the task.
 	Reason_WORKER_LOST Reason = 80
 	// The attempts took longer than `attempt_timeout`. In CancelTask: this one did.
@@ -196,6 +198,9 @@ const (
 	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
 	// task: it would have expired before that time.
 	Reason_SNOOZED Reason = 97
+	// Of an attempt of a call that streams, before its first piece: the worker promises that the attempt had no
+	// effect. The call returns to its place in the queue, even if it may run only once.
+	Reason_NOT_BEGUN Reason = 761
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
 	// does not count.
 	Reason_PEER_LOST Reason = 93
@@ -491,6 +496,7 @@ var (
 		261: "RATE_LIMITED",
 		262: "TOO_MANY_KEYS",
 		263: "WOULD_MISS_DEADLINE",
+		760: "STREAM_BROKEN",
 		80:  "WORKER_LOST",
 		81:  "ATTEMPT_TIMEOUT",
 		82:  "RESULT_TOO_LARGE",
@@ -507,6 +513,7 @@ var (
 		91:  "TEXT_WORKER_ERROR",
 		92:  "CANCELLED",
 		97:  "SNOOZED",
+		761: "NOT_BEGUN",
 		93:  "PEER_LOST",
 		94:  "BLOB_MISSING",
 		100: "CLIENT_GONE",
@@ -713,6 +720,7 @@ var (
 		"RATE_LIMITED":                 261,
 		"TOO_MANY_KEYS":                262,
 		"WOULD_MISS_DEADLINE":          263,
+		"STREAM_BROKEN":                760,
 		"WORKER_LOST":                  80,
 		"ATTEMPT_TIMEOUT":              81,
 		"RESULT_TOO_LARGE":             82,
@@ -729,6 +737,7 @@ var (
 		"TEXT_WORKER_ERROR":            91,
 		"CANCELLED":                    92,
 		"SNOOZED":                      97,
+		"NOT_BEGUN":                    761,
 		"PEER_LOST":                    93,
 		"BLOB_MISSING":                 94,
 		"CLIENT_GONE":                  100,
@@ -915,7 +924,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xcd \n" +
+	"reparto.v1*\xf1 \n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -975,7 +984,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"BLOB_LIMIT\x10A\x12\x11\n" +
 	"\fRATE_LIMITED\x10\x85\x02\x12\x12\n" +
 	"\rTOO_MANY_KEYS\x10\x86\x02\x12\x18\n" +
-	"\x13WOULD_MISS_DEADLINE\x10\x87\x02\x12\x0f\n" +
+	"\x13WOULD_MISS_DEADLINE\x10\x87\x02\x12\x12\n" +
+	"\rSTREAM_BROKEN\x10\xf8\x05\x12\x0f\n" +
 	"\vWORKER_LOST\x10P\x12\x13\n" +
 	"\x0fATTEMPT_TIMEOUT\x10Q\x12\x14\n" +
 	"\x10RESULT_TOO_LARGE\x10R\x12 \n" +
@@ -991,7 +1001,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\vEXEC_FAILED\x10Z\x12\x15\n" +
 	"\x11TEXT_WORKER_ERROR\x10[\x12\r\n" +
 	"\tCANCELLED\x10\\\x12\v\n" +
-	"\aSNOOZED\x10a\x12\r\n" +
+	"\aSNOOZED\x10a\x12\x0e\n" +
+	"\tNOT_BEGUN\x10\xf9\x05\x12\r\n" +
 	"\tPEER_LOST\x10]\x12\x10\n" +
 	"\fBLOB_MISSING\x10^\x12\x0f\n" +
 	"\vCLIENT_GONE\x10d\x12\f\n" +

@@ -720,6 +720,144 @@ type SubmitResponse_Text struct {
 
 func (*SubmitResponse_Text) isSubmitResponse_OptionalText() {}
 
+// StreamCallResponse has pieces, or the outcome, or nothing as a sign of life.
+type StreamCallResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Pieces []*Piece               `protobuf:"bytes,1,rep,name=pieces,proto3" json:"pieces,omitempty"`
+	// Only in the last response.
+	Outcome       *SubmitResponse `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamCallResponse) Reset() {
+	*x = StreamCallResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamCallResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamCallResponse) ProtoMessage() {}
+
+func (x *StreamCallResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamCallResponse.ProtoReflect.Descriptor instead.
+func (*StreamCallResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StreamCallResponse) GetPieces() []*Piece {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
+func (x *StreamCallResponse) GetOutcome() *SubmitResponse {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+// Piece is the data of one `emit` of the handler. It has at most 16 KiB, and may be empty.
+type Piece struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Content:
+	//
+	//	*Piece_Data
+	//	*Piece_Text
+	Content       isPiece_Content `protobuf_oneof:"content"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Piece) Reset() {
+	*x = Piece{}
+	mi := &file_reparto_v1_task_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Piece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Piece) ProtoMessage() {}
+
+func (x *Piece) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Piece.ProtoReflect.Descriptor instead.
+func (*Piece) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Piece) GetContent() isPiece_Content {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *Piece) GetData() []byte {
+	if x != nil {
+		if x, ok := x.Content.(*Piece_Data); ok {
+			return x.Data
+		}
+	}
+	return nil
+}
+
+func (x *Piece) GetText() string {
+	if x != nil {
+		if x, ok := x.Content.(*Piece_Text); ok {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+type isPiece_Content interface {
+	isPiece_Content()
+}
+
+type Piece_Data struct {
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3,oneof"`
+}
+
+type Piece_Text struct {
+	// Instead of `data`, if the task's input was `text` and the piece is valid UTF-8.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3,oneof"`
+}
+
+func (*Piece_Data) isPiece_Content() {}
+
+func (*Piece_Text) isPiece_Content() {}
+
 // Failure is why a task or an attempt failed, according to the worker or, when the
 // balancer gave up on the task, to the balancer.
 type Failure struct {
@@ -756,7 +894,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_v1_task_proto_msgTypes[2]
+	mi := &file_reparto_v1_task_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +906,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[2]
+	mi := &file_reparto_v1_task_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +919,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Failure) GetReason() string {
@@ -855,7 +993,7 @@ type SubmitStreamRequest struct {
 
 func (x *SubmitStreamRequest) Reset() {
 	*x = SubmitStreamRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[3]
+	mi := &file_reparto_v1_task_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +1005,7 @@ func (x *SubmitStreamRequest) String() string {
 func (*SubmitStreamRequest) ProtoMessage() {}
 
 func (x *SubmitStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[3]
+	mi := &file_reparto_v1_task_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +1018,7 @@ func (x *SubmitStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitStreamRequest.ProtoReflect.Descriptor instead.
 func (*SubmitStreamRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SubmitStreamRequest) GetTasks() []*StreamTask {
@@ -928,7 +1066,7 @@ type StreamTask struct {
 
 func (x *StreamTask) Reset() {
 	*x = StreamTask{}
-	mi := &file_reparto_v1_task_proto_msgTypes[4]
+	mi := &file_reparto_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1078,7 @@ func (x *StreamTask) String() string {
 func (*StreamTask) ProtoMessage() {}
 
 func (x *StreamTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[4]
+	mi := &file_reparto_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1091,7 @@ func (x *StreamTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamTask.ProtoReflect.Descriptor instead.
 func (*StreamTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StreamTask) GetNumber() uint64 {
@@ -1078,7 +1216,7 @@ type SubmitStreamResponse struct {
 
 func (x *SubmitStreamResponse) Reset() {
 	*x = SubmitStreamResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[5]
+	mi := &file_reparto_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1228,7 @@ func (x *SubmitStreamResponse) String() string {
 func (*SubmitStreamResponse) ProtoMessage() {}
 
 func (x *SubmitStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[5]
+	mi := &file_reparto_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1241,7 @@ func (x *SubmitStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitStreamResponse.ProtoReflect.Descriptor instead.
 func (*SubmitStreamResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SubmitStreamResponse) GetLimits() *ClientLimits {
@@ -1150,7 +1288,7 @@ type ClientLimits struct {
 
 func (x *ClientLimits) Reset() {
 	*x = ClientLimits{}
-	mi := &file_reparto_v1_task_proto_msgTypes[6]
+	mi := &file_reparto_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1300,7 @@ func (x *ClientLimits) String() string {
 func (*ClientLimits) ProtoMessage() {}
 
 func (x *ClientLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[6]
+	mi := &file_reparto_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1313,7 @@ func (x *ClientLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientLimits.ProtoReflect.Descriptor instead.
 func (*ClientLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ClientLimits) GetMaxPayloadBytes() int64 {
@@ -1265,7 +1403,7 @@ type StreamOutcome struct {
 
 func (x *StreamOutcome) Reset() {
 	*x = StreamOutcome{}
-	mi := &file_reparto_v1_task_proto_msgTypes[7]
+	mi := &file_reparto_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1415,7 @@ func (x *StreamOutcome) String() string {
 func (*StreamOutcome) ProtoMessage() {}
 
 func (x *StreamOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[7]
+	mi := &file_reparto_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1428,7 @@ func (x *StreamOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamOutcome.ProtoReflect.Descriptor instead.
 func (*StreamOutcome) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StreamOutcome) GetNumber() uint64 {
@@ -1387,7 +1525,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_reparto_v1_task_proto_msgTypes[8]
+	mi := &file_reparto_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1537,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[8]
+	mi := &file_reparto_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1550,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Error) GetCode() int32 {
@@ -1463,7 +1601,7 @@ type EnqueueRequest struct {
 
 func (x *EnqueueRequest) Reset() {
 	*x = EnqueueRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[9]
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1613,7 @@ func (x *EnqueueRequest) String() string {
 func (*EnqueueRequest) ProtoMessage() {}
 
 func (x *EnqueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[9]
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1626,7 @@ func (x *EnqueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueRequest.ProtoReflect.Descriptor instead.
 func (*EnqueueRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EnqueueRequest) GetTasks() []*EnqueueTask {
@@ -1573,7 +1711,7 @@ type EnqueueTask struct {
 
 func (x *EnqueueTask) Reset() {
 	*x = EnqueueTask{}
-	mi := &file_reparto_v1_task_proto_msgTypes[10]
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1723,7 @@ func (x *EnqueueTask) String() string {
 func (*EnqueueTask) ProtoMessage() {}
 
 func (x *EnqueueTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[10]
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1736,7 @@ func (x *EnqueueTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueTask.ProtoReflect.Descriptor instead.
 func (*EnqueueTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EnqueueTask) GetFunction() string {
@@ -1824,7 +1962,7 @@ type After struct {
 
 func (x *After) Reset() {
 	*x = After{}
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1974,7 @@ func (x *After) String() string {
 func (*After) ProtoMessage() {}
 
 func (x *After) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1987,7 @@ func (x *After) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use After.ProtoReflect.Descriptor instead.
 func (*After) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *After) GetTaskIds() []string {
@@ -1909,7 +2047,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +2059,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +2072,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Input) GetTaskId() string {
@@ -2013,7 +2151,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2163,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2176,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Waiting) GetOpen() int32 {
@@ -2070,7 +2208,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2220,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2233,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Cause) GetTaskId() string {
@@ -2143,7 +2281,7 @@ type Callback struct {
 
 func (x *Callback) Reset() {
 	*x = Callback{}
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2293,7 @@ func (x *Callback) String() string {
 func (*Callback) ProtoMessage() {}
 
 func (x *Callback) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2306,7 @@ func (x *Callback) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Callback.ProtoReflect.Descriptor instead.
 func (*Callback) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Callback) GetFunction() string {
@@ -2205,7 +2343,7 @@ type Backoff struct {
 
 func (x *Backoff) Reset() {
 	*x = Backoff{}
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2355,7 @@ func (x *Backoff) String() string {
 func (*Backoff) ProtoMessage() {}
 
 func (x *Backoff) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2368,7 @@ func (x *Backoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
 func (*Backoff) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Backoff) GetInitial() *durationpb.Duration {
@@ -2271,7 +2409,7 @@ type EnqueueResponse struct {
 
 func (x *EnqueueResponse) Reset() {
 	*x = EnqueueResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2421,7 @@ func (x *EnqueueResponse) String() string {
 func (*EnqueueResponse) ProtoMessage() {}
 
 func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2434,7 @@ func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueResponse.ProtoReflect.Descriptor instead.
 func (*EnqueueResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EnqueueResponse) GetResults() []*Enqueued {
@@ -2319,7 +2457,7 @@ type EnqueueStreamRequest struct {
 
 func (x *EnqueueStreamRequest) Reset() {
 	*x = EnqueueStreamRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2469,7 @@ func (x *EnqueueStreamRequest) String() string {
 func (*EnqueueStreamRequest) ProtoMessage() {}
 
 func (x *EnqueueStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2482,7 @@ func (x *EnqueueStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueStreamRequest.ProtoReflect.Descriptor instead.
 func (*EnqueueStreamRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EnqueueStreamRequest) GetTasks() []*EnqueueTask {
@@ -2372,7 +2510,7 @@ type EnqueueStreamResponse struct {
 
 func (x *EnqueueStreamResponse) Reset() {
 	*x = EnqueueStreamResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2522,7 @@ func (x *EnqueueStreamResponse) String() string {
 func (*EnqueueStreamResponse) ProtoMessage() {}
 
 func (x *EnqueueStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2535,7 @@ func (x *EnqueueStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueStreamResponse.ProtoReflect.Descriptor instead.
 func (*EnqueueStreamResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EnqueueStreamResponse) GetResults() []*Enqueued {
@@ -2434,7 +2572,7 @@ type Enqueued struct {
 
 func (x *Enqueued) Reset() {
 	*x = Enqueued{}
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2584,7 @@ func (x *Enqueued) String() string {
 func (*Enqueued) ProtoMessage() {}
 
 func (x *Enqueued) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2597,7 @@ func (x *Enqueued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enqueued.ProtoReflect.Descriptor instead.
 func (*Enqueued) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Enqueued) GetTaskId() string {
@@ -2612,7 +2750,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2762,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2775,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Task) GetTaskId() string {
@@ -3016,7 +3154,7 @@ type FailedStep struct {
 
 func (x *FailedStep) Reset() {
 	*x = FailedStep{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3166,7 @@ func (x *FailedStep) String() string {
 func (*FailedStep) ProtoMessage() {}
 
 func (x *FailedStep) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3179,7 @@ func (x *FailedStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedStep.ProtoReflect.Descriptor instead.
 func (*FailedStep) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FailedStep) GetName() string {
@@ -3113,7 +3251,7 @@ type TaskSignal struct {
 
 func (x *TaskSignal) Reset() {
 	*x = TaskSignal{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3263,7 @@ func (x *TaskSignal) String() string {
 func (*TaskSignal) ProtoMessage() {}
 
 func (x *TaskSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3276,7 @@ func (x *TaskSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSignal.ProtoReflect.Descriptor instead.
 func (*TaskSignal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TaskSignal) GetName() string {
@@ -3204,7 +3342,7 @@ type StepTry struct {
 
 func (x *StepTry) Reset() {
 	*x = StepTry{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3354,7 @@ func (x *StepTry) String() string {
 func (*StepTry) ProtoMessage() {}
 
 func (x *StepTry) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3367,7 @@ func (x *StepTry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTry.ProtoReflect.Descriptor instead.
 func (*StepTry) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StepTry) GetName() string {
@@ -3264,7 +3402,7 @@ type StateCount struct {
 
 func (x *StateCount) Reset() {
 	*x = StateCount{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3414,7 @@ func (x *StateCount) String() string {
 func (*StateCount) ProtoMessage() {}
 
 func (x *StateCount) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3427,7 @@ func (x *StateCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateCount.ProtoReflect.Descriptor instead.
 func (*StateCount) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StateCount) GetState() TaskState {
@@ -3325,7 +3463,7 @@ type TaskStep struct {
 
 func (x *TaskStep) Reset() {
 	*x = TaskStep{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3475,7 @@ func (x *TaskStep) String() string {
 func (*TaskStep) ProtoMessage() {}
 
 func (x *TaskStep) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3488,7 @@ func (x *TaskStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStep.ProtoReflect.Descriptor instead.
 func (*TaskStep) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskStep) GetName() string {
@@ -3420,7 +3558,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3570,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3583,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -3509,7 +3647,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3659,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +3672,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -3581,7 +3719,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3731,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3744,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -3631,7 +3769,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3643,7 +3781,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3656,7 +3794,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -3698,7 +3836,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +3848,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +3861,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -3763,7 +3901,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3913,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3926,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -3885,7 +4023,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3897,7 +4035,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3910,7 +4048,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -4037,7 +4175,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4187,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4200,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -4089,7 +4227,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4101,7 +4239,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4114,7 +4252,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -4133,7 +4271,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4283,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4296,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -4187,7 +4325,7 @@ type AnswerTaskRequest struct {
 
 func (x *AnswerTaskRequest) Reset() {
 	*x = AnswerTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4337,7 @@ func (x *AnswerTaskRequest) String() string {
 func (*AnswerTaskRequest) ProtoMessage() {}
 
 func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4350,7 @@ func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskRequest.ProtoReflect.Descriptor instead.
 func (*AnswerTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AnswerTaskRequest) GetTaskId() string {
@@ -4273,7 +4411,7 @@ type AnswerTaskResponse struct {
 
 func (x *AnswerTaskResponse) Reset() {
 	*x = AnswerTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4423,7 @@ func (x *AnswerTaskResponse) String() string {
 func (*AnswerTaskResponse) ProtoMessage() {}
 
 func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4436,7 @@ func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerTaskResponse.ProtoReflect.Descriptor instead.
 func (*AnswerTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AnswerTaskResponse) GetTask() *Task {
@@ -4330,7 +4468,7 @@ type SendSignalRequest struct {
 
 func (x *SendSignalRequest) Reset() {
 	*x = SendSignalRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4342,7 +4480,7 @@ func (x *SendSignalRequest) String() string {
 func (*SendSignalRequest) ProtoMessage() {}
 
 func (x *SendSignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4493,7 @@ func (x *SendSignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignalRequest.ProtoReflect.Descriptor instead.
 func (*SendSignalRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SendSignalRequest) GetTaskId() string {
@@ -4425,7 +4563,7 @@ type SendSignalResponse struct {
 
 func (x *SendSignalResponse) Reset() {
 	*x = SendSignalResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4575,7 @@ func (x *SendSignalResponse) String() string {
 func (*SendSignalResponse) ProtoMessage() {}
 
 func (x *SendSignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4588,7 @@ func (x *SendSignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignalResponse.ProtoReflect.Descriptor instead.
 func (*SendSignalResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SendSignalResponse) GetSignalId() string {
@@ -4494,7 +4632,7 @@ type RetryTaskRequest struct {
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4644,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4657,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -4587,7 +4725,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4737,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +4750,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -4679,7 +4817,7 @@ type RepairTaskRequest struct {
 
 func (x *RepairTaskRequest) Reset() {
 	*x = RepairTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4691,7 +4829,7 @@ func (x *RepairTaskRequest) String() string {
 func (*RepairTaskRequest) ProtoMessage() {}
 
 func (x *RepairTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4704,7 +4842,7 @@ func (x *RepairTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairTaskRequest.ProtoReflect.Descriptor instead.
 func (*RepairTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RepairTaskRequest) GetRetry() *RetryTaskRequest {
@@ -4738,7 +4876,7 @@ type RepairTaskResponse struct {
 
 func (x *RepairTaskResponse) Reset() {
 	*x = RepairTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4888,7 @@ func (x *RepairTaskResponse) String() string {
 func (*RepairTaskResponse) ProtoMessage() {}
 
 func (x *RepairTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4901,7 @@ func (x *RepairTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairTaskResponse.ProtoReflect.Descriptor instead.
 func (*RepairTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RepairTaskResponse) GetRetry() *RetryTaskResponse {
@@ -4809,7 +4947,7 @@ type RetryPlan struct {
 
 func (x *RetryPlan) Reset() {
 	*x = RetryPlan{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4959,7 @@ func (x *RetryPlan) String() string {
 func (*RetryPlan) ProtoMessage() {}
 
 func (x *RetryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4972,7 @@ func (x *RetryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPlan.ProtoReflect.Descriptor instead.
 func (*RetryPlan) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RetryPlan) GetRepeated() []string {
@@ -4940,7 +5078,7 @@ type RetriedDependents struct {
 
 func (x *RetriedDependents) Reset() {
 	*x = RetriedDependents{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5090,7 @@ func (x *RetriedDependents) String() string {
 func (*RetriedDependents) ProtoMessage() {}
 
 func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5103,7 @@ func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
 func (*RetriedDependents) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetriedDependents) GetRetried() int64 {
@@ -5013,7 +5151,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5025,7 +5163,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5176,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RescheduleTaskRequest) GetTaskId() string {
@@ -5079,7 +5217,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5229,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5242,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RescheduleTaskResponse) GetTask() *Task {
@@ -5135,7 +5273,7 @@ type RescheduleTasksRequest struct {
 
 func (x *RescheduleTasksRequest) Reset() {
 	*x = RescheduleTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5147,7 +5285,7 @@ func (x *RescheduleTasksRequest) String() string {
 func (*RescheduleTasksRequest) ProtoMessage() {}
 
 func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5160,7 +5298,7 @@ func (x *RescheduleTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RescheduleTasksRequest) GetFilter() *TaskFilter {
@@ -5231,7 +5369,7 @@ type RescheduleTasksResponse struct {
 
 func (x *RescheduleTasksResponse) Reset() {
 	*x = RescheduleTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5243,7 +5381,7 @@ func (x *RescheduleTasksResponse) String() string {
 func (*RescheduleTasksResponse) ProtoMessage() {}
 
 func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5256,7 +5394,7 @@ func (x *RescheduleTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTasksResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RescheduleTasksResponse) GetMatched() int64 {
@@ -5298,7 +5436,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5310,7 +5448,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5323,7 +5461,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -5342,7 +5480,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5354,7 +5492,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5367,7 +5505,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 type CancelTasksRequest struct {
@@ -5384,7 +5522,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5396,7 +5534,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5409,7 +5547,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -5451,7 +5589,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5463,7 +5601,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5476,7 +5614,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -5530,7 +5668,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5542,7 +5680,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5555,7 +5693,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -5615,7 +5753,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5627,7 +5765,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[56]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5778,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -5714,7 +5852,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5726,7 +5864,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[57]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5739,7 +5877,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -5783,7 +5921,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5795,7 +5933,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[58]
+	mi := &file_reparto_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5808,7 +5946,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -5865,7 +6003,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5877,7 +6015,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[59]
+	mi := &file_reparto_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5890,7 +6028,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -5920,7 +6058,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5932,7 +6070,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[60]
+	mi := &file_reparto_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5945,7 +6083,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{60}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -5989,7 +6127,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6001,7 +6139,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[61]
+	mi := &file_reparto_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6014,7 +6152,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{61}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -6076,7 +6214,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6226,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[62]
+	mi := &file_reparto_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6239,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{62}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -6170,7 +6308,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6320,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[63]
+	mi := &file_reparto_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6333,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{63}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -6380,7 +6518,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6392,7 +6530,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[64]
+	mi := &file_reparto_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6405,7 +6543,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{64}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -6437,7 +6575,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6449,7 +6587,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[65]
+	mi := &file_reparto_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6600,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{65}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -6501,7 +6639,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6513,7 +6651,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[66]
+	mi := &file_reparto_v1_task_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6526,7 +6664,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{66}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -6564,7 +6702,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6576,7 +6714,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[67]
+	mi := &file_reparto_v1_task_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6589,7 +6727,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{67}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -6619,7 +6757,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[68]
+	mi := &file_reparto_v1_task_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6631,7 +6769,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[68]
+	mi := &file_reparto_v1_task_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6644,7 +6782,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{68}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -6684,7 +6822,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[69]
+	mi := &file_reparto_v1_task_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6696,7 +6834,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[69]
+	mi := &file_reparto_v1_task_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6709,7 +6847,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{69}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -6815,7 +6953,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[70]
+	mi := &file_reparto_v1_task_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6827,7 +6965,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[70]
+	mi := &file_reparto_v1_task_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6840,7 +6978,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{70}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -6894,7 +7032,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[71]
+	mi := &file_reparto_v1_task_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6906,7 +7044,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[71]
+	mi := &file_reparto_v1_task_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6919,7 +7057,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{71}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -7003,7 +7141,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\xd8\x01\n" +
+	"\roptional_text\"u\n" +
+	"\x12StreamCallResponse\x12)\n" +
+	"\x06pieces\x18\x01 \x03(\v2\x11.reparto.v1.PieceR\x06pieces\x124\n" +
+	"\aoutcome\x18\x02 \x01(\v2\x1a.reparto.v1.SubmitResponseR\aoutcome\">\n" +
+	"\x05Piece\x12\x14\n" +
+	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
+	"\x04text\x18\x02 \x01(\tH\x00R\x04textB\t\n" +
+	"\acontent\"\xd8\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -7584,10 +7729,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
 	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
-	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xb1\x10\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\x88\x11\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
-	"\xea\xf1(\x06submit\x12a\n" +
+	"\xea\xf1(\x06submit\x12U\n" +
+	"\n" +
+	"StreamCall\x12\x19.reparto.v1.SubmitRequest\x1a\x1e.reparto.v1.StreamCallResponse\"\n" +
+	"\xea\xf1(\x06submit0\x01\x12a\n" +
 	"\fSubmitStream\x12\x1f.reparto.v1.SubmitStreamRequest\x1a .reparto.v1.SubmitStreamResponse\"\n" +
 	"\xea\xf1(\x06submit(\x010\x01\x12N\n" +
 	"\aEnqueue\x12\x1a.reparto.v1.EnqueueRequest\x1a\x1b.reparto.v1.EnqueueResponse\"\n" +
@@ -7647,7 +7795,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -7657,267 +7805,273 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(OutputKind)(0),                    // 5: reparto.v1.OutputKind
 	(*SubmitRequest)(nil),              // 6: reparto.v1.SubmitRequest
 	(*SubmitResponse)(nil),             // 7: reparto.v1.SubmitResponse
-	(*Failure)(nil),                    // 8: reparto.v1.Failure
-	(*SubmitStreamRequest)(nil),        // 9: reparto.v1.SubmitStreamRequest
-	(*StreamTask)(nil),                 // 10: reparto.v1.StreamTask
-	(*SubmitStreamResponse)(nil),       // 11: reparto.v1.SubmitStreamResponse
-	(*ClientLimits)(nil),               // 12: reparto.v1.ClientLimits
-	(*StreamOutcome)(nil),              // 13: reparto.v1.StreamOutcome
-	(*Error)(nil),                      // 14: reparto.v1.Error
-	(*EnqueueRequest)(nil),             // 15: reparto.v1.EnqueueRequest
-	(*EnqueueTask)(nil),                // 16: reparto.v1.EnqueueTask
-	(*After)(nil),                      // 17: reparto.v1.After
-	(*Input)(nil),                      // 18: reparto.v1.Input
-	(*Waiting)(nil),                    // 19: reparto.v1.Waiting
-	(*Cause)(nil),                      // 20: reparto.v1.Cause
-	(*Callback)(nil),                   // 21: reparto.v1.Callback
-	(*Backoff)(nil),                    // 22: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 23: reparto.v1.EnqueueResponse
-	(*EnqueueStreamRequest)(nil),       // 24: reparto.v1.EnqueueStreamRequest
-	(*EnqueueStreamResponse)(nil),      // 25: reparto.v1.EnqueueStreamResponse
-	(*Enqueued)(nil),                   // 26: reparto.v1.Enqueued
-	(*Task)(nil),                       // 27: reparto.v1.Task
-	(*FailedStep)(nil),                 // 28: reparto.v1.FailedStep
-	(*TaskSignal)(nil),                 // 29: reparto.v1.TaskSignal
-	(*StepTry)(nil),                    // 30: reparto.v1.StepTry
-	(*StateCount)(nil),                 // 31: reparto.v1.StateCount
-	(*TaskStep)(nil),                   // 32: reparto.v1.TaskStep
-	(*Attempt)(nil),                    // 33: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 34: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 35: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 36: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 37: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 38: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 39: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 40: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 41: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 42: reparto.v1.CancelTaskResponse
-	(*AnswerTaskRequest)(nil),          // 43: reparto.v1.AnswerTaskRequest
-	(*AnswerTaskResponse)(nil),         // 44: reparto.v1.AnswerTaskResponse
-	(*SendSignalRequest)(nil),          // 45: reparto.v1.SendSignalRequest
-	(*SendSignalResponse)(nil),         // 46: reparto.v1.SendSignalResponse
-	(*RetryTaskRequest)(nil),           // 47: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 48: reparto.v1.RetryTaskResponse
-	(*RepairTaskRequest)(nil),          // 49: reparto.v1.RepairTaskRequest
-	(*RepairTaskResponse)(nil),         // 50: reparto.v1.RepairTaskResponse
-	(*RetryPlan)(nil),                  // 51: reparto.v1.RetryPlan
-	(*RetriedDependents)(nil),          // 52: reparto.v1.RetriedDependents
-	(*RescheduleTaskRequest)(nil),      // 53: reparto.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),     // 54: reparto.v1.RescheduleTaskResponse
-	(*RescheduleTasksRequest)(nil),     // 55: reparto.v1.RescheduleTasksRequest
-	(*RescheduleTasksResponse)(nil),    // 56: reparto.v1.RescheduleTasksResponse
-	(*DeleteTaskRequest)(nil),          // 57: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 58: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 59: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 60: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 61: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 62: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 63: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 64: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 65: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 66: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 67: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 68: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 69: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 70: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 71: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 72: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 73: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 74: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 75: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 76: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 77: reparto.v1.ReadOutputResponse
-	nil,                                // 78: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 79: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 80: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 81: reparto.v1.Error.MetadataEntry
-	nil,                                // 82: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 83: reparto.v1.Callback.MetadataEntry
-	nil,                                // 84: reparto.v1.Task.MetadataEntry
-	nil,                                // 85: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 86: google.protobuf.Duration
-	(*Download)(nil),                   // 87: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 88: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 89: reparto.v1.Blob
+	(*StreamCallResponse)(nil),         // 8: reparto.v1.StreamCallResponse
+	(*Piece)(nil),                      // 9: reparto.v1.Piece
+	(*Failure)(nil),                    // 10: reparto.v1.Failure
+	(*SubmitStreamRequest)(nil),        // 11: reparto.v1.SubmitStreamRequest
+	(*StreamTask)(nil),                 // 12: reparto.v1.StreamTask
+	(*SubmitStreamResponse)(nil),       // 13: reparto.v1.SubmitStreamResponse
+	(*ClientLimits)(nil),               // 14: reparto.v1.ClientLimits
+	(*StreamOutcome)(nil),              // 15: reparto.v1.StreamOutcome
+	(*Error)(nil),                      // 16: reparto.v1.Error
+	(*EnqueueRequest)(nil),             // 17: reparto.v1.EnqueueRequest
+	(*EnqueueTask)(nil),                // 18: reparto.v1.EnqueueTask
+	(*After)(nil),                      // 19: reparto.v1.After
+	(*Input)(nil),                      // 20: reparto.v1.Input
+	(*Waiting)(nil),                    // 21: reparto.v1.Waiting
+	(*Cause)(nil),                      // 22: reparto.v1.Cause
+	(*Callback)(nil),                   // 23: reparto.v1.Callback
+	(*Backoff)(nil),                    // 24: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 25: reparto.v1.EnqueueResponse
+	(*EnqueueStreamRequest)(nil),       // 26: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 27: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 28: reparto.v1.Enqueued
+	(*Task)(nil),                       // 29: reparto.v1.Task
+	(*FailedStep)(nil),                 // 30: reparto.v1.FailedStep
+	(*TaskSignal)(nil),                 // 31: reparto.v1.TaskSignal
+	(*StepTry)(nil),                    // 32: reparto.v1.StepTry
+	(*StateCount)(nil),                 // 33: reparto.v1.StateCount
+	(*TaskStep)(nil),                   // 34: reparto.v1.TaskStep
+	(*Attempt)(nil),                    // 35: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 36: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 37: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 38: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 39: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 40: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 41: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 42: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 43: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 44: reparto.v1.CancelTaskResponse
+	(*AnswerTaskRequest)(nil),          // 45: reparto.v1.AnswerTaskRequest
+	(*AnswerTaskResponse)(nil),         // 46: reparto.v1.AnswerTaskResponse
+	(*SendSignalRequest)(nil),          // 47: reparto.v1.SendSignalRequest
+	(*SendSignalResponse)(nil),         // 48: reparto.v1.SendSignalResponse
+	(*RetryTaskRequest)(nil),           // 49: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 50: reparto.v1.RetryTaskResponse
+	(*RepairTaskRequest)(nil),          // 51: reparto.v1.RepairTaskRequest
+	(*RepairTaskResponse)(nil),         // 52: reparto.v1.RepairTaskResponse
+	(*RetryPlan)(nil),                  // 53: reparto.v1.RetryPlan
+	(*RetriedDependents)(nil),          // 54: reparto.v1.RetriedDependents
+	(*RescheduleTaskRequest)(nil),      // 55: reparto.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),     // 56: reparto.v1.RescheduleTaskResponse
+	(*RescheduleTasksRequest)(nil),     // 57: reparto.v1.RescheduleTasksRequest
+	(*RescheduleTasksResponse)(nil),    // 58: reparto.v1.RescheduleTasksResponse
+	(*DeleteTaskRequest)(nil),          // 59: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 60: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 61: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 62: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 63: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 64: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 65: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 66: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 67: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 68: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 69: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 70: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 71: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 72: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 73: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 74: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 75: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 76: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 77: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 78: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 79: reparto.v1.ReadOutputResponse
+	nil,                                // 80: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 81: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 82: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 83: reparto.v1.Error.MetadataEntry
+	nil,                                // 84: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 85: reparto.v1.Callback.MetadataEntry
+	nil,                                // 86: reparto.v1.Task.MetadataEntry
+	nil,                                // 87: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 88: google.protobuf.Duration
+	(*Download)(nil),                   // 89: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 90: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 91: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	78,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	86,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	86,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	86,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
-	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	87,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	79,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
-	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	80,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	81,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	82,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	88,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	86,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	88,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	86,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	86,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	86,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
-	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	86,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
-	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	87,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
-	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	83,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	86,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	86,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	88,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	88,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	88,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	88,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	88,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	33,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	84,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	89,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	89,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	74,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
-	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
-	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	31,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
-	32,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	88,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
-	29,  // 61: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
-	30,  // 62: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
-	28,  // 63: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
-	88,  // 64: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
-	88,  // 65: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
-	88,  // 66: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
-	0,   // 67: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
-	1,   // 68: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	88,  // 69: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	88,  // 70: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	88,  // 71: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	88,  // 72: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	8,   // 73: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	3,   // 74: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 75: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	86,  // 76: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 77: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	27,  // 78: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 79: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	39,  // 80: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 81: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 82: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	88,  // 83: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	88,  // 84: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	85,  // 85: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	27,  // 86: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	27,  // 87: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	8,   // 88: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	27,  // 89: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 90: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	52,  // 91: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	51,  // 92: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
-	47,  // 93: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
-	48,  // 94: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
-	88,  // 95: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 96: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	86,  // 97: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	27,  // 98: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	39,  // 99: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	88,  // 100: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 101: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	86,  // 102: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	39,  // 103: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 104: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	52,  // 105: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	39,  // 106: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 107: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	67,  // 108: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	88,  // 109: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 110: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	88,  // 111: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	86,  // 112: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	86,  // 113: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	88,  // 114: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	19,  // 115: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	20,  // 116: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	30,  // 117: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	16,  // 118: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	86,  // 119: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	27,  // 120: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	27,  // 121: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	74,  // 122: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 123: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	75,  // 124: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	27,  // 125: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 126: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	9,   // 127: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	15,  // 128: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	24,  // 129: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	34,  // 130: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	36,  // 131: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	38,  // 132: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	41,  // 133: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	43,  // 134: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	45,  // 135: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	47,  // 136: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	49,  // 137: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
-	53,  // 138: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	57,  // 139: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	59,  // 140: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	61,  // 141: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	55,  // 142: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	63,  // 143: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	65,  // 144: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	68,  // 145: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	70,  // 146: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	72,  // 147: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	76,  // 148: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 149: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	11,  // 150: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	23,  // 151: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	25,  // 152: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	35,  // 153: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	37,  // 154: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	40,  // 155: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	42,  // 156: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	44,  // 157: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	46,  // 158: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	48,  // 159: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	50,  // 160: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
-	54,  // 161: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	58,  // 162: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	60,  // 163: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	62,  // 164: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	56,  // 165: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	64,  // 166: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	66,  // 167: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	69,  // 168: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	71,  // 169: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	73,  // 170: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	77,  // 171: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	149, // [149:172] is the sub-list for method output_type
-	126, // [126:149] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	80,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	88,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	88,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	88,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	10,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
+	89,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	81,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	9,   // 7: reparto.v1.StreamCallResponse.pieces:type_name -> reparto.v1.Piece
+	7,   // 8: reparto.v1.StreamCallResponse.outcome:type_name -> reparto.v1.SubmitResponse
+	12,  // 9: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	82,  // 10: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	14,  // 11: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	15,  // 12: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	10,  // 13: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	16,  // 14: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	83,  // 15: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	18,  // 16: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	84,  // 17: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	90,  // 18: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 19: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	24,  // 20: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	88,  // 21: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	90,  // 22: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	88,  // 23: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	88,  // 24: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	88,  // 25: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	23,  // 26: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	19,  // 27: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	88,  // 28: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	0,   // 29: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
+	89,  // 30: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	10,  // 31: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	0,   // 32: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
+	10,  // 33: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	85,  // 34: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	88,  // 35: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	88,  // 36: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	28,  // 37: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	18,  // 38: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	28,  // 39: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	16,  // 40: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,   // 41: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	90,  // 42: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,   // 43: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	90,  // 44: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	90,  // 45: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	90,  // 46: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	90,  // 47: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	90,  // 48: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	35,  // 49: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	86,  // 50: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	10,  // 51: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	91,  // 52: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	91,  // 53: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	23,  // 54: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	21,  // 55: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	76,  // 56: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	19,  // 57: reparto.v1.Task.after:type_name -> reparto.v1.After
+	22,  // 58: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	2,   // 59: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
+	33,  // 60: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
+	34,  // 61: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
+	90,  // 62: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	31,  // 63: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
+	32,  // 64: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
+	30,  // 65: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
+	90,  // 66: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
+	90,  // 67: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
+	90,  // 68: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	0,   // 69: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 70: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	90,  // 71: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	90,  // 72: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	90,  // 73: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	90,  // 74: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	10,  // 75: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 76: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	29,  // 77: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	88,  // 78: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 79: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	29,  // 80: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 81: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	41,  // 82: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 83: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 84: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	90,  // 85: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	90,  // 86: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	87,  // 87: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	29,  // 88: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	29,  // 89: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	10,  // 90: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	29,  // 91: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 92: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	54,  // 93: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	53,  // 94: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	49,  // 95: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	50,  // 96: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	90,  // 97: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 98: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 99: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	29,  // 100: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	41,  // 101: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 102: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 103: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 104: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	41,  // 105: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 106: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	54,  // 107: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	41,  // 108: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 109: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	69,  // 110: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	90,  // 111: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 112: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	90,  // 113: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 114: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	88,  // 115: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	90,  // 116: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	21,  // 117: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	22,  // 118: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	32,  // 119: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	18,  // 120: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	88,  // 121: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 122: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 123: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	76,  // 124: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 125: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	77,  // 126: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	29,  // 127: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 128: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 129: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
+	11,  // 130: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	17,  // 131: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	26,  // 132: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	36,  // 133: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	38,  // 134: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	40,  // 135: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	43,  // 136: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	45,  // 137: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	47,  // 138: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	49,  // 139: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	51,  // 140: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	55,  // 141: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	59,  // 142: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	61,  // 143: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	63,  // 144: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	57,  // 145: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	65,  // 146: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	67,  // 147: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	70,  // 148: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	72,  // 149: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	74,  // 150: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	78,  // 151: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 152: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 153: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
+	13,  // 154: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	25,  // 155: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	27,  // 156: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	37,  // 157: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	39,  // 158: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	42,  // 159: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	44,  // 160: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	46,  // 161: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	48,  // 162: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	50,  // 163: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	52,  // 164: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	56,  // 165: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	60,  // 166: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	62,  // 167: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	64,  // 168: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	58,  // 169: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	66,  // 170: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	68,  // 171: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	71,  // 172: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	73,  // 173: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	75,  // 174: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	79,  // 175: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	152, // [152:176] is the sub-list for method output_type
+	128, // [128:152] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -7932,22 +8086,26 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[1].OneofWrappers = []any{
 		(*SubmitResponse_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[4].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[3].OneofWrappers = []any{
+		(*Piece_Data)(nil),
+		(*Piece_Text)(nil),
+	}
+	file_reparto_v1_task_proto_msgTypes[6].OneofWrappers = []any{
 		(*StreamTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[7].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[9].OneofWrappers = []any{
 		(*StreamOutcome_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[12].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[37].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[39].OneofWrappers = []any{
 		(*AnswerTaskRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[39].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[41].OneofWrappers = []any{
 		(*SendSignalRequest_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[69].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[71].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -7958,7 +8116,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	TaskService_Submit_FullMethodName             = "/reparto.v1.TaskService/Submit"
+	TaskService_StreamCall_FullMethodName         = "/reparto.v1.TaskService/StreamCall"
 	TaskService_SubmitStream_FullMethodName       = "/reparto.v1.TaskService/SubmitStream"
 	TaskService_Enqueue_FullMethodName            = "/reparto.v1.TaskService/Enqueue"
 	TaskService_EnqueueStream_FullMethodName      = "/reparto.v1.TaskService/EnqueueStream"
@@ -53,6 +54,7 @@ const (
 // CHOOSE A METHOD. Submit and SubmitStream return the outcome and keep tasks in memory.
 // Submit takes one task a call: easy from any language and from grpcurl. SubmitStream
 // carries any number of tasks, and a task costs a fraction of what a call costs.
+// StreamCall is Submit for a task whose answer comes piece by piece.
 // Enqueue is for tasks that must outlive their client and the balancer: it returns when
 // they are on disk, and WaitTask and GetTask return their outcome until their retention
 // has passed. RunTask is both in one call, for phones and browsers whose connections
@@ -97,7 +99,30 @@ type TaskServiceClient interface {
 	// call is cancelled or its connection breaks, the task is cancelled. If the task_id
 	// joins a task that exists already, this call keeps its own time limit: it gets
 	// TASK_EXPIRED when that passes, and the other task continues.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	Submit(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
+	// StreamCall submits one task, and streams what its handler emits. Nothing is stored.
+	//
+	//  1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
+	//     After 15 s without a response, an empty one shows that the connection works.
+	//  2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
+	//     if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
+	//
+	// Until the first piece, the task is retried like any other. After it, the task never starts
+	// again: a failure is its outcome, and so is WORKER_LOST. If pieces are missing, the stream
+	// ends with DATA_LOSS · STREAM_BROKEN. Don't submit a task again once a piece has come.
+	//
+	// A client that cancels the call cancels the task. One that reads slowly slows its own handler.
+	// If it takes nothing for a minute, the stream ends with ABORTED · SEND_BLOCKED. If unread pieces
+	// fill a quarter of the balancer's memory, the streams that have stalled for longest end with
+	// RESOURCE_EXHAUSTED · SLOW_CONSUMER.
+	//
+	// The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
+	// nobody could join the call, and so is a function whose limits make the balancer store its
+	// calls. An older balancer answers UNIMPLEMENTED, which the SDKs report as FEATURE_MISSING.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	StreamCall(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StreamCallResponse], error)
 	// SubmitStream submits tasks and returns their outcomes, with many in flight.
 	//
 	//  1. The balancer sends the first response: `limits` and nothing else.
@@ -276,9 +301,28 @@ func (c *taskServiceClient) Submit(ctx context.Context, in *SubmitRequest, opts 
 	return out, nil
 }
 
+func (c *taskServiceClient) StreamCall(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StreamCallResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[0], TaskService_StreamCall_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SubmitRequest, StreamCallResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_StreamCallClient = grpc.ServerStreamingClient[StreamCallResponse]
+
 func (c *taskServiceClient) SubmitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitStreamRequest, SubmitStreamResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[0], TaskService_SubmitStream_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[1], TaskService_SubmitStream_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +345,7 @@ func (c *taskServiceClient) Enqueue(ctx context.Context, in *EnqueueRequest, opt
 
 func (c *taskServiceClient) EnqueueStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[EnqueueStreamRequest, EnqueueStreamResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[1], TaskService_EnqueueStream_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[2], TaskService_EnqueueStream_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -484,7 +528,7 @@ func (c *taskServiceClient) RunTask(ctx context.Context, in *RunTaskRequest, opt
 
 func (c *taskServiceClient) WatchTasks(ctx context.Context, in *WatchTasksRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTasksResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[2], TaskService_WatchTasks_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[3], TaskService_WatchTasks_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -503,7 +547,7 @@ type TaskService_WatchTasksClient = grpc.ServerStreamingClient[WatchTasksRespons
 
 func (c *taskServiceClient) ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadOutputResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[3], TaskService_ReadOutput_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[4], TaskService_ReadOutput_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -529,6 +573,7 @@ type TaskService_ReadOutputClient = grpc.ServerStreamingClient[ReadOutputRespons
 // CHOOSE A METHOD. Submit and SubmitStream return the outcome and keep tasks in memory.
 // Submit takes one task a call: easy from any language and from grpcurl. SubmitStream
 // carries any number of tasks, and a task costs a fraction of what a call costs.
+// StreamCall is Submit for a task whose answer comes piece by piece.
 // Enqueue is for tasks that must outlive their client and the balancer: it returns when
 // they are on disk, and WaitTask and GetTask return their outcome until their retention
 // has passed. RunTask is both in one call, for phones and browsers whose connections
@@ -573,7 +618,30 @@ type TaskServiceServer interface {
 	// call is cancelled or its connection breaks, the task is cancelled. If the task_id
 	// joins a task that exists already, this call keeps its own time limit: it gets
 	// TASK_EXPIRED when that passes, and the other task continues.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	Submit(context.Context, *SubmitRequest) (*SubmitResponse, error)
+	// StreamCall submits one task, and streams what its handler emits. Nothing is stored.
+	//
+	//  1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
+	//     After 15 s without a response, an empty one shows that the connection works.
+	//  2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
+	//     if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
+	//
+	// Until the first piece, the task is retried like any other. After it, the task never starts
+	// again: a failure is its outcome, and so is WORKER_LOST. If pieces are missing, the stream
+	// ends with DATA_LOSS · STREAM_BROKEN. Don't submit a task again once a piece has come.
+	//
+	// A client that cancels the call cancels the task. One that reads slowly slows its own handler.
+	// If it takes nothing for a minute, the stream ends with ABORTED · SEND_BLOCKED. If unread pieces
+	// fill a quarter of the balancer's memory, the streams that have stalled for longest end with
+	// RESOURCE_EXHAUSTED · SLOW_CONSUMER.
+	//
+	// The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
+	// nobody could join the call, and so is a function whose limits make the balancer store its
+	// calls. An older balancer answers UNIMPLEMENTED, which the SDKs report as FEATURE_MISSING.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	StreamCall(*SubmitRequest, grpc.ServerStreamingServer[StreamCallResponse]) error
 	// SubmitStream submits tasks and returns their outcomes, with many in flight.
 	//
 	//  1. The balancer sends the first response: `limits` and nothing else.
@@ -745,6 +813,9 @@ type UnimplementedTaskServiceServer struct{}
 func (UnimplementedTaskServiceServer) Submit(context.Context, *SubmitRequest) (*SubmitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Submit not implemented")
 }
+func (UnimplementedTaskServiceServer) StreamCall(*SubmitRequest, grpc.ServerStreamingServer[StreamCallResponse]) error {
+	return status.Error(codes.Unimplemented, "method StreamCall not implemented")
+}
 func (UnimplementedTaskServiceServer) SubmitStream(grpc.BidiStreamingServer[SubmitStreamRequest, SubmitStreamResponse]) error {
 	return status.Error(codes.Unimplemented, "method SubmitStream not implemented")
 }
@@ -849,6 +920,17 @@ func _TaskService_Submit_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _TaskService_StreamCall_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(SubmitRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(TaskServiceServer).StreamCall(m, &grpc.GenericServerStream[SubmitRequest, StreamCallResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_StreamCallServer = grpc.ServerStreamingServer[StreamCallResponse]
 
 func _TaskService_SubmitStream_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(TaskServiceServer).SubmitStream(&grpc.GenericServerStream[SubmitStreamRequest, SubmitStreamResponse]{ServerStream: stream})
@@ -1295,6 +1377,11 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "StreamCall",
+			Handler:       _TaskService_StreamCall_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "SubmitStream",
 			Handler:       _TaskService_SubmitStream_Handler,

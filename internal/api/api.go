@@ -16,6 +16,7 @@ import (
 	"reparto/internal/api/admission"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 	"reparto/internal/engine/scheduler"
 )
 
@@ -61,6 +62,7 @@ type Tasks struct {
 	taskReads chan struct{} // holds a token for each reader of output that reads its task
 
 	waitingReaders waitingReaders
+	pipes          *output.Pipes
 }
 
 // Admin implements AdminService.
@@ -104,6 +106,7 @@ func New(b Backend, o Options) *Services {
 	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, admin: s.Admin, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
 	s.Tasks.taskReads = make(chan struct{}, maxTaskReads)
 	s.Tasks.seal.store = b
+	s.Tasks.pipes = output.NewPipes(o.Account)
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.serveOthers()
 	s.limitOwners()

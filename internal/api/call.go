@@ -13,9 +13,11 @@ import (
 	"reparto/internal/api/auth"
 )
 
-// lasting are the unary methods that may take minutes.
+// lasting are the methods that count as calls, and may take minutes.
 var lasting = map[string]bool{
 	AnyMethod: true,
+
+	pb.TaskService_StreamCall_FullMethodName: true,
 
 	pb.TaskService_Submit_FullMethodName: true, pb.TaskService_RunTask_FullMethodName: true, pb.TaskService_WaitTask_FullMethodName: true,
 }
@@ -30,8 +32,8 @@ func public(method string) bool { return strings.HasPrefix(method, "/grpc.health
 func (s *Services) Admit(ctx context.Context, method string, credentials auth.Credentials, stream bool) (context.Context, *admission.Caller, error) {
 	ctx, caller, err := s.admission.Admit(ctx, admission.Request{
 		Credentials: credentials, Remote: remote(ctx), Right: rightTo[method], Public: public(method),
-		// An EnqueueStream only replaces unary calls, so it must not displace other streams.
-		Stream:  stream && method != pb.TaskService_EnqueueStream_FullMethodName,
+		// These only replace unary calls, so they must not displace other streams.
+		Stream:  stream && method != pb.TaskService_EnqueueStream_FullMethodName && method != pb.TaskService_StreamCall_FullMethodName,
 		Lasting: stream || lasting[method],
 	})
 	if err = Refuse(err); err != nil {

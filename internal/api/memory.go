@@ -32,7 +32,8 @@ func (s *shared) takeMemory(ctx context.Context, kind account.Kind, bytes int) (
 
 // HoldStream takes memory for a stream that a border serves itself, or returns its refusal.
 func (s *Services) HoldStream(ctx context.Context, method string) (account.Holding, error) {
-	if method == pb.TaskService_WatchTasks_FullMethodName || method == pb.TaskService_ReadOutput_FullMethodName {
+	switch method {
+	case pb.TaskService_WatchTasks_FullMethodName, pb.TaskService_ReadOutput_FullMethodName, pb.TaskService_StreamCall_FullMethodName:
 		return account.Holding{}, nil // they take theirs at every border
 	}
 	return s.takeMemory(ctx, account.Streams, streamBytes)

@@ -74,13 +74,18 @@ func (s *Tasks) outputRequest(req *pb.ReadOutputRequest) (r output.Request, err 
 		}
 		r.Kinds = r.Kinds.With(output.Kind(k))
 	}
-	if r.Follow = req.GetFollow(); s.features()&feature.Output == 0 {
-		return r, &refusal{
+	r.Follow = req.GetFollow()
+	return r, s.checkOutputFeature()
+}
+
+func (s *Tasks) checkOutputFeature() error {
+	if s.features()&feature.Output == 0 {
+		return &refusal{
 			code: codes.Unimplemented, reason: string(reason.FeatureMissing), metadata: map[string]string{"feature": feature.Output.Names()[0]},
 			message: `no output is stored while an older balancer shares the store, or its tables are older; update all balancers, and run "reparto store migrate"`,
 		}
 	}
-	return r, nil
+	return nil
 }
 
 // visibleKinds returns the kinds that a caller gets. It refuses a caller who may not see one that it

@@ -12,6 +12,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 )
 
 // call is the dispatch.Waiter of one task. A pool reuses it.
@@ -21,6 +22,7 @@ type call struct {
 	id    string
 	o     task.Outcome
 	err   error
+	pipe  *output.Pipe // nil unless the task streams
 }
 
 func newCall() any { return &call{done: make(chan struct{}, 1)} }
@@ -36,31 +38,42 @@ func (c *call) Done(finished []dispatch.Finished) {
 // task was refused or got no verdict. If ctx ends first, the task is cancelled once no other caller waits for it and
 // the request's linger has passed.
 func (s *Tasks) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	c := s.calls.Get().(*call)
+	defer s.release(c)
+	linger, err := s.prepare(ctx, &c.batch[0].Task, req)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.submitAndWait(ctx, c, linger); err != nil {
+		return nil, err
+	}
+	return s.respond(ctx, c, req)
+}
+
+// prepare checks a request and the caller's rights, and writes its task to t.
+func (s *Tasks) prepare(ctx context.Context, t *task.Task, req *pb.SubmitRequest) (linger time.Duration, _ error) {
 	now := time.Now()
 	timeout, err := duration("timeout", req.GetTimeout())
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	attemptTimeout, err := duration("attempt_timeout", req.GetAttemptTimeout())
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	linger, err := duration("linger", req.GetLinger())
+	linger, err = duration("linger", req.GetLinger())
 	if err == nil {
 		err = s.CheckLinger(linger, req.GetTaskId())
 	}
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	c := s.calls.Get().(*call)
-	defer s.release(c)
-	t := &c.batch[0].Task
 	upload, err := s.blobs.upload(t, req.GetPayloadRef(), &req.TaskId)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	if err := s.limits.task(t, now, req, req.OptionalText != nil, timeout, attemptTimeout); err != nil {
-		return nil, err
+		return 0, err
 	}
 	t.TakesBlob = req.GetDownloadResult() && s.opt.Payloads != nil
 	if end, ok := ctx.Deadline(); ok && linger == 0 && (timeout == 0 || end.Before(t.Deadline)) {
@@ -70,15 +83,14 @@ func (s *Tasks) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitRe
 		}
 	}
 	if err := admit(ctx, now, t); err != nil {
-		return nil, err
+		return 0, err
 	}
-	if err := s.blobs.accept(ctx, t, upload); err != nil {
-		return nil, err
-	}
-	if err := s.submitAndWait(ctx, c, linger); err != nil {
-		return nil, err
-	}
-	resp := submitResponse(c.id, &c.o, req.OptionalText != nil)
+	return linger, s.blobs.accept(ctx, t, upload)
+}
+
+// respond returns the response for a call that has its verdict.
+func (s *Tasks) respond(ctx context.Context, c *call, req *pb.SubmitRequest) (resp *pb.SubmitResponse, err error) {
+	resp = submitResponse(c.id, &c.o, req.OptionalText != nil)
 	if c.o.Blob != nil {
 		err = s.blobs.submitBlob(ctx, resp, c.o.Blob, req.GetDownloadResult())
 	}
@@ -110,19 +122,17 @@ func (s *Tasks) submitAndWait(ctx context.Context, c *call, linger time.Duration
 	if err := c.batch[0].Err; err != nil {
 		return Refuse(err)
 	}
+	var broken <-chan struct{}
+	if c.pipe != nil {
+		broken = c.pipe.Broken()
+	}
 	select {
 	case <-c.done:
+	case <-broken:
+		s.abandon(c, 0)
+		return brokenStream(c.pipe.Err())
 	case <-ctx.Done():
-		if linger > 0 {
-			s.backend.Linger(c, linger, c.batch[0].Ticket)
-		} else {
-			s.backend.Abandon(c, c.batch[0].Ticket)
-		}
-		// Done is not called any more, but may have been called before.
-		select {
-		case <-c.done:
-		default:
-		}
+		s.abandon(c, linger)
 		return status.FromContextError(ctx.Err()).Err()
 	}
 	if c.err != nil {
@@ -133,6 +143,20 @@ func (s *Tasks) submitAndWait(ctx context.Context, c *call, linger time.Duration
 	}
 	s.log.sent(c.id)
 	return nil
+}
+
+// abandon withdraws c from its task.
+func (s *Tasks) abandon(c *call, linger time.Duration) {
+	if linger > 0 {
+		s.backend.Linger(c, linger, c.batch[0].Ticket)
+	} else {
+		s.backend.Abandon(c, c.batch[0].Ticket)
+	}
+	// Done is not called any more, but may have been called before.
+	select {
+	case <-c.done:
+	default:
+	}
 }
 
 // admit checks that the caller may submit the task now, and makes it the task's owner.
@@ -148,7 +172,7 @@ func admit(ctx context.Context, now time.Time, t *task.Task) error {
 
 func (s *Tasks) release(c *call) {
 	c.batch[0] = dispatch.Submission{}
-	c.id, c.o, c.err = "", task.Outcome{}, nil
+	c.id, c.o, c.err, c.pipe = "", task.Outcome{}, nil, nil
 	s.calls.Put(c)
 }
 

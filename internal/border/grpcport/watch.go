@@ -1,6 +1,8 @@
 package grpcport
 
 import (
+	"time"
+
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
@@ -17,13 +19,20 @@ func (s *taskService) WatchTasks(req *pb.WatchTasksRequest, stream grpc.ServerSt
 
 // sendAll calls run, and returns with it or once one of its sends is blocked.
 func (s *taskService) sendAll(stream grpc.ServerStream, run func(*sendWatch) error) error {
-	sends := startSendWatch(stream, s.limits.SendLimit)
+	return s.sendUntil(stream, s.limits.SendLimit, nil, run)
+}
+
+// sendUntil is sendAll with a limit for a send. It also returns with an error from interrupted.
+func (s *taskService) sendUntil(stream grpc.ServerStream, limit time.Duration, interrupted <-chan error, run func(*sendWatch) error) error {
+	sends := startSendWatch(stream, limit)
 	defer sends.ticker.Stop()
 	ended := make(chan error, 1)
 	s.events.run(stream.Context(), ended, func() error { return run(sends) })
 	for {
 		select {
 		case err := <-ended:
+			return err
+		case err := <-interrupted:
 			return err
 		case <-sends.ticker.C:
 			if sends.blocked() {

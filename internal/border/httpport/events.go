@@ -146,9 +146,11 @@ func event(id, name string, line []byte) string {
 }
 
 // write fails if the client has not read earlier events in time.
-func (s *events) write(text string) error {
+func (s *events) write(text string) error { return s.writeBytes([]byte(text)) }
+
+func (s *events) writeBytes(text []byte) error {
 	s.w.extend()
-	if _, err := s.w.Write([]byte(text)); err != nil {
+	if _, err := s.w.Write(text); err != nil {
 		return errUnread
 	}
 	if err := http.NewResponseController(s.w.ResponseWriter).Flush(); err != nil {

@@ -141,8 +141,12 @@ func itemEvent(it *pb.OutputItem) (name string, data any) {
 	case *pb.OutputItem_Progress:
 		return "progress", progressEvent{c.Progress.GetPercent(), c.Progress.GetMessage()}
 	}
-	if !utf8.Valid(it.GetData()) {
-		return "data", bytesEvent{it.GetData(), it.GetStep()}
+	return "data", dataEvent(it.GetData(), it.GetStep())
+}
+
+func dataEvent(data []byte, step string) any {
+	if !utf8.Valid(data) {
+		return bytesEvent{data, step}
 	}
-	return "data", textEvent{string(it.GetData()), it.GetStep()}
+	return textEvent{string(data), step}
 }

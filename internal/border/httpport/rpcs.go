@@ -103,6 +103,7 @@ func addTrace(req proto.Message, parent string) {
 func (b *Border) addStreams(common connect.HandlerOption) {
 	addStream(b, pb.TaskService_WatchTasks_FullMethodName, common, b.watch)
 	addStream(b, pb.TaskService_ReadOutput_FullMethodName, common, b.readOutput)
+	addStream(b, pb.TaskService_StreamCall_FullMethodName, common, b.streamCall)
 }
 
 func addStream[Request proto.Message, Response any](

@@ -32,6 +32,7 @@ func (b *Border) plain() map[string]route {
 	waits := names{query: []string{waitParameter.name}}
 	return map[string]route{
 		"POST /v1/functions/{function...}":      {b.runFunction, names{headers: functionHeaders, misplaced: []string{waitParameter.name, "async", "idempotency_key"}}},
+		"POST /v1/streams/{function...}":        {b.streamFunction, names{headers: functionHeaders}},
 		"GET /v1/tasks":                         {b.listTasks, names{query: append(namesOf(listParameters), "metadata"), misplaced: []string{"status"}}},
 		"GET /v1/tasks/{id}":                    {b.getTask, names{query: []string{waitParameter.name, stepsParameter.name}}},
 		"GET /v1/tasks/{id}/result":             {b.getResult, waits},

@@ -61,10 +61,11 @@ func (s *State) ForeignOutput(ses *Session, token uint64) Waiter {
 	return Waiter{}
 }
 
-// HasOutput returns task.Task.HasOutput, or false if the task is not in the tables.
-func (s *State) HasOutput(ref Ref) bool {
+// CallerTakesOutput reports whether the caller of a submitted task streams, or the owner of a foreign task takes its
+// output. It returns false if the task is not in the tables.
+func (s *State) CallerTakesOutput(ref Ref) bool {
 	e := s.tasks.get(ref)
-	return e != nil && e.task.HasOutput
+	return e != nil && (e.task.Stream != task.NoStream || e.foreign() && e.task.HasOutput)
 }
 
 // running returns the task whose running attempt the session holds under a token, or nil.

@@ -197,7 +197,7 @@ func (ho *Handovers) Lose(now time.Time, ses *Session, l Loss) {
 	if current {
 		p.company = companyAtPeer(e, ses)
 		e.ranAt(l.WorkerID, l.Token)
-		ho.core.awaitWorker(now, e, p, false)
+		ho.core.awaitWorker(now, e, p, Leaving{})
 	} else if e != nil {
 		e.removeLate(a)
 	}

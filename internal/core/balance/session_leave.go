@@ -93,7 +93,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 				back = append(back, e)
 			}
 		default:
-			s.awaitWorker(now, e, p, l.Broken)
+			s.awaitWorker(now, e, p, l)
 		}
 	}
 	for _, e := range slices.Backward(back) { // the owner of the first task gets the next turn
@@ -108,7 +108,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 
 // awaitWorker makes a task wait for its worker if the stream broke, or else counts it
 // as lost.
-func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, broken bool) {
+func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, l Leaving) {
 	e.current = nil
 	past := s.recordPast(e, p)
 	past.lost = true
@@ -116,11 +116,11 @@ func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, broken bool)
 		s.cancelForShutdown(now, e)
 		return
 	}
-	if broken && !s.draining {
+	if l.Broken && !s.draining {
 		until := now.Add(s.opt.ReconnectWindow)
 		e.awaitedAttempt = e.pastIndex(past)
 		s.waitFor(e, task.WaitWorker, until)
-		s.sessions.disconnected.add(p.worker, e.ref, until)
+		s.sessions.disconnected.add(p.worker, e.ref, until).run = l.Session.Run
 		return
 	}
 	s.loseAttempt(now, e, past)
@@ -182,13 +182,19 @@ func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
 // them. Restored tasks keep waiting for a peer: it claims them only after it has learned
 // that this balancer holds their node journal.
 func (s *State) loseUnclaimed(now time.Time, ses *Session) {
-	for _, ref := range s.sessions.disconnected.take(ses.WorkerID) {
+	before := s.sessions.disconnected.take(ses.WorkerID)
+	for _, ref := range before.tasks {
 		e := s.tasks.get(ref)
 		if e == nil || e.awaitedAttempt == 0 {
 			continue
 		}
 		p := &e.past()[e.awaitedAttempt-1]
-		if restored := p.lastHeard.IsZero(); p.worker == ses.WorkerID && !(restored && ses.remote()) {
+		restored := p.lastHeard.IsZero()
+		switch {
+		case p.worker != ses.WorkerID, restored && ses.remote():
+		case e.task.Stream == task.StreamAwaited && ses.Run.follows(before.run) && ses.adopted[p.token] == nil:
+			s.requeueUndelivered(now, e, p)
+		default:
 			s.loseAwaited(now, e)
 		}
 	}
@@ -313,9 +319,10 @@ type disconnectedWorkers struct {
 type disconnectedWorker struct {
 	until time.Time
 	tasks []Ref
+	run   Run // of the session that has ended
 }
 
-func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {
+func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) *disconnectedWorker {
 	w := a.byWorker[worker]
 	if w == nil {
 		w = &disconnectedWorker{}
@@ -326,16 +333,17 @@ func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {
 	if a.nextExpiry.IsZero() || w.until.Before(a.nextExpiry) {
 		a.nextExpiry = w.until
 	}
+	return w
 }
 
-// take removes and returns the tasks that wait for a worker.
-func (a *disconnectedWorkers) take(worker string) []Ref {
+// take removes and returns a worker, with the tasks that wait for it.
+func (a *disconnectedWorkers) take(worker string) disconnectedWorker {
 	w := a.byWorker[worker]
 	if w == nil {
-		return nil
+		return disconnectedWorker{}
 	}
 	delete(a.byWorker, worker)
-	return w.tasks
+	return *w
 }
 
 // expire drops the workers that have not reconnected within their window.

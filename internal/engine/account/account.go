@@ -35,18 +35,19 @@ const (
 	Streams   // of workers and of clients that bring tasks
 	Calls     // that wait for an outcome
 	Readers   // of output and of changes, with what they have yet to send
+	Pieces    // of calls that stream, which their callers have not read
 	Responses // outcomes that clients of streams have not read
 	Other     // see Account.Audit
 	kinds
 )
 
-var names = [kinds]string{"tasks", "keys", "attempts", "dependencies", "outcomes", "output", "connections", "streams", "calls", "readers", "responses", "other"}
+var names = [kinds]string{"tasks", "keys", "attempts", "dependencies", "outcomes", "output", "connections", "streams", "calls", "readers", "pieces", "responses", "other"}
 
 func (k Kind) String() string { return names[k] }
 
 // reserves has the sixteenths of the limit that each kind gets even if the account is full. Without
 // workers, for example, it would stay full.
-var reserves = [kinds]int{Connections: 2, Streams: 2, Calls: 1, Readers: 1}
+var reserves = [kinds]int{Connections: 2, Streams: 2, Calls: 1, Readers: 1, Pieces: 1}
 
 // reserve returns these in bytes. The least suffices for one batch of output, or some dozen calls.
 func (k Kind) reserve(limit int) int { return reserves[k] * max(limit/16, 2<<20) }

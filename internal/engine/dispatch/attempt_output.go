@@ -47,7 +47,7 @@ func (s *session) Output(all []Output) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, o := range all {
-		if len(o.Items) == 0 || s.passToOwner(o) {
+		if len(o.Items) == 0 || s.passToOwner(o) || s.passToCaller(o) {
 			continue
 		}
 		if from, ok := s.acceptOutput(o.Token); ok {
@@ -94,9 +94,12 @@ func (s *session) keepProgress(token uint64, p Progress) {
 	}
 }
 
-// endOutput is like Dispatcher.endOutput, also for foreign tasks.
+// endOutput is like Dispatcher.endOutput, also for foreign tasks and those that stream.
 func (s *session) endOutput(r *Result) {
-	if r.OutputItems > 0 && !s.passToOwner(Output{r.Token, []output.Item{{Position: output.Position{Number: r.OutputItems}}}}) {
+	if r.OutputItems == 0 || s.endForCaller(r) {
+		return
+	}
+	if !s.passToOwner(Output{r.Token, []output.Item{{Position: output.Position{Number: r.OutputItems}}}}) {
 		s.d.endOutput(r)
 	}
 }
@@ -125,10 +128,10 @@ func (d *Dispatcher) skipOvertakenOutput(r *Result) {
 
 // takesOutput reports whether the worker of an Assign may send output. The caller holds d.mu.
 func (d *Dispatcher) takesOutput(e *balance.Effect) bool {
-	if e.Foreign {
-		return d.state.HasOutput(e.Ref)
+	if e.Durable && !e.Foreign {
+		return d.opt.takesOutput()
 	}
-	return e.Durable && d.opt.takesOutput()
+	return d.state.CallerTakesOutput(e.Ref)
 }
 
 func (o *Options) takesOutput() bool { return o.TakesOutput == nil || o.TakesOutput() }

@@ -1,0 +1,197 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
+	"reparto/internal/engine/output"
+)
+
+// StreamOptions is what a border adds to a call that streams. The zero value works.
+type StreamOptions struct {
+	// Once allows no attempt after one that may have begun. Default: none after the first piece.
+	Once bool
+	// Interrupt makes a send that blocks fail. Another goroutine calls it, with the call's error, if the pieces that
+	// the caller has not read were dropped. Default: the call ends when the send has returned.
+	Interrupt func(err error)
+}
+
+// ServeStreamCall serves the RPC StreamCall. It calls send from one goroutine; send may block.
+func (s *Tasks) ServeStreamCall(
+	ctx context.Context, req *pb.SubmitRequest, o StreamOptions, send func(*pb.StreamCallResponse) error,
+) error {
+	asText := req.OptionalText != nil
+	outcome, err := s.CallStreaming(ctx, req, o, func(pieces [][]byte) error {
+		return send(&pb.StreamCallResponse{Pieces: piecesToWire(pieces, asText)})
+	})
+	if err != nil {
+		return err
+	}
+	return send(&pb.StreamCallResponse{Outcome: outcome})
+}
+
+func piecesToWire(pieces [][]byte, asText bool) []*pb.Piece {
+	list := make([]*pb.Piece, len(pieces))
+	for i, data := range pieces {
+		if asText && utf8.Valid(data) {
+			list[i] = &pb.Piece{Content: &pb.Piece_Text{Text: string(data)}}
+		} else {
+			list[i] = &pb.Piece{Content: &pb.Piece_Data{Data: data}}
+		}
+	}
+	return list
+}
+
+// CallStreaming is like Submit, and first passes to send what the handler emits. An empty list is a sign of life. send
+// must not keep the list. While send blocks, so does that handler; its error cancels the task, and is returned.
+func (s *Tasks) CallStreaming(
+	ctx context.Context, req *pb.SubmitRequest, o StreamOptions, send func(pieces [][]byte) error,
+) (*pb.SubmitResponse, error) {
+	if err := s.checkStreamed(req); err != nil {
+		return nil, err
+	}
+	c := s.calls.Get().(*call)
+	defer s.release(c)
+	t := &c.batch[0].Task
+	if _, err := s.prepare(ctx, t, req); err != nil {
+		return nil, err
+	}
+	t.Stream = task.StreamAwaited
+	if o.Once {
+		t.RunAtMostOnce()
+	}
+	held, err := s.takeMemory(ctx, account.Readers, streamBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer held.Release()
+	c.pipe = s.pipes.Open(admission.From(ctx).Owner())
+	defer c.pipe.Close()
+	stream := streamedCall{s: s, c: c, send: send, interrupt: o.Interrupt}
+	if err := stream.run(ctx); err != nil {
+		return nil, err
+	}
+	return s.respond(ctx, c, req)
+}
+
+// checkStreamed refuses what a call that streams can't have.
+func (s *Tasks) checkStreamed(req *pb.SubmitRequest) error {
+	const unjoinable = "is given for a call that streams, whose pieces are not kept for a second caller; " +
+		"leave it out, or enqueue the task and follow its output"
+	switch {
+	case req.GetTaskId() != "":
+		return Invalid("task_id", unjoinable)
+	case req.GetLinger().AsDuration() != 0:
+		return Invalid("linger", unjoinable)
+	case req.GetPayloadRef() != "":
+		return Invalid("payload_ref", "is given for a call that streams, which has no task ID for an upload; "+
+			"send the payload itself, or enqueue the task and follow its output")
+	}
+	return s.checkOutputFeature() // an older balancer of the cluster would drop the pieces of its workers
+}
+
+// Pipe implements dispatch.PieceWaiter.
+func (c *call) Pipe() *output.Pipe { return c.pipe }
+
+// streamedCall is one call of CallStreaming.
+type streamedCall struct {
+	s         *Tasks
+	c         *call
+	send      func([][]byte) error
+	interrupt func(error)
+	hasSent   bool // since the last tick
+}
+
+// ackInterval is the longest that a piece stays unacknowledged after its caller has taken it.
+const ackInterval = time.Second
+
+// run submits the task, and sends its pieces until it has a verdict.
+func (sc *streamedCall) run(ctx context.Context) error {
+	pipe := sc.c.pipe
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	wanted, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended := make(chan error, 1)
+	helpers.Go(func() { // the only goroutine that send can't block
+		ended <- sc.s.submitAndWait(wanted, sc.c, 0)
+		select {
+		case <-pipe.Broken():
+		case <-wanted.Done():
+		}
+		if err := pipe.Err(); errors.Is(err, output.ErrStalled) && sc.interrupt != nil {
+			sc.interrupt(brokenStream(err))
+		}
+	})
+	err := sc.pump(ctx, ended)
+	if broken := pipe.Err(); broken != nil {
+		return brokenStream(broken)
+	}
+	if err == nil && sc.c.o.Failure == nil && !pipe.IsWhole() {
+		return brokenStream(output.ErrGap)
+	}
+	return err
+}
+
+// pump sends pieces and signs of life. It returns the error of a send, or that of ended after the last piece.
+func (sc *streamedCall) pump(ctx context.Context, ended <-chan error) error {
+	silence := sc.s.silence()
+	interval := min(ackInterval, silence)
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	var silent time.Duration
+	for {
+		var err error
+		select {
+		case <-sc.c.pipe.Ready():
+			_, err = sc.sendNext()
+		case <-tick.C:
+			sc.c.pipe.Acknowledge()
+			silent += interval
+			if sc.hasSent {
+				silent, sc.hasSent = interval, false
+			}
+			if silent+interval > silence {
+				silent, err = 0, sc.send(nil)
+			}
+		case verdict := <-ended:
+			for more := true; more && err == nil && ctx.Err() == nil; {
+				more, err = sc.sendNext()
+			}
+			return cmp.Or(err, verdict, status.FromContextError(ctx.Err()).Err())
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (sc *streamedCall) sendNext() (more bool, _ error) {
+	if pieces := sc.c.pipe.Next(); len(pieces) > 0 {
+		if err := sc.send(pieces); err != nil {
+			return false, err
+		}
+		sc.hasSent = true
+	}
+	return sc.c.pipe.Sent(), nil
+}
+
+// brokenStream returns the refusal for an error of a pipe.
+func brokenStream(err error) error {
+	if errors.Is(err, output.ErrStalled) {
+		return NewRefusal(codes.ResourceExhausted, reason.SlowConsumer, err.Error()+"; read faster, or raise --memory")
+	}
+	return NewRefusal(codes.DataLoss, reason.StreamBroken, err.Error()+"; the answer is not whole")
+}

@@ -1,0 +1,54 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// The caller of a task that streams takes pieces of the answer while the handler runs. The State holds none of them.
+// It says which attempt may send some, and allows no other attempt or result after the first piece.
+
+// StreamingCaller returns the waiter of a task that streams, if the token is that of its running attempt. Otherwise it
+// returns the zero Waiter. With hasPiece, the attempt becomes the last.
+func (s *State) StreamingCaller(ses *Session, token uint64, hasPiece bool) Waiter {
+	e := s.running(ses, token)
+	if e == nil || e.task.Stream == task.NoStream {
+		return Waiter{}
+	}
+	if hasPiece {
+		e.task.Stream = task.StreamBegun
+		e.task.RunAtMostOnce()
+	}
+	return e.waiter
+}
+
+// mayMissPieces reports whether the caller's pieces may not be those of r, which has not come in the session of the
+// running attempt.
+func (e *entry) mayMissPieces(r *Result) bool {
+	return e.task.Stream == task.StreamBegun || e.task.Stream == task.StreamAwaited && r.OutputItems > 0
+}
+
+// hasNotBegun reports whether the worker promises with f that the running attempt had no effect.
+func (e *entry) hasNotBegun(f *task.Failure) bool {
+	return f.Reason == task.ReasonNotBegun && e.task.Stream == task.StreamAwaited
+}
+
+// requeueUndelivered is for a task that waits for its worker, whose assignment has never arrived there.
+func (s *State) requeueUndelivered(now time.Time, e *entry, p *pastAttempt) {
+	e.awaitedAttempt, p.lost = 0, false
+	s.retryReturned(now, e)
+}
+
+// Run identifies one registration of a worker's process. The zero Run is that of a worker that names none.
+type Run struct {
+	ID           string
+	Registration uint64 // counts the registrations of the process
+}
+
+// follows reports whether r is the next registration of the same process. Its claims then list all that the process
+// has begun and this balancer has not acknowledged. A registration in between may have reached another balancer, which
+// would have acknowledged the results.
+func (r Run) follows(before Run) bool {
+	return r.ID != "" && r.ID == before.ID && r.Registration == before.Registration+1
+}

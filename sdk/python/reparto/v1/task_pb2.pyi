@@ -560,6 +560,14 @@ class OutputItem(_message.Message):
     step: str
     def __init__(self, attempt: _Optional[int] = ..., number: _Optional[int] = ..., data: _Optional[bytes] = ..., log: _Optional[str] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., step: _Optional[str] = ..., begins: bool = ...) -> None: ...
 
+class Piece(_message.Message):
+    __slots__ = ["data", "text"]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    text: str
+    def __init__(self, data: _Optional[bytes] = ..., text: _Optional[str] = ...) -> None: ...
+
 class ReadOutputRequest(_message.Message):
     __slots__ = ["after", "follow", "kinds", "task_id"]
     AFTER_FIELD_NUMBER: _ClassVar[int]
@@ -815,6 +823,14 @@ class StepTry(_message.Message):
     name: str
     try_number: int
     def __init__(self, name: _Optional[str] = ..., try_number: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
+
+class StreamCallResponse(_message.Message):
+    __slots__ = ["outcome", "pieces"]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    PIECES_FIELD_NUMBER: _ClassVar[int]
+    outcome: SubmitResponse
+    pieces: _containers.RepeatedCompositeFieldContainer[Piece]
+    def __init__(self, pieces: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ..., outcome: _Optional[_Union[SubmitResponse, _Mapping]] = ...) -> None: ...
 
 class StreamOutcome(_message.Message):
     __slots__ = ["attempt", "error", "failure", "number", "result", "task_id", "text", "worker_id"]

@@ -5,7 +5,7 @@
 //	defer c.Close()
 //	out, err := c.Submit(ctx, client.Task{Function: "sum", Payload: []byte("1,2,3")})
 //
-// All calls of a Client share one stream, and tasks submitted at the same moment share a
+// All calls of Submit share one stream, and tasks submitted at the same moment share a
 // frame. If the stream breaks, the Client opens a new one; see Submit for what happens to
 // the tasks in flight. If a balancer hangs, new calls move to another one within 10 s,
 // provided that a proxy or the target's addresses lead to one. Package client/admin has the
@@ -51,6 +51,8 @@ type Client struct {
 	apart   apart
 	waits   *retry.Waits                // of Wait and Run
 	limits  atomic.Pointer[knownLimits] // for large payloads; nil: ask the balancer
+	// answeredAt is when a balancer last answered the health check of a Stream; nil: ask again.
+	answeredAt atomic.Pointer[time.Time]
 
 	warnings warn.Log
 

@@ -25,7 +25,7 @@ func Output(ctx context.Context, tasks pb.TaskServiceClient, req *pb.ReadOutputR
 func outputOnce(ctx context.Context, tasks pb.TaskServiceClient, req *pb.ReadOutputRequest, yield func(*pb.ReadOutputResponse) bool) (came, left bool, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(maxSilence, cancel)
+	silence := time.AfterFunc(MaxSilence, cancel)
 	defer silence.Stop()
 	stream, err := tasks.ReadOutput(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
@@ -47,6 +47,6 @@ func outputOnce(ctx context.Context, tasks pb.TaskServiceClient, req *pb.ReadOut
 			return came, true, nil
 		}
 		req.After = cmp.Or(m.GetPosition(), req.GetAfter())
-		silence.Reset(maxSilence)
+		silence.Reset(MaxSilence)
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// maxSilence is after how long without a response a watch counts as broken. The balancer
+// MaxSilence is after how long without a response a stream counts as broken. The balancer
 // sends one every 15 s.
-const maxSilence = 45 * time.Second
+const MaxSilence = 45 * time.Second
 
 // Watch yields the responses of a watch. If the stream breaks, or the balancer ends it
 // because it is stopping, the token expired or the loop was too slow, Watch opens another one
@@ -70,7 +70,7 @@ func watchOnce(
 ) (came, left bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(maxSilence, cancel)
+	silence := time.AfterFunc(MaxSilence, cancel)
 	defer silence.Stop()
 	stream, err := tasks.WatchTasks(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
@@ -97,7 +97,7 @@ func watchOnce(
 			}
 			req.TaskIds = rest
 		}
-		silence.Reset(maxSilence)
+		silence.Reset(MaxSilence)
 	}
 }
 

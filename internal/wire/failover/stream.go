@@ -17,6 +17,12 @@ func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 	ctx = c.moves.context(ctx)
 	switch method {
 	case pb.TaskService_SubmitStream_FullMethodName, pb.TaskService_WatchTasks_FullMethodName, pb.TaskService_ReadOutput_FullMethodName:
+	case pb.TaskService_StreamCall_FullMethodName: // it is silent until its first piece
+		call, err := c.conn.NewStream(ctx, desc, method, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return &stream{ClientStream: call, conn: c, method: method, stopLimit: func() {}}, nil
 	default:
 		return c.conn.NewStream(ctx, desc, method, opts...)
 	}
@@ -40,7 +46,7 @@ func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 	return s, nil
 }
 
-// stream is a stream whose first response has a time limit.
+// stream is a stream whose refusals are noted, and whose first response may have a time limit.
 type stream struct {
 	grpc.ClientStream
 	conn      *Conn

@@ -164,7 +164,7 @@ configs:
           acl grpc req.hdr(content-type) -m str application/grpc
           acl grpc req.hdr(content-type) -m beg application/grpc+ application/grpc;
           acl needs_store path_beg /reparto.v1.TaskService/ /reparto.v1.ScheduleService/ /reparto.v1.PayloadService/PrepareDownload
-          acl submits path_beg /reparto.v1.TaskService/Submit
+          acl submits path_beg /reparto.v1.TaskService/Submit /reparto.v1.TaskService/StreamCall
           # The console counts failed sign-ins for each visitor.
           http-request set-header X-Forwarded-For %[src] if { path /console/signin }
           use_backend web_durable if !grpc { nbsrv(web_durable) gt 0 }

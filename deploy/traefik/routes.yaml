@@ -8,7 +8,8 @@ http:
     durable:
       entryPoints: [clients]
       rule: >-
-        (PathPrefix(`/reparto.v1.TaskService/`) && !PathPrefix(`/reparto.v1.TaskService/Submit`))
+        (PathPrefix(`/reparto.v1.TaskService/`) && !PathPrefix(`/reparto.v1.TaskService/Submit`)
+        && !Path(`/reparto.v1.TaskService/StreamCall`))
         || PathPrefix(`/reparto.v1.ScheduleService/`) || Path(`/reparto.v1.PayloadService/PrepareDownload`)
       service: durable
     # Each balancer has its own port for workers.

@@ -227,6 +227,13 @@ func (w *town) calls(theirs string) []row {
 			}
 			return framed(resp.Results[0].Error)
 		}},
+		{"TaskService.StreamCall", func(ctx context.Context) error {
+			stream, err := tasks.StreamCall(ctx, &pb.SubmitRequest{Function: "sum"})
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			return err
+		}},
 		{"TaskService.EnqueueStream", func(ctx context.Context) error {
 			stream, err := tasks.EnqueueStream(ctx)
 			if err != nil {
@@ -349,6 +356,7 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.DeleteTasks(ctx, &pb.DeleteTasksRequest{Filter: &pb.TaskFilter{Owner: "other"}, DryRun: true}) // later rows need the task
 			return err
 		}},
+		{"POST /v1/streams/sum", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/streams/sum") }},
 		{"POST /v1/functions/sum", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/functions/sum") }},
 		{"GET /v1/tasks", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks") }},
 		{"GET /v1/tasks/ID", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs) }},

@@ -128,5 +128,6 @@ func TestAnotherBorder_EveryUnaryCall_IsAdmittedAsOverGRPC(t *testing.T) {
 // isUnary reports whether a row of the table is one of the project's unary calls.
 func isUnary(row string) bool {
 	return (strings.HasPrefix(row, "TaskService.") || strings.HasPrefix(row, "AdminService.")) &&
-		!strings.HasSuffix(row, "Stream") && row != "TaskService.WatchTasks" && row != "TaskService.ReadOutput"
+		!strings.HasSuffix(row, "Stream") && row != "TaskService.WatchTasks" && row != "TaskService.ReadOutput" &&
+		row != "TaskService.StreamCall"
 }

@@ -42,6 +42,16 @@ func (w *town) openCalls(ctx context.Context, id string) []struct {
 				return err
 			})
 		}},
+		{"TaskService.StreamCall", func() func() error {
+			queued := w.s.dispatch.Info().Queued
+			return later(func() bool { return w.s.dispatch.Info().Queued > queued }, func() error {
+				stream, err := tasks.StreamCall(ctx, &pb.SubmitRequest{Function: "slow"})
+				for err == nil {
+					_, err = stream.Recv()
+				}
+				return err
+			})
+		}},
 		{"TaskService.SubmitStream", func() func() error {
 			stream, err := tasks.SubmitStream(ctx)
 			if err == nil {

@@ -23,6 +23,7 @@ type sender struct {
 	ctx      context.Context // has the sender under senderKey
 	moved    func()          // see onProgress; may be nil
 	buffered func(n int)     // see onBuffered; may be nil
+	watchAll bool            // see watchSmallBuffers
 	message  any             // set during SendMsg
 }
 
@@ -55,6 +56,13 @@ func onBuffered(stream grpc.ServerStream, buffered func(n int)) {
 	}
 }
 
+// watchSmallBuffers extends onProgress and onBuffered to buffers of any size.
+func watchSmallBuffers(stream grpc.ServerStream) {
+	if s, ok := stream.Context().Value(senderKey{}).(*sender); ok {
+		s.watchAll = true
+	}
+}
+
 // Context implements grpc.ServerStream.
 func (s *sender) Context() context.Context { return s.ctx }
 
@@ -84,7 +92,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	buffers, err := c.Codec.Marshal(s.message)
 	for i, b := range buffers {
-		if b.Len() >= minWatched {
+		if b.Len() >= minWatched || s.watchAll && b.Len() > 0 {
 			buffers[i] = watchBuffer(b, s)
 		}
 	}

@@ -1,12 +1,15 @@
 package grpcport
 
 import (
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/wire/loop"
 )
 
 // minPieceLimit is the least send limit of StreamCall. Its caller may work on each piece before it reads the next, and
@@ -19,6 +22,38 @@ func (s *taskService) StreamCall(req *pb.SubmitRequest, stream grpc.ServerStream
 	o := api.StreamOptions{Interrupt: func(err error) { interrupted <- err }}
 	limit := max(s.limits.SendLimit, minPieceLimit)
 	return s.sendUntil(stream, limit, interrupted, func(sends *sendWatch) error {
-		return s.ServeStreamCall(stream.Context(), req, o, func(m *pb.StreamCallResponse) error { return sends.send(stream, m) })
+		paced := newPacedStream(stream)
+		return s.ServeStreamCall(stream.Context(), req, o, func(m *pb.StreamCallResponse) error { return sends.send(paced, m) })
 	})
+}
+
+// pacedStream sends a message only when gRPC has written the one before. gRPC would take 64 KiB for a client that does
+// not read, and keep them after the end of the call, where neither the account nor the balancer can free them.
+type pacedStream struct {
+	grpc.ServerStream
+	unwritten atomic.Int32 // buffers
+	written   chan struct{}
+}
+
+func newPacedStream(stream grpc.ServerStream) *pacedStream {
+	p := &pacedStream{ServerStream: stream, written: make(chan struct{}, 1)}
+	watchSmallBuffers(stream)
+	onBuffered(stream, func(n int) {
+		if p.unwritten.Add(int32(n)) == 0 {
+			loop.Wake(p.written)
+		}
+	})
+	return p
+}
+
+// SendMsg implements grpc.ServerStream.
+func (p *pacedStream) SendMsg(message any) error {
+	for p.unwritten.Load() > 0 {
+		select {
+		case <-p.written:
+		case <-p.Context().Done():
+			return status.FromContextError(p.Context().Err()).Err()
+		}
+	}
+	return p.ServerStream.SendMsg(message)
 }

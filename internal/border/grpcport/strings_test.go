@@ -102,6 +102,13 @@ func (b *border) addTasks() {
 	h := b.h
 	unary(b, "Submit", func(r *pb.SubmitRequest) (*pb.SubmitResponse, error) { return h.tasks.Submit(h.ctx, r) },
 		func() *pb.SubmitRequest { return &pb.SubmitRequest{Function: "f"} })
+	unary(b, "StreamCall", func(r *pb.SubmitRequest) (*pb.StreamCallResponse, error) {
+		stream, err := h.tasks.StreamCall(h.ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return stream.Recv()
+	}, func() *pb.SubmitRequest { return &pb.SubmitRequest{Function: "f"} })
 	b.base["SubmitStream"] = func() proto.Message {
 		return &pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{{Number: 1, Function: "f"}}}
 	}

@@ -51,6 +51,30 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/TaskState"}}}
         "422": {$ref: "#/components/responses/Failure"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/streams/{function}:
+    post:
+      summary: Run a task, and get what its handler emits, by server-sent events. The body is its payload.
+      description: Headers Reparto-Meta-NAME are the metadata of the task. Nothing is stored, so Prefer and Idempotency-Key are refused.
+      parameters:
+        - {name: function, in: path, required: true, schema: {type: string}, description: "As for /v1/functions."}
+        - {name: Reparto-Timeout, in: header, schema: {type: string}, description: "The time limit of the whole answer, such as 1m30s or 90."}
+        - {name: Reparto-Priority, in: header, schema: {type: integer, minimum: 1, maximum: 5}, description: 1 is urgent.}
+        - {name: Reparto-Key, in: header, schema: {type: string, maxLength: 128}, description: "The tenant, user or account that the task is for."}
+        - {name: Reparto-Max-Attempts, in: header, schema: {type: integer, minimum: 1, maximum: 100}, description: "How many attempts may fail before the first piece."}
+        - {name: Reparto-Attempt-Timeout, in: header, schema: {type: string}, description: "How long one attempt may take."}
+      requestBody:
+        content: {"*/*": {schema: {type: string, format: binary}}}
+      responses:
+        "200":
+          description: |
+            The data of an event is one line of JSON. The types are:
+            data, for each piece, with text, or with base64 if it is not UTF-8;
+            result, the last one, with task_id and with text or base64;
+            end, instead of result, with the reason and message of a failure or an error.
+            The answer is whole only if result has come.
+          content: {text/event-stream: {schema: {type: string}}}
+        "422": {$ref: "#/components/responses/Failure"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tasks:
     get:
       summary: List durable tasks.

@@ -67,6 +67,10 @@ func streamRequest(r *http.Request) (*pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.TaskId != "" {
+		return nil, badHeader("Idempotency-Key", "is given for a call that streams, whose pieces are not kept for a second "+
+			"request; leave it out, or send a stored task to /v1/functions/NAME, and read /v1/tasks/ID/output")
+	}
 	req := t.Submit()
 	req.FailFast = t.Timeout == nil // as in runFunction
 	return req, nil

@@ -34,6 +34,26 @@ func (e *entry) hasNotBegun(f *task.Failure) bool {
 	return f.Reason == task.ReasonNotBegun && e.task.Stream == task.StreamAwaited
 }
 
+// afterFirstPiece says why a task with task.StreamBegun ends.
+const afterFirstPiece = "not tried again: the caller has got a part of the answer"
+
+// tooLateForStream returns the outcome for a worker that asks for another attempt after the first piece.
+func tooLateForStream(f *task.Failure, worker string) *task.Failure {
+	switch {
+	case f.Snoozes():
+		return explainFailure(&task.Failure{Reason: task.ReasonSnoozed, Message: f.Message}, afterFirstPiece)
+	case f.Reason == task.ReasonCancelled: // as at the end of its drain timeout
+		return lostInStream(worker)
+	}
+	return explainFailure(f, afterFirstPiece)
+}
+
+func lostInStream(worker string) *task.Failure {
+	return &task.Failure{
+		Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost while it answered; " + afterFirstPiece,
+	}
+}
+
 // requeueUndelivered is for a task that waits for its worker, whose assignment has never arrived there.
 func (s *State) requeueUndelivered(now time.Time, e *entry, p *pastAttempt) {
 	e.awaitedAttempt, p.lost = 0, false

@@ -274,13 +274,14 @@ func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker str
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 		return
 	}
-	s.finish(now, e, task.Outcome{
-		State: task.Failed, Attempt: attempt, WorkerID: worker,
-		Failure: &task.Failure{
-			Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; " +
-				"the call may have run, and is not repeated",
-		},
-	}, task.CancelSuperseded)
+	f := &task.Failure{
+		Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; " +
+			"the call may have run, and is not repeated",
+	}
+	if e.task.Stream == task.StreamBegun {
+		f = lostInStream(worker)
+	}
+	s.finish(now, e, task.Outcome{State: task.Failed, Attempt: attempt, WorkerID: worker, Failure: f}, task.CancelSuperseded)
 }
 
 // countsAsLoss reports whether a loss counts against the task: if the worker was heard

@@ -1,5 +1,7 @@
 package task
 
+import "reparto/gen/reason"
+
 // Streaming says whether the caller of a submitted task takes what its handler emits.
 type Streaming uint8
 
@@ -14,7 +16,7 @@ const (
 
 // ReasonNotBegun is the failure by which a worker promises that its attempt had no effect. It returns a task with
 // StreamAwaited to its place in the queue, even if that is AtMostOnce.
-const ReasonNotBegun = "NOT_BEGUN"
+const ReasonNotBegun = string(reason.NotBegun)
 
 // RunAtMostOnce allows no attempt after one that may have begun.
 func (t *Task) RunAtMostOnce() { t.AtMostOnce, t.MaxAttempts = true, 1 }

@@ -16,8 +16,8 @@ type PieceWaiter interface {
 // errStoredCall refuses a call that streams, since the pieces of a stored task go to the store.
 var errStoredCall = &task.InvalidError{
 	Field: "function",
-	Problem: "has a limit for which the balancer stores its calls (keep-latest, or limits for a whole cluster), " +
-		"so they can't stream; enqueue the task, and follow its output",
+	Problem: "has its calls stored, so they can't stream: it has an order, a debounce, keep-first, limits for a whole " +
+		"cluster, or keep-latest with a backlog on disk; enqueue the task, and follow its output",
 }
 
 // pipeOf returns the pipe of a task that streams, if the token is that of its running attempt, or else nil. The

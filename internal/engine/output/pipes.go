@@ -10,8 +10,8 @@ import (
 const (
 	// FreePipeBytes is what a Pipe may hold without asking the account. The caller of Open has taken that memory.
 	FreePipeBytes = 6 << 10
-	// transportBytes is what a connection may buffer for a caller that is behind: gRPC takes 64 KiB and one message.
-	transportBytes = 64<<10 + MaxItem
+	// transportBytes is what a connection buffers for a caller that is behind: one batch, in its encoded form.
+	transportBytes = 2 * MaxItem
 	// pipeShare is the part of the account that all pipes may fill. The rest stays for calls that need none.
 	pipeShare = 4
 )

@@ -59,6 +59,7 @@ var things = []thing{
 	{"signals", (*balancer).signals, "--memory"},
 	{"metadata", (*balancer).metadata, ""},
 	{"stacks", (*balancer).stacks, ""},
+	{"unread pieces", (*balancer).unreadPieces, ""},
 }
 
 func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {

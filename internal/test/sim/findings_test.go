@@ -46,6 +46,7 @@ const (
 	signalsArrive         promise = "27 a signal is taken once, in its order"
 	cleanUpsRun           promise = "28 a clean-up runs unless its parent succeeds"
 	oneOriginal           promise = "29 a unique value has one original"
+	wholeStream           promise = "30 a streamed answer is whole, or ends with an error"
 	deployRestartsNothing promise = "replacing a lone balancer restarts no job"
 	invariant             promise = "the core's invariants"
 	harness               promise = "the simulation's own set-up"
@@ -142,7 +143,7 @@ func (f *findings) checkTask(s *story) {
 		f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
 		f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
 		f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.checkChildOutcomes,
-		f.checkDeploysRestartNothing,
+		f.checkDeploysRestartNothing, f.checkStream,
 	} {
 		check(s)
 	}

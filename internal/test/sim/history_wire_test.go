@@ -192,6 +192,9 @@ func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	d.at, d.seed = h.now(), string(a.GetKeySeed())
 	key := attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}
 	h.deliveries[key], h.tokens[a.GetToken()] = d, key
+	if s := h.byID[string(a.GetPayload())]; s != nil && s.stream != nil { // the balancer has chosen its ID
+		h.byID[a.GetTaskId()] = s
+	}
 	s := h.byID[a.GetTaskId()]
 	for _, in := range a.GetInputs() {
 		isAnchor := a.GetJournalOutdated() && in.GetTaskId() == "" && in.GetDigest() == 0 // see task.Anchors
@@ -237,7 +240,7 @@ func (h *history) noteSession(balancer *life, message, sessionID, workerID strin
 func (h *history) firstDelivery(id string) moment {
 	first := never
 	for key, d := range h.deliveries {
-		if key.task == id {
+		if s := h.byID[key.task]; key.task == id || s != nil && s.id == id {
 			first = min(first, d.at)
 		}
 	}

@@ -43,7 +43,7 @@ func leftInAccount(b *balancer, u account.Usage) (left []string) {
 
 // checkStopped reports connections and calls that are counted after their balancer has stopped.
 func (w *world) checkStopped(b *balancer, u account.Usage) {
-	for _, kind := range []account.Kind{account.Connections, account.Streams, account.Readers, account.Responses} {
+	for _, kind := range []account.Kind{account.Connections, account.Streams, account.Readers, account.Pieces, account.Responses} {
 		if u[kind] != 0 {
 			w.findings.report(allIsCounted, nil, "%s has stopped, and counts %d bytes of %v", b.name, u[kind], kind)
 		}

@@ -57,7 +57,7 @@ var themes = []theme{
 		},
 	},
 	{
-		"lost workers", []feature{output, longHandlers}, []string{plain, strict}, nil, []faultKind{freezeWorker, stallWorker},
+		"lost workers", []feature{output, longHandlers, streams}, []string{plain, strict}, nil, []faultKind{freezeWorker, stallWorker},
 		func(p *plan, _ dice) { p.Heartbeat = 2 * time.Second; p.enoughWorkers() },
 	},
 	{
@@ -72,7 +72,7 @@ var themes = []theme{
 		},
 	},
 	{
-		"short windows", []feature{output, runs, callbacks, graphs}, []string{plain, strict}, []actionKind{cancelOne},
+		"short windows", []feature{output, runs, callbacks, graphs, streams}, []string{plain, strict}, []actionKind{cancelOne},
 		[]faultKind{killBalancer, killBalancer, breakWorker, cutStore, killWorker},
 		func(p *plan, _ dice) {
 			p.FaultTime, p.FaultsApart, p.LongestFault, p.AimedShare = loadTime, 8*time.Second, time.Second, 100

@@ -24,11 +24,17 @@ type Emitter struct {
 	Disconnect func()
 	// NoRepeats makes Connect register without Register.repeats.
 	NoRepeats bool
+	// RunID and Registration are Register.run_id and attempt. Connect raises Registration by one.
+	RunID        string
+	Registration uint64
 
 	t      testing.TB
 	id     string
 	stream pb.WorkerService_WorkClient
 }
+
+// IdleEmitter returns a worker of the function "f" that is not connected yet.
+func IdleEmitter(t testing.TB, workerID string) *Emitter { return &Emitter{t: t, id: workerID} }
 
 // NewEmitter registers a worker of the function "f", and waits for its first task.
 func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *Emitter {
@@ -43,7 +49,8 @@ func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *E
 func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	e.t.Helper()
 	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true, Pages: true}
-	r.Repeats = !e.NoRepeats
+	e.Registration++
+	r.Repeats, r.RunId, r.Attempt = !e.NoRepeats, e.RunID, e.Registration
 	if a := e.Task; a != nil {
 		r.Running = []*pb.RunningTask{{TaskId: a.GetTaskId(), Attempt: a.GetAttempt(), Token: a.GetToken()}}
 	}

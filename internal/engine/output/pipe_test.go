@@ -1,0 +1,195 @@
+package output
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+
+	"reparto/internal/engine/account"
+)
+
+// pipedWorker keeps its items until they are acknowledged, as the contract demands.
+type pipedWorker struct {
+	items []Item
+	last  uint64
+	acks  int
+}
+
+func (w *pipedWorker) AckOutput(_, number uint64) {
+	w.acks++
+	w.items = slices.DeleteFunc(w.items, func(it Item) bool { return it.Number <= number })
+}
+
+func (w *pipedWorker) isFull() bool { return MemoryBytes(w.items) >= 256<<10 }
+
+func (w *pipedWorker) emit(p *Pipe, kind Kind, body []byte) {
+	w.last++
+	it := Item{Position: Position{Number: w.last}, Kind: kind, Body: body}
+	w.items = append(w.items, it)
+	p.Add(w, 1, []Item{it})
+}
+
+func (w *pipedWorker) fill(p *Pipe) {
+	for !w.isFull() && p.Err() == nil {
+		w.emit(p, Data, make([]byte, MaxItem))
+	}
+}
+
+func takeAll(p *Pipe) (pieces [][]byte) {
+	for more := true; more; more = p.Sent() {
+		pieces = append(pieces, p.Next()...)
+	}
+	return pieces
+}
+
+func TestPipe_RandomTurnsAndReconnects_PassesEachPieceOnceAndNeverStalls(t *testing.T) {
+	for seed := range uint64(30) {
+		r, a := rand.New(rand.NewPCG(seed, 0)), new(account.Account)
+		p, w := NewPipes(a).Open(""), &pipedWorker{}
+		var emitted, got [][]byte
+		for range 2000 {
+			switch turn := r.IntN(20); {
+			case turn == 0:
+				p.Add(w, 1, slices.Clone(w.items))
+			case turn < 3:
+				batch := p.Next()
+				if size := len(bytes.Join(batch, nil)); size > MaxItem {
+					t.Fatalf("seed %d: a batch has %d bytes", seed, size)
+				}
+				got = append(got, batch...)
+				p.Sent()
+			case w.isFull():
+				if got = append(got, takeAll(p)...); w.isFull() {
+					t.Fatalf("seed %d: the caller has all pieces, and the worker is still blocked", seed)
+				}
+			case turn < 8:
+				w.emit(p, Log, make([]byte, r.IntN(MaxItem)))
+			default:
+				piece := append([]byte(strconv.Itoa(len(emitted))), make([]byte, r.IntN(1<<r.IntN(14)))...)
+				emitted = append(emitted, piece)
+				w.emit(p, Data, piece)
+			}
+			kept := slices.DeleteFunc(slices.Clone(w.items), func(it Item) bool { return it.Kind != Data })
+			if len(kept) < len(emitted)-len(got) {
+				t.Fatalf("seed %d: a piece was acknowledged before the caller took it", seed)
+			}
+		}
+		p.End(1, w.last)
+		if got = append(got, takeAll(p)...); !p.IsWhole() || !slices.EqualFunc(got, emitted, bytes.Equal) {
+			t.Fatalf("seed %d: got %d pieces of %d: %v", seed, len(got), len(emitted), p.Err())
+		}
+		if left := a.Usage().Total(); left != 0 {
+			t.Fatalf("seed %d: an empty pipe holds %d bytes", seed, left)
+		}
+	}
+}
+
+func TestPipe_SmallPieces_AreAcknowledgedTogether(t *testing.T) {
+	p, w := NewPipes(nil).Open(""), &pipedWorker{}
+	for range 100 {
+		w.emit(p, Data, []byte("token"))
+		takeAll(p)
+	}
+	if w.acks != 0 {
+		t.Errorf("100 tokens got %d acknowledgements", w.acks)
+	}
+	unacknowledged := slices.Clone(w.items)
+	p.Acknowledge()
+	p.Acknowledge()
+	if w.acks != 1 || len(w.items) != 0 {
+		t.Errorf("after %d acknowledgements the worker holds %d items", w.acks, len(w.items))
+	}
+	reconnected := &pipedWorker{items: slices.Clone(unacknowledged)}
+	if p.Add(reconnected, 1, unacknowledged); len(reconnected.items) != 0 || len(p.Next()) != 0 {
+		t.Errorf("a worker that has missed the acknowledgement still holds %d items", len(reconnected.items))
+	}
+}
+
+func TestPipe_WorkerBreaksTheContract_IsNotWhole(t *testing.T) {
+	for name, c := range map[string]struct {
+		act  func(*Pipe, *pipedWorker)
+		want error
+	}{
+		"a gap":                   {func(p *Pipe, w *pipedWorker) { w.last++; w.emit(p, Data, nil) }, ErrGap},
+		"a dropped item":          {func(p *Pipe, w *pipedWorker) { w.emit(p, Mark, nil) }, ErrGap},
+		"a result with too many":  {func(p *Pipe, w *pipedWorker) { p.End(1, w.last+1) }, ErrGap},
+		"a result with too few":   {func(p *Pipe, w *pipedWorker) { p.End(1, w.last-1) }, ErrGap},
+		"a result without number": {func(*Pipe, *pipedWorker) {}, nil},
+		"no window": {func(p *Pipe, w *pipedWorker) {
+			for range 70 {
+				w.emit(p, Data, make([]byte, MaxItem))
+			}
+		}, ErrOverrun},
+	} {
+		p, w := NewPipes(nil).Open(""), &pipedWorker{}
+		w.emit(p, Data, []byte("a"))
+		w.emit(p, Data, []byte("b"))
+		if c.act(p, w); p.IsWhole() || !errors.Is(p.Err(), c.want) {
+			t.Errorf("%s: whole is %t, with %v; want %v", name, p.IsWhole(), p.Err(), c.want)
+		}
+	}
+}
+
+func TestPipe_NextAttempt_NumbersItsItemsAnew(t *testing.T) {
+	p, first, second := NewPipes(nil).Open(""), &pipedWorker{}, &pipedWorker{}
+	first.emit(p, Log, []byte("a"))
+	first.emit(p, Log, []byte("b"))
+	p.Next()
+	p.Add(second, 2, []Item{{Position: Position{Number: 1}, Kind: Data, Body: []byte("piece")}})
+	p.Sent() // of the first attempt's lines
+	p.End(2, 1)
+	if got := takeAll(p); len(got) != 1 || !p.IsWhole() {
+		t.Errorf("got %q, %v", got, p.Err())
+	}
+}
+
+func TestPipes_StalledCallersFillTheirShare_TheLongestStalledBreak(t *testing.T) {
+	const limit = 16 << 20
+	a := new(account.Account)
+	a.SetLimit(limit)
+	all := NewPipes(a)
+	reading, reader := all.Open(""), &pipedWorker{}
+	var stalled []*Pipe
+	for range 100 {
+		reader.fill(reading)
+		reading.Next()
+		reading.Sent()
+		stalled = append(stalled, all.Open(""))
+		new(pipedWorker).fill(stalled[len(stalled)-1])
+		if held := a.Usage()[account.Pieces]; held > limit/4 || held < 256<<10 {
+			t.Fatalf("the pipes hold %d bytes", held)
+		}
+	}
+	firstWhole := slices.IndexFunc(stalled, func(p *Pipe) bool { return p.Err() == nil })
+	for i, p := range stalled {
+		if broken := errors.Is(p.Err(), ErrStalled); broken != (i < firstWhole) || broken && len(p.Next()) > 0 {
+			t.Errorf("pipe %d has %v, and the first whole one is %d", i, p.Err(), firstWhole)
+		}
+		p.Close()
+	}
+	if firstWhole < 86 || firstWhole > 88 || reading.Err() != nil {
+		t.Errorf("%d stalled pipes are broken, and the one that is read has %v", firstWhole, reading.Err())
+	}
+	if reading.Close(); a.Usage().Total() != 0 || all.bytes != 0 {
+		t.Errorf("closed pipes hold %v", a.Usage())
+	}
+}
+
+func TestPipes_AccountIsFullOfTasks_KeepTheirReserve(t *testing.T) {
+	const limit = 64 << 20
+	a := new(account.Account)
+	a.SetLimit(limit)
+	a.Set(account.Tasks, limit)
+	all := NewPipes(a)
+	var last *Pipe
+	for range 50 {
+		last = all.Open("")
+		new(pipedWorker).fill(last)
+	}
+	if held := a.Usage()[account.Pieces]; last.Err() != nil || held > limit/16 {
+		t.Errorf("the pipes hold %d bytes, and the newest has %v", held, last.Err())
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -358,6 +359,34 @@ func TestStreamCall_CallerLeaves_CancelsTheHandler(t *testing.T) {
 		s.answer.leave()
 		s.w.Await("the cancel", func(f *pb.WorkResponse) bool { return len(f.GetCancelTasks()) > 0 })
 	})
+}
+
+func TestStreamCall_CallersLeaveAfterAPiece_BlamesNoWorker(t *testing.T) {
+	for _, name := range []string{"direct", "link"} {
+		simulate(t, func(t *testing.T, at *site) {
+			var log testkit.Output
+			o := Options{Log: log.Logger(slog.LevelWarn)}
+			door := at.linked("a", o)
+			pool := door
+			if name == "link" {
+				pool = at.linked("b", o)
+			}
+			pool.work(worker.Handlers{"f": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+				_ = worker.Emit(ctx, []byte("a"))
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}}, 1)
+			for range 20 {
+				answer := door.streamCall(t, &pb.SubmitRequest{Function: "f"})
+				answer.want("a")
+				time.Sleep(time.Second)
+				answer.leave()
+			}
+			if time.Sleep(time.Second); strings.Contains(log.String(), "failing") {
+				t.Errorf("%s: the log has %s", name, &log)
+			}
+		})
+	}
 }
 
 // floodHandlers has the function "flood", which emits 200 numbered pieces of 16,000 bytes, and counts them.

@@ -151,6 +151,7 @@ func (b *Border) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if b.enter() {
 		defer b.leave()
 		b.handler.ServeHTTP(resp, r)
+		resp.socket.end()
 	} else {
 		b.drained.ServeHTTP(resp, r)
 	}

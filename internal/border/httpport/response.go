@@ -14,6 +14,7 @@ type response struct {
 	// instead replaces the status that the handler sets, unless it is 0. Connect has no
 	// code for some errors that HTTP distinguishes.
 	instead int
+	socket  streamSocket
 }
 
 // Unwrap lets http.ResponseController reach the connection.
@@ -35,6 +36,7 @@ func (w *response) Write(data []byte) (int, error) {
 		w.status = http.StatusOK
 		w.extend()
 	}
+	w.socket.count(len(data))
 	return w.ResponseWriter.Write(data)
 }
 

@@ -4,11 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"time"
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
 	"reparto/internal/host/visible"
 )
 
@@ -17,13 +15,8 @@ func (b *Border) streamCall(ctx context.Context, req *pb.SubmitRequest, send fun
 	current := requestOf(ctx)
 	addTrace(req, current.Header.Get("Traceparent"))
 	return b.stream(ctx, func(ctx context.Context) error {
-		return b.services.ServeStreamCall(ctx, req, api.StreamOptions{Interrupt: current.w.interrupt}, send)
+		return b.services.ServeStreamCall(ctx, req, current.w.streamOptions(current.Request), send)
 	})
-}
-
-// interrupt makes a write that blocks fail. It may be called beside that write.
-func (w *response) interrupt(error) {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now()) // fails only in tests with a recorder
 }
 
 // streamFunction is like runFunction, and answers with server-sent events: one for each piece, and one for the end.
@@ -44,7 +37,7 @@ func (b *Border) streamFunction(w http.ResponseWriter, r *http.Request) error {
 	s := newEvents(w, "")
 	var outcome *pb.SubmitResponse
 	err = b.stream(ctx, func(ctx context.Context) (err error) {
-		outcome, err = b.services.CallStreaming(ctx, req, api.StreamOptions{Interrupt: s.w.interrupt}, s.pieces)
+		outcome, err = b.services.CallStreaming(ctx, req, s.w.streamOptions(r), s.pieces)
 		return err
 	})
 	if err != nil {

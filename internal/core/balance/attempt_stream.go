@@ -29,6 +29,12 @@ func (e *entry) mayMissPieces(r *Result) bool {
 	return e.task.Stream == task.StreamBegun || e.task.Stream == task.StreamAwaited && r.OutputItems > 0
 }
 
+// mayHaveServedCaller reports whether a caller that leaves may have got all the pieces that it wanted, as when a user
+// stops a chat's answer. Only its owner knows whether a foreign task has sent any.
+func (e *entry) mayHaveServedCaller() bool {
+	return e.task.Stream == task.StreamBegun || e.foreign() && e.task.HasOutput
+}
+
 // hasNotBegun reports whether the worker promises with f that the running attempt had no effect.
 func (e *entry) hasNotBegun(f *task.Failure) bool {
 	return f.Reason == task.ReasonNotBegun && e.task.Stream == task.StreamAwaited

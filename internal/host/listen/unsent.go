@@ -21,13 +21,21 @@ func (l unsentListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	socket, isSocket := c.(syscall.Conn)
-	if !isSocket {
-		return c, nil
-	}
-	raw, err := socket.SyscallConn()
-	if err == nil {
-		_ = raw.Control(func(fd uintptr) { limitUnsent(fd, l.bytes) }) // the connection also works without the limit
-	}
+	SetUnsentLimit(c, l.bytes)
 	return c, nil
+}
+
+// SetUnsentLimit is LimitUnsent for one connection, which may be wrapped. With 0 bytes, the system's default applies.
+func SetUnsentLimit(c net.Conn, bytes int) {
+	switch c := c.(type) {
+	case interface{ NetConn() net.Conn }:
+		SetUnsentLimit(c.NetConn(), bytes)
+	case interface{ Uncounted() net.Conn }:
+		SetUnsentLimit(c.Uncounted(), bytes)
+	case syscall.Conn:
+		raw, err := c.SyscallConn()
+		if err == nil {
+			_ = raw.Control(func(fd uintptr) { limitUnsent(fd, bytes) }) // the connection also works without the limit
+		}
+	}
 }

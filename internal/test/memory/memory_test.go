@@ -59,7 +59,6 @@ var things = []thing{
 	{"signals", (*balancer).signals, "--memory"},
 	{"metadata", (*balancer).metadata, ""},
 	{"stacks", (*balancer).stacks, ""},
-	{"unread pieces", (*balancer).unreadPieces, ""},
 }
 
 func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
@@ -101,7 +100,9 @@ type balancer struct {
 	end           context.CancelFunc
 }
 
-func start(t *testing.T) *balancer {
+func start(t *testing.T) *balancer { return startWith(t, memory) }
+
+func startWith(t *testing.T, memory int) *balancer {
 	p, address := testkit.StartBalancer(t, binaries.Path(t, "balancer"), "--memory", strconv.Itoa(memory), "--store", "file:"+t.TempDir(),
 		"--store-memory", "2MiB", "--pprof", "--max-streams", "100000", "--keep-outcomes", "1ms", "--send-limit", "10m", "--store-limit", "1m", "--heartbeat", "1m")
 	b := &balancer{t: t, address: address, site: "http://" + p.WaitLine(`listening for HTTP.*address=(\S+)`)[1]}

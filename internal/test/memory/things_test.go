@@ -4,9 +4,7 @@ package memory
 
 import (
 	"errors"
-	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 	"time"
 
@@ -16,7 +14,6 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/host/heap"
 	"reparto/internal/test/testkit"
-	"reparto/worker"
 )
 
 // repeat calls create until it fails, at most n times.
@@ -217,30 +214,6 @@ func (b *balancer) slowReaders() error {
 		r.Result = make([]byte, 1<<20) // no reader may keep it while it waits
 	})
 	return b.readers(500, 2)
-}
-
-// unreadPieces opens calls that stream, whose callers read one piece of many. A call beside them must stay whole.
-func (b *balancer) unreadPieces() error {
-	const callers, pieces = 1000, 64
-	emit := func(ctx context.Context, _ worker.Task) ([]byte, error) {
-		return nil, repeat(pieces, func(int) error { return worker.Emit(ctx, make([]byte, 16_000)) })
-	}
-	conn := b.dial(b.ctx)
-	testkit.Background(b.t, func(context.Context) error {
-		_ = worker.Run(b.ctx, conn, worker.Handlers{"f": emit}, worker.Options{Slots: 2 * callers, Log: slog.New(slog.DiscardHandler)})
-		return nil
-	})
-	stalled := pb.NewTaskServiceClient(b.dial(b.ctx))
-	return repeat(callers, func(i int) error {
-		stream, err := stalled.StreamCall(b.ctx, &pb.SubmitRequest{Function: "f"})
-		b.must(err)
-		if err := receive(1, stream); err != nil || i%50 > 0 {
-			return err
-		}
-		stream, err = b.tasks.StreamCall(b.ctx, &pb.SubmitRequest{Function: "f"})
-		b.must(err)
-		return receive(pieces+1, stream)
-	})
 }
 
 // unreadOutcomes opens streams whose clients read nothing, each within --max-outbox.

@@ -136,7 +136,7 @@ def fake():
         class Methods(grpc.GenericRpcHandler):
             def service(self, details):
                 name = details.method.rpartition("/")[2]
-                kinds = dict.fromkeys(["ReadOutput", "WatchTasks"], "unary_stream")
+                kinds = dict.fromkeys(["ReadOutput", "StreamCall", "WatchTasks"], "unary_stream")
                 kind = {"SubmitStream": "stream_stream", "Work": "stream_stream", **kinds}.get(name)
                 make = getattr(grpc, f"{kind or 'unary_unary'}_rpc_method_handler")
                 return make(methods.get(name, unknown), None, lambda m: m.SerializeToString())

@@ -70,6 +70,11 @@ def test_readme_runs(balancer, python, tmp_path):
     output(python("-c", "\n".join([worker.replace("worker.run()", "pass"), *others]), cwd=tmp_path))
 
 
+def test_example_of_a_stream_runs(balancer, python):
+    printed = output(python("examples/stream.py", balancer.address))
+    assert printed == "HELLO.\nGOODBYE.\nsentences: 2\nAGAIN.\nsentences: 1\n"
+
+
 def test_examples_of_steps_run(balancer, python, monkeypatch):
     monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
     rows, order, agent, saga = (

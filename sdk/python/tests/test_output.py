@@ -109,7 +109,7 @@ async def test_a_fake_warns_of_emit_only_in_a_call(caplog: pytest.LogCaptureFixt
         assert not caplog.messages
         await fake.submit("faked-flood")
     [warning] = caplog.messages
-    assert "run or enqueue" in warning
+    assert "client.stream" in warning and "run or enqueue" in warning
 
 
 async def test_items_are_encoded_split_and_limited():

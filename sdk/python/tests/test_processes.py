@@ -464,3 +464,10 @@ async def test_emit_in_a_call_warns_once_for_each_function(
         await asyncio.gather(*(client.submit(name) for _ in range(6)))
     warned = re.findall(r"of (\w+), emitted .* run or enqueue", (tmp_path / "log").read_text())
     assert warned == ["first", "second"]
+
+
+async def test_handler_in_a_process_streams_to_its_caller(serve: Any, client: Client) -> None:
+    serve("--processes=1")
+    answer = client.stream("talk", key="acme")
+    assert [piece.data async for piece in answer] == [bytes([i]) * 16384 for i in range(40)]
+    assert await answer.result() == b"acme/3"

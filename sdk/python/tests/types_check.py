@@ -164,3 +164,12 @@ def outbox() -> None:
     reparto.outbox_row("other", 1)
     reparto.outbox_row(greet, 1)  # type: ignore[arg-type]
     reparto.outbox_row(resize, "job")  # type: ignore[arg-type]
+
+
+async def streams(client: Client, blocking: SyncClient) -> None:
+    async for piece in (answer := client.stream(resize, Job(1))):
+        assert_type(piece.value(Job), Job)
+    assert_type(await answer.result(), str)
+    assert_type(blocking.stream(half, 1).result(), float)
+    assert_type(blocking.stream("other", returns=int), reparto.SyncStream[int])
+    client.stream(resize, 1)  # type: ignore[misc]

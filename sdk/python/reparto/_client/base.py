@@ -18,6 +18,7 @@ from . import outgoing as _outgoing
 from .connection import Connection
 from .environment import DEFAULT_ADDRESS
 from .options import ClientOptions, TaskOptions
+from .stream_reading import Reading
 from .transport import Transport
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ class _Base:
         self._connection: Connection | None = None
         self._abandon: Callable[[], object] = lambda: None
         self._closed = False
+        self._readings: set[Reading] = set()  # the calls of `stream` that have begun and not ended
 
     async def close(self) -> None:
         """Disconnect, which cancels submitted tasks but not enqueued ones.
@@ -52,8 +54,13 @@ class _Base:
         self._leave_closed_loop()
         connection = self._connection and self._connect()
         self._connection, self._closed = None, True
+        readings = list(self._readings)
+        for reading in readings:
+            reading.end(_status.closed())
         if connection:
             await connection.close()
+        for reading in readings:
+            await reading.wait_closed()
 
     def _reopen(self) -> None:
         self._closed = False

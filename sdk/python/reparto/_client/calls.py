@@ -38,6 +38,7 @@ from .options import EnqueueOptions, SubmitOptions, TaskOptions
 from .queries import _Queries
 from .results import _Results
 from .schedules import Schedules
+from .streaming import _Streaming
 from .submit import Call
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ P = TypeVar("P")
 R = TypeVar("R")
 
 
-class _Calls(_Results, _Queries, _LimitCalls):
+class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
     """All methods of `Client`."""
 
     @property

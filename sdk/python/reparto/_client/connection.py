@@ -30,6 +30,8 @@ from .enqueue import Enqueuer
 from .graphs import Graph
 from .info import failure_in, result_of
 from .storing import Storing
+from .stream_calls import StreamCalls
+from .stream_reading import Deliver
 from .submit import EXPIRY_GRACE, Call, Submitter
 from .waits import Waits
 
@@ -53,6 +55,7 @@ class Connection:
         self._waits = Waits(self.unary)
         self.enqueuer = Enqueuer(self.unary)
         self._storing = Storing()
+        self._stream_calls = StreamCalls(self.unary)
         self._blobs = Blobs(self.unary)
         self._pid = os.getpid()
 
@@ -92,6 +95,14 @@ class Connection:
         except asyncio.CancelledError:
             self.submitter.cancel(call)
             raise
+
+    async def stream_call(
+        self, function: str, payload: bytes, options: _options.SubmitOptions, deliver: Deliver
+    ) -> bytes:
+        request = _options.submit_request(_options.stream_task(function, options))
+        request.payload, request.task_id, request.download_result = payload, "", False
+        idempotent = is_on("idempotent", options.get("idempotent"))
+        return await self._stream_calls.call(request, idempotent, deliver)
 
     async def enqueue(
         self, task: pb.EnqueueTask, payload: _codecs.Content, has_options: bool

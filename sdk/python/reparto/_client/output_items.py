@@ -105,7 +105,7 @@ async def read(
                     before = begun.get(item.step, b"")
                     yield _item(kind, item, gap, before if kind == "data" else b"")
                     gap = _Gap()
-                    begun[item.step] = _unfinished(before + item.data[-3:])
+                    begun[item.step] = unfinished(before + item.data[-3:])
             if response.HasField("task"):
                 break
     if gap != _Gap():
@@ -132,7 +132,7 @@ class _Gap:
         return OutputItem("marker", position, int(position.partition(":")[0] or 0), **self.fields())
 
 
-def _unfinished(data: bytes) -> bytes:
+def unfinished(data: bytes) -> bytes:
     """Return the incomplete character at the end."""
     decoder = _Decoder("ignore")
     decoder.decode(data[-3:])

@@ -23,6 +23,7 @@ from .environment import DEFAULT_ADDRESS
 from .graphs import AnyStep, Step
 from .options import ClientOptions, EnqueueOptions, SubmitOptions
 from .results import Outcome, listed
+from .stream import SyncStream
 from .sync_admin import SyncAdmin
 from .sync_queries import _SyncQueries
 from .sync_schedules import SyncSchedules
@@ -98,6 +99,59 @@ class SyncClient(_SyncQueries):
         """Run a task and return its result; see `Client.submit`."""
         submit = self._client.submit
         return self._block(lambda: submit(function, payload, returns=returns, **options))
+
+    @overload
+    def stream(
+        self, function: Async[P, R], payload: P, **options: Unpack[SubmitOptions]
+    ) -> SyncStream[R]:
+        ...
+
+    @overload
+    def stream(
+        self, function: Plain[P, R], payload: P, **options: Unpack[SubmitOptions]
+    ) -> SyncStream[R]:
+        ...
+
+    @overload
+    def stream(
+        self, function: AsyncWithoutPayload[R, C], **options: Unpack[SubmitOptions]
+    ) -> SyncStream[R]:
+        ...
+
+    @overload
+    def stream(
+        self, function: PlainWithoutPayload[R, C], **options: Unpack[SubmitOptions]
+    ) -> SyncStream[R]:
+        ...
+
+    @overload
+    def stream(
+        self, function: str, payload: object = b"", **options: Unpack[SubmitOptions]
+    ) -> SyncStream[bytes]:
+        ...
+
+    @overload
+    def stream(
+        self,
+        function: str,
+        payload: object = b"",
+        *,
+        returns: Returns[R],
+        **options: Unpack[SubmitOptions],
+    ) -> SyncStream[R]:
+        ...
+
+    def stream(
+        self,
+        function: Any,
+        payload: object = b"",
+        *,
+        returns: Any = DECLARED,
+        **options: Unpack[SubmitOptions],
+    ) -> SyncStream[Any]:
+        """Run a task, and yield what its handler emits; see `Client.stream`."""
+        stream = self._client.stream(function, payload, returns=returns, **options)
+        return SyncStream(stream, self._background.block)
 
     @overload
     def enqueue(

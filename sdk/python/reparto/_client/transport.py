@@ -10,6 +10,7 @@ from .._errors import NoVerdict
 from ..v1 import task_pb2 as pb
 from .graphs import Graph
 from .options import SubmitOptions
+from .stream_reading import Deliver
 
 M = TypeVar("M", bound=Message)
 
@@ -19,6 +20,11 @@ class Transport(Protocol):
         self, function: str, payload: Content, returns: Any, options: SubmitOptions
     ) -> Any:
         """Run a task without storing it, and return its result."""
+
+    async def stream_call(
+        self, function: str, payload: bytes, options: SubmitOptions, deliver: Deliver
+    ) -> bytes:
+        """Like `submit`, and deliver what the handler emits."""
 
     async def enqueue(self, task: pb.EnqueueTask, payload: Content, has_options: bool) -> str:
         """Store a task, and return its ID."""

@@ -7,6 +7,7 @@ import contextlib
 import contextvars
 import time
 from collections.abc import Collection, Sequence
+from concurrent.futures import Future
 from typing import Any, cast
 
 from .. import _unfit
@@ -29,6 +30,7 @@ from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import saves
 from .limits import backoff, default_limit, has_own_limit, moved_time_to_live
+from .pipe import Pipe
 from .replay import ReplayCheck
 from .tasks import Record, Tasks, backoffs, wake
 
@@ -93,11 +95,21 @@ class Attempt:
             self._check.add_point()
         return answered(saved)
 
-    def emit(self, ctx: Context, item: pb.OutputItem) -> None:
+    def emit(self, ctx: Context, item: pb.OutputItem) -> Future[None] | None:
         warn_if_no_output(ctx)
+        if self._record.pipe:
+            return self._pass_on(self._record.pipe, item.data)
         lives = self._record.task.begun_again
         step = f"{item.step}~life/{lives + 1}" if item.step and lives else item.step
         self._append(data=item.data, step=step, begins=item.begins)
+        return None
+
+    def _pass_on(self, pipe: Pipe, data: bytes) -> Future[None] | None:
+        with self._tasks.lock:
+            if self._record.ctx is not self._ctx or self._record.done:
+                return None
+            wake(self._record.waiters)
+            return pipe.add(data)
 
     def log(self, ctx: Context, line: str) -> None:
         self._append(log=line)
@@ -229,7 +241,7 @@ class Attempt:
             record.time_to_live = moved_time_to_live(record.skipped)
         if not failure.retry:
             task.no_retry = pb.NO_RETRY_NOT_REQUESTED
-        elif task.failed_attempts >= task.max_attempts:
+        elif task.failed_attempts >= task.max_attempts or record.pipe and record.pipe.has_begun:
             task.no_retry = pb.NO_RETRY_ATTEMPTS_USED
         elif record.skipped >= record.time_to_live:
             task.no_retry = pb.NO_RETRY_TIME_TO_LIVE
@@ -256,7 +268,7 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         priority=task.priority,
         time_remaining_ms=round(1000 * (record.time_to_live - record.skipped)),
         attempt_remaining_ms=request.attempt_timeout.ToMilliseconds(),
-        takes_output=not record.submitted,
+        takes_output=not record.submitted or record.pipe is not None,
     )
     for dependency in () if request.after.pipe else record.dependencies:
         done = dependency.task

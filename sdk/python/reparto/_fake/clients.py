@@ -31,7 +31,7 @@ class RecordedTask:
     """A task that a fake has received. `payloads` decodes payloads, and `get` has the rest.
 
     Attributes:
-        submitted: It came from `submit`, so it is not stored.
+        submitted: It came from `submit` or `stream`, so it is not stored.
     """
 
     id: str
@@ -152,8 +152,9 @@ class FakeClient(Client, _Recorder):
     """A `Client` without a balancer: it records tasks, and runs them in this process.
 
     A task runs only in `drain`, or when you wait for it or for one that depends on it: in
-    `submit`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a worker, with
-    middleware and retries, but without delay and backoff. Its handler's client is this fake.
+    `submit`, `stream`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a
+    worker, with middleware and retries, but without delay and backoff. Its handler's client is
+    this fake.
 
     A handler that waits is suspended, and runs again from the top. A wait for its task runs its
     children, and skips a sleep once nothing else can run. A manual task needs its `answer`:

@@ -16,6 +16,7 @@ from .._client import mistakes as _mistakes
 from .._client import options as _options
 from .._client.graphs import Graph
 from .._client.info import result_of
+from .._client.stream_reading import Deliver
 from .._codecs import Content
 from .._errors import Code, NoVerdict
 from .._text import quote
@@ -27,6 +28,7 @@ from .admin import AdminService
 from .attempts import Attempt
 from .calls import TaskService
 from .limits import default_limit
+from .pipe import Pipe
 from .restarts import Restarts
 from .schedules import ScheduleService
 from .tasks import Record, Tasks, invalid, wake
@@ -60,6 +62,40 @@ class FakeTransport:
     async def submit(
         self, function: str, payload: Content, returns: Any, options: _options.SubmitOptions
     ) -> Any:
+        record = self._add_submitted(function, payload, options)
+        try:
+            await self._complete(record)
+        finally:
+            with self.tasks.lock:
+                self.tasks.cancel(record)
+        return result_of(record.task, returns)
+
+    async def stream_call(
+        self, function: str, payload: bytes, options: _options.SubmitOptions, deliver: Deliver
+    ) -> bytes:
+        with self.tasks.lock:
+            record = self._add_submitted(function, payload, options)
+            record.pipe = pipe = Pipe()
+        try:
+            async with self._completing([record]) as completing:
+                while True:
+                    with self.tasks.lock:
+                        pieces = pipe.take()
+                        change = None if pieces or record.done else self._next(record.waiters)
+                    if pieces:
+                        await deliver(pieces)
+                    elif change:
+                        await _either(change, completing)
+                    else:
+                        return cast(bytes, result_of(record.task, bytes))
+        finally:
+            with self.tasks.lock:
+                self.tasks.cancel(record)
+                pipe.take()
+
+    def _add_submitted(
+        self, function: str, payload: Content, options: _options.SubmitOptions
+    ) -> Record:
         given = _options.stream_task(function, options)
         task = pb.EnqueueTask(
             function=function,
@@ -72,13 +108,7 @@ class FakeTransport:
         task.attempt_timeout.FromMilliseconds(given.attempt_timeout_ms)
         usual_ms = round(1000 * default_limit(task, submitted=True))
         task.time_to_live.FromMilliseconds(given.timeout_ms or usual_ms)
-        record = self._add(task, payload, submitted=True)
-        try:
-            await self._complete(record)
-        finally:
-            with self.tasks.lock:
-                self.tasks.cancel(record)
-        return result_of(record.task, returns)
+        return self._add(task, payload, submitted=True)
 
     async def enqueue(self, task: pb.EnqueueTask, payload: Content, has_options: bool) -> str:
         return self.store(task, payload).task.task_id

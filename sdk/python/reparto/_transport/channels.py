@@ -20,7 +20,8 @@ from .endpoint import Endpoint, failed_to_connect, is_connected
 log = logging.getLogger("reparto")
 
 PATIENCE = 3.0  # seconds without an answer, after which a balancer may hang
-_HEALTHY_FOR = 1.0
+HEALTH = "/grpc.health.v1.Health/Check"
+HEALTHY_FOR = 1.0
 _MOVE_PAUSE = 0.2  # the calls that are refused together cause only one new connection
 
 
@@ -168,11 +169,11 @@ class Channels:
     async def _ask_health(self) -> bool:
         began, silent = time.monotonic(), False
         try:
-            await self.call("/grpc.health.v1.Health/Check", b"", PATIENCE)
+            await self.call(HEALTH, b"", PATIENCE)
         except NoVerdict as error:  # at the limit, a proxy may end the call with any code
             silent = _status.is_break(error) and time.monotonic() - began > 0.9 * PATIENCE
         if not silent:
-            self._healthy_until = time.monotonic() + _HEALTHY_FOR
+            self._healthy_until = time.monotonic() + HEALTHY_FOR
             return True
         self.endpoint.suspect()
         # A new channel would begin with the first address again.

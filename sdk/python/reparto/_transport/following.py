@@ -2,10 +2,11 @@
 
 import asyncio
 import contextlib
+import itertools
 import queue
 import threading
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterator
 from typing import Any, TypeVar
 
 import grpc
@@ -22,7 +23,7 @@ from .unary import Unary, is_temporary
 
 M = TypeVar("M", bound=Message)
 
-_SILENCE = 45.0  # the balancer sends something every 15 s
+SILENCE = 45.0  # the balancer sends something every 15 s
 _PASSING = {"SEND_BLOCKED", "SLOW_CONSUMER", _store_refusals.REASON}
 
 
@@ -40,7 +41,8 @@ async def responses(
         try:
             await unary.channels.move()
             await unary.require(_features.needed_by_request(request))
-            stream = _frames(unary.channels, path, request.SerializeToString(), next(limits))
+            silences = itertools.chain([next(limits)], itertools.repeat(SILENCE))
+            stream = frames(unary.channels, path, request.SerializeToString(), silences)
             async with contextlib.aclosing(stream):
                 async for frame in stream:
                     heard += 1
@@ -61,10 +63,13 @@ async def responses(
         await asyncio.sleep(wait)
 
 
-async def _frames(
-    channels: Channels, path: str, request: bytes, patience: float
+async def frames(
+    channels: Channels, path: str, request: bytes, silences: Iterator[float]
 ) -> AsyncGenerator[bytes, None]:
-    """Run one stream. Its thread reads a frame only when one is wanted."""
+    """Run one stream. Its thread reads a frame only when one is wanted.
+
+    `silences` has how long to wait for each frame.
+    """
     loop = asyncio.get_running_loop()
     wanted: queue.SimpleQueue[asyncio.Future[Any] | None] = queue.SimpleQueue()
     with channels.use() as channel:
@@ -74,7 +79,7 @@ async def _frames(
             threading.Thread(None, _read, "reparto-stream", args, daemon=True).start()
             while True:
                 wanted.put(arrival := loop.create_future())
-                if not (await asyncio.wait([arrival], timeout=patience))[0]:
+                if not (await asyncio.wait([arrival], timeout=next(silences)))[0]:
                     await channels.check()
                     if not arrival.done():
                         raise _status.broken("the balancer does not answer")
@@ -83,7 +88,6 @@ async def _frames(
                 if isinstance(frame, grpc.RpcError):
                     raise channels.error_of(frame, path)
                 channels.worked.add(path)
-                patience = _SILENCE
                 yield frame
         finally:
             call.cancel()

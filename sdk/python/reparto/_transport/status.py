@@ -115,6 +115,11 @@ def is_break(error: NoVerdict) -> bool:
     return not error.reason and error.code in codes
 
 
+def is_too_large(error: NoVerdict) -> bool:
+    """Report whether gRPC has refused a request for its size, before the balancer saw it."""
+    return not error.reason and _ABOVE_MAX_MESSAGE in error.message
+
+
 def may_move(error: NoVerdict, idempotent: bool) -> bool:
     """Report whether a stopping balancer has refused a task that the next one may run."""
     return error.reason == "DRAINING" and (idempotent or error.metadata.get("attempts", "0") == "0")

@@ -27,8 +27,8 @@ def warn_if_no_output(ctx: Context) -> None:
     if not ctx._assignment.takes_output:
         warn_once(
             f"in a task of {ctx.function}, emitted data reaches nobody, since a submitted task has "
-            "no output: to stream, start the task with run or enqueue; if you already do, update "
-            "the balancer"
+            "no output: to stream, call it with client.stream or 'reparto submit --stream', or "
+            "start it with run or enqueue; if you already do, update the balancer"
         )
 
 

@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { json, Worker } from "@reparto/sdk/node";
 import { build } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
-import { balancer, client, directory, node } from "./setup.js";
+import { all, balancer, client, directory, node } from "./setup.js";
 
 const PROGRAM = "test/blocking-worker.mjs";
 
@@ -248,4 +248,11 @@ test("emit in a call warns once for all processes", async () => {
   const pids = [(await c.submit("emitPid", "")).text(), (await c.submit("emitPid", "")).text()];
   expect(pids[0]).not.toBe(pids[1]);
   await expect.poll(() => w.output().match(/emitPid: .* run or enqueue/g)).toHaveLength(1);
+});
+
+test("a handler in a process streams to its caller", async () => {
+  const { c } = await start();
+  const answer = c.stream("emitPid", "");
+  expect(await all(answer)).toHaveLength(1);
+  expect((await answer.result()).text()).toMatch(/^\d+$/);
 });

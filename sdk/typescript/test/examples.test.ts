@@ -14,6 +14,12 @@ test("the examples for Node work together, and end by themselves", async () => {
   expect(await w.ended).toBe(0);
 });
 
+test("the example of a stream runs", async () => {
+  const example = node("examples/stream.mjs", (await balancer()).grpc);
+  expect(await example.ended).toBe(0);
+  expect(example.output()).toContain("HELLO.\nGOODBYE.\nsentences: 2\n");
+});
+
 test("the chat answers each message, and ends after its timeout", async () => {
   const chat = node("examples/chat.mjs", (await balancer()).grpc);
   expect(await chat.ended).toBe(0);
@@ -121,3 +127,19 @@ test(
     expect(await page.getAttribute("progress", "value")).toBe("100");
   },
 );
+
+test("in Chromium, a call streams, and leaving the loop cancels it", { timeout: 240_000 }, async () => {
+  const origin = await serve();
+  const [b, held] = [await balancer(`--http-origin=${origin}`), gate()];
+  worker(b.grpc, { once: (task, context) => context.emit("é").then(() => held.handler(task, context)) });
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  await page.goto(origin);
+  const first = await page.evaluate(`import("/sdk.js").then(async (sdk) => {
+    for await (const piece of sdk.createClient({ baseUrl: "${b.http}" }).stream("once", "")) return piece.text();
+  })`);
+  expect(first).toBe("é");
+  await expect.poll(() => held.signals.map((signal) => signal.aborted)).toEqual([true]);
+  held.release();
+});

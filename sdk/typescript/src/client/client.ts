@@ -17,6 +17,7 @@ import { schemaOf } from "../schema.js";
 import { milliseconds, unlessPassed } from "../time.js";
 import { answer, type AnswerOptions } from "./answer.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
+import type { CallStream } from "./call-stream.js";
 import type { Caller } from "./caller.js";
 import { changesOf, seqOf } from "./changes.js";
 import { Contents, type Parser } from "./contents.js";
@@ -49,6 +50,7 @@ import type {
   ListOptions,
   OutputOptions,
   RunOptions,
+  StreamOptions,
   SubmitOptions,
   WaitOptions,
   WatchAllOptions,
@@ -66,6 +68,7 @@ import {
 import { planOf } from "./retry-plan.js";
 import { send, type SendOptions, type SentSignal } from "./send.js";
 import { tracedEnqueue, tracedSubmit } from "./spans.js";
+import { streamOf } from "./stream-call.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
 
@@ -160,6 +163,30 @@ export class Client {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /**
+   * Runs a task without storing it, and yields what its handler emits. The task is submitted when the loop begins.
+   *
+   * ```ts
+   * const answer = client.stream("chat", prompt);
+   * for await (const piece of answer) text += piece.text();
+   * const result = await answer.result();
+   * ```
+   *
+   * Each piece comes once and in order. The answer is whole only if the loop ends without an error: one of `submit`,
+   * STREAM_BROKEN if the connection breaks after a piece, or FEATURE_MISSING if the balancer is too old. Leaving the
+   * loop cancels the task, and so does an aborted signal. A slow loop slows only its handler.
+   *
+   * After its first piece, the task never starts again, even if it is `idempotent`. It throws at once for an `id`, a
+   * Blob, or an option of stored tasks.
+   */
+  stream<Read = Data, Out = unknown, In = Read>(
+    fn: string | TypedFunction<Read, Out, In, unknown>,
+    input: NoInfer<In>,
+    options: StreamOptions = {},
+  ): CallStream<Out> {
+    return streamOf(this.#caller, fn, input, options);
   }
 
   /**

@@ -135,13 +135,16 @@ const FILTER: Names<Filter> = {
 
 const SECOND = "pass it in the second argument";
 
+const SUBMIT: Names<SubmitOptions> = { ...TASK, timeout: true, failFast: true, idempotent: true };
+
 export const checkNames = {
   submit: onlyNames<SubmitOptions>(
     "submit",
-    { ...TASK, timeout: true, failFast: true, idempotent: true },
+    SUBMIT,
     SUBMIT_ADVICE,
     sharedWithout("delay", "runAt", "after", "manual", "unique"), // the task would run early, or twice
   ),
+  stream: onlyNames<SubmitOptions>("stream", SUBMIT, SUBMIT_ADVICE),
   enqueue: onlyNames<DurableOptions>("enqueue", DURABLE, DURABLE_ADVICE, SHARED),
   run: onlyNames<DurableOptions>("run", DURABLE, DURABLE_ADVICE, sharedWithout("timeout")),
   wait: onlyNames<DurableOptions & { function?: unknown }>(

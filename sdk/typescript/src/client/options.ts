@@ -86,6 +86,9 @@ export interface SubmitOptions extends TaskOptions {
   idempotent?: boolean;
 }
 
+/** As for `submit`. `timeout` covers the whole answer, and `idempotent` counts only until the first piece. */
+export type StreamOptions = Omit<SubmitOptions, "id">;
+
 export interface EnqueueOptions extends TaskOptions {
   /** The task does not run before this much time has passed. Set this or `runAt`. */
   delay?: Duration;

@@ -108,7 +108,7 @@ export class OutputResponses {
   }
 }
 
-async function* only<T>(value: T): AsyncIterable<T> {
+export async function* only<T>(value: T): AsyncIterable<T> {
   yield value;
 }
 

@@ -6,7 +6,7 @@ import { after } from "../time.js";
 import type { Caller } from "./caller.js";
 
 /** Three of the balancer's heartbeats. */
-const SILENCE_MS = 45_000;
+export const SILENCE_MS = 45_000;
 
 /** The lifetime of one call. Its signal aborts if the balancer is silent for too long. It must be closed. */
 export class WatchedCall {

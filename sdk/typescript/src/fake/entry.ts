@@ -13,6 +13,7 @@ import {
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
+import type { Pipe } from "./pipe.js";
 
 const DAY_MS = 86_400_000;
 export const DEFAULT_LIFE_MS = 7 * DAY_MS;
@@ -77,6 +78,8 @@ export class Entry {
   firstSavedIn = Infinity;
   /** The position of its last change. */
   seq = 0n;
+  /** Set if its caller streams. */
+  pipe?: Pipe;
   /** Ends its timer, or its running attempt. */
   interrupt: (reason: string) => void = () => {};
 

@@ -141,7 +141,14 @@ export class Handlers implements Host {
       for (const listener of entry.listeners) listener();
     };
     return {
-      emit: async (value, origin) => append({ case: "data", value }, origin),
+      emit: async (value, origin) => {
+        const entry = this.#running.get(job);
+        if (!entry?.pipe) return append({ case: "data", value }, origin);
+        const taken = entry.pipe.add(value);
+        for (const listener of entry.listeners) listener();
+        await taken;
+        if (job.cancelled) throw job.cancelled;
+      },
       log: (value) => append({ case: "log", value }),
       progress: (percent, message) =>
         append({ case: "progress", value: { $typeName: "reparto.v1.TaskProgress", percent, message } }),
@@ -217,7 +224,7 @@ export class Handlers implements Host {
 }
 
 function assignmentOf(
-  { task, spec, dependencies, live, laterPayload }: Entry,
+  { task, spec, dependencies, live, pipe, laterPayload }: Entry,
   saved: SavedPart,
   now: number,
 ): AssignTask {
@@ -239,7 +246,7 @@ function assignmentOf(
     inputs: [...(piped ? [] : inputs), ...saved.inputs],
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),
     attemptRemainingMs: BigInt(msOf(spec.attemptTimeout)),
-    takesOutput: !live,
+    takesOutput: !live || !!pipe,
     takesSaves: !live,
   });
 }

@@ -128,7 +128,7 @@ export class Ledger {
     if (snoozed) failure = { ...failure, reason: "SNOOZED" };
     else task.failedAttempts++;
     Object.assign(task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
-    const wanted = failure.retry && task.failedAttempts < task.maxAttempts;
+    const wanted = failure.retry && task.failedAttempts < task.maxAttempts && !entry.pipe?.hasBegun;
     if (wanted && dueAt - this.now >= DEFAULT_LIFE_MS) extendLife(entry, dueAt);
     if (wanted && dueAt < timestampMs(task.expireTime!)) {
       if (snoozed) task.runAt = timestampFromMs(dueAt);

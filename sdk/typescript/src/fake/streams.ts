@@ -14,7 +14,7 @@ import type { Ledger } from "./ledger.js";
 import { detailed, watched } from "./queries.js";
 import { invalid } from "./refusals.js";
 
-const HEARTBEAT_MS = 15_000;
+export const HEARTBEAT_MS = 15_000;
 
 /** Resolves when the listeners are called and `until` holds, after `ms`, or when the signal aborts. */
 export function changed(

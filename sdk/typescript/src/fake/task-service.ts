@@ -3,6 +3,8 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { durationFromMs, type Duration } from "@bufbuild/protobuf/wkt";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
+import { v7 as newId } from "uuid";
+import { onAbort } from "../abort.js";
 import { quote } from "../check.js";
 import { nameOfState } from "../client/info.js";
 import {
@@ -21,11 +23,12 @@ import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
 import { checkRetry, endedAncestors, rewind } from "./notes.js";
+import { Pipe } from "./pipe.js";
 import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
 import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { rescheduleTask, rescheduleTasks } from "./reschedule.js";
 import { Plan } from "./retry-plan.js";
-import { changed, readOutput, watchTasks } from "./streams.js";
+import { changed, HEARTBEAT_MS, readOutput, watchTasks } from "./streams.js";
 
 const SUBMIT_MS = 300_000;
 const LONGEST_SUBMIT_MS = 86_400_000;
@@ -44,6 +47,7 @@ export class TaskCalls {
     const { ledger } = this;
     return {
       submit: (request, { signal }) => this.#submit(request, signal),
+      streamCall: (request, { signal }) => this.#streamCall(request, signal),
       enqueue: ({ tasks }) => ({ results: tasks.map((task) => this.#enqueued(task)) }),
       runTask: ({ task, wait }, { signal }) => this.#wait(this.#enqueue(task!), wait, signal),
       waitTask: ({ taskId, timeout }, { signal }) => this.#wait(ledger.get(taskId), timeout, signal),
@@ -92,6 +96,26 @@ export class TaskCalls {
   }
 
   async #submit(request: SubmitRequest, signal: AbortSignal) {
+    return this.#outcome(this.#admit(request), signal);
+  }
+
+  async *#streamCall(request: SubmitRequest, signal: AbortSignal) {
+    const entry = this.#admit({ ...request, taskId: newId() });
+    const pipe = (entry.pipe = new Pipe());
+    const outcome = this.#outcome(entry, signal);
+    outcome.catch(() => {}); // it is awaited after the last piece
+    onAbort(signal, () => {
+      this.ledger.cancel(entry);
+      pipe.take();
+    });
+    for (let pieces; (pieces = pipe.take()).length > 0 || !entry.finished;) {
+      if (pieces.length === 0) await changed(entry.listeners, HEARTBEAT_MS, signal);
+      yield { pieces: pieces.map((value) => ({ content: { case: "data" as const, value } })) };
+    }
+    yield { outcome: await outcome };
+  }
+
+  #admit(request: SubmitRequest): Entry {
     const { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout } = request;
     const usual = Math.min(defaultLimit(SUBMIT_MS, request.attemptTimeout), LONGEST_SUBMIT_MS);
     const timeToLive = durationFromMs(msOf(request.timeout) || usual);
@@ -102,10 +126,14 @@ export class TaskCalls {
       throw invalid("TIMEOUT", "invalid timeout: pass at most 24 hours");
     if (request.failFast && !this.handlers.workerFor(name))
       throw refusal(Code.Unavailable, "NO_WORKER", `no handler offers ${quote(name)}`);
-    const entry = this.ledger.submit(spec);
+    return this.ledger.submit(spec);
+  }
+
+  /** Waits for a submitted task, and cancels it if its caller leaves. */
+  async #outcome(entry: Entry, signal: AbortSignal) {
     while (!entry.finished && !signal.aborted) await this.#wait(entry, durationFromMs(1000), signal);
     this.ledger.cancel(entry);
-    const { state, result, failure, attempts } = entry.task;
+    const { taskId, state, result, failure, attempts } = entry.task;
     if (state === TaskState.EXPIRED)
       throw refusal(Code.DeadlineExceeded, "TASK_EXPIRED", "the task has expired");
     if (state === TaskState.CANCELLED)

@@ -1,7 +1,7 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import { Code, createClient, type Transport } from "@connectrpc/connect";
 import { abortable } from "../abort.js";
-import { fromCall, noConnection, NoVerdict } from "../errors.js";
+import { fromCall, isBreak, noConnection, NoVerdict } from "../errors.js";
 import { Health } from "../gen/health_pb.js";
 import { FRESH_MS, PATIENCE_MS, type Check } from "../liveness.js";
 import { after } from "../time.js";
@@ -24,6 +24,8 @@ export class Channel implements Transport {
   #current: Connection;
   #checking?: Promise<boolean>;
   #answeredAt = -Infinity;
+  /** The error of the last check, if a proxy or the network has answered in place of a balancer. */
+  #absence?: string;
   #movedAt = -Infinity;
   #closed = false;
 
@@ -43,7 +45,8 @@ export class Channel implements Transport {
     }
   };
 
-  readonly stream: Transport["stream"] = async (method, ...rest) => {
+  readonly stream: Transport["stream"] = async (method, signal, ...rest) => {
+    if (method.name === "StreamCall") await abortable(this.#findBalancer(), signal);
     const explain = (error: unknown) => this.#explain(error, method);
     const rethrow = (error: unknown) => {
       throw explain(error);
@@ -53,7 +56,7 @@ export class Channel implements Transport {
       return { [Symbol.asyncIterator]: () => ({ next: () => iterator.next().catch(rethrow) }) };
     }
     try {
-      const response = await this.#current.transport.stream(method, ...rest);
+      const response = await this.#current.transport.stream(method, signal, ...rest);
       return { ...response, message: explained(response.message) };
     } catch (error) {
       throw explain(error);
@@ -76,17 +79,30 @@ export class Channel implements Transport {
     for (const connection of this.#connections) connection.close();
   }
 
+  /** If a task itself met a proxy without a balancer, or a balancer that hangs, nobody could tell whether it has run. */
+  async #findBalancer(): Promise<void> {
+    const isFresh = performance.now() - this.#answeredAt <= FRESH_MS && this.#answeredAt > this.#movedAt;
+    if (isFresh && this.#absence === undefined) return;
+    if (!(await this.check())) throw noConnection("it does not answer");
+    if (this.#absence !== undefined) throw noConnection(this.#absence);
+  }
+
   async #check(): Promise<boolean> {
     const connection = this.#current;
     const limit = new AbortController();
     // The deadline ends the call. This timer is for a connection that never opens.
     const cancelTimeout = after(PATIENCE_MS, () => setImmediate(() => limit.abort()));
     const call = createClient(Health, connection.transport).check({}, { timeoutMs: PATIENCE_MS });
+    let failure: NoVerdict | undefined;
     const answered = await abortable(call, limit.signal).then(
       () => true,
-      (error) => !limit.signal.aborted && error.code !== Code.DeadlineExceeded,
+      (error) => {
+        failure = fromCall(error);
+        return !limit.signal.aborted && error.code !== Code.DeadlineExceeded;
+      },
     );
     cancelTimeout();
+    this.#absence = failure && isBreak(failure) ? failure.message : undefined;
     if (answered) this.#answeredAt = performance.now();
     else if (connection === this.#current) this.#replace();
     return answered;

@@ -161,9 +161,10 @@ export interface WorkerContext extends Context {
    */
   readonly client: Client;
   /**
-   * Sends a partial result of at most 16 KiB to the readers of the task's output. Await it: it waits while
-   * 256 KiB are not yet stored, and rejects with a {@link Cancelled} once the result is no longer wanted.
-   * A submitted task has no output, so there it sends nothing, and the worker warns once for each function.
+   * Sends a partial result of at most 16 KiB to the caller of `stream`, or to the readers of a stored task's output.
+   * Await it: it waits while 256 KiB are not yet read or stored, and rejects with a {@link Cancelled} once the result
+   * is no longer wanted. A task of `submit` has no output, so there it sends nothing, and the worker warns once for
+   * each function.
    */
   readonly emit: (value: string | Uint8Array) => Promise<void>;
   /**

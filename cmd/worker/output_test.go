@@ -85,3 +85,22 @@ func TestExec_Failure_HasTheEndOfStandardErrorAsStack(t *testing.T) {
 		}
 	}
 }
+
+// The command waits until its first piece has come. It then writes more than one emit may have.
+func TestExecEmit_CallThatStreams_GetsTheOutputLive(t *testing.T) {
+	testkit.Unix(t, "sh")
+	gate, text := filepath.Join(t.TempDir(), "gate"), strings.Repeat("✓", 200_000)
+	b := repartotest.Start(t)
+	start(t, "--exec-emit", "--balancer", b.Address(), "--exec", `f=printf a; until [ -e `+shell.Word(gate)+` ]; do sleep 0.01; done; cat`)
+	answer := b.Client().Stream(t.Context(), client.Task{Function: "f", Payload: []byte(text), Timeout: testkit.Patience})
+	var data bytes.Buffer
+	for piece, err := range answer.Pieces() {
+		if err = errors.Join(err, os.WriteFile(gate, nil, 0o600)); err != nil || !utf8.Valid(piece) {
+			t.Fatalf("after %d bytes: %.20q, %v", data.Len(), piece, err)
+		}
+		data.Write(piece)
+	}
+	if out, err := answer.Result(); data.String() != "a"+text || string(out.Result) != data.String() {
+		t.Errorf("%d bytes of pieces, a result of %d bytes, error %v", data.Len(), len(out.Result), err)
+	}
+}

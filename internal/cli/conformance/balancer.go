@@ -47,6 +47,7 @@ type balancer struct {
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch
 	reads       []*outputRead
+	streamCalls []*streamCall
 }
 
 // listen starts the balancer and sets its address in x.connection.

@@ -24,7 +24,7 @@ type driver struct {
 	emitted      map[string]int           // by task: how many calls of emit have returned
 	steps        map[string][]string      // by task: the steps whose functions have begun
 	rehearses    map[string]bool          // by task: it may save steps, so its SDK may call the handler again
-	items        []script.Event           // of all output calls
+	items        []script.Event           // of all output calls, and the pieces of all streams
 	calls        int
 	slots        int
 	mayExit      bool // the row expects the worker to end

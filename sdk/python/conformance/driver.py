@@ -22,7 +22,7 @@ import reparto
 Op = dict[str, Any]
 
 FEATURES = ["steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names"]
-FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe", "jobs"]
+FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe", "jobs", "streams"]
 
 releases: dict[str, Callable[[], object]] = {}
 
@@ -179,6 +179,16 @@ async def read_output(client: reparto.Client, op: Op) -> Op:
     return {}
 
 
+async def read_stream(answer: reparto.Stream[str], op: Op) -> Op:
+    async for piece in answer:
+        emit("item", call=op["call"], text=piece.text)
+        if op.get("after_piece") == "stall":
+            await asyncio.Future()
+        if op.get("after_piece") == "leave":
+            break
+    return {"result": await answer.result()}
+
+
 async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "output":
         return await read_output(client, op)
@@ -215,6 +225,8 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "enqueue":
         return {"task": await client.enqueue(function, payload, **given, **options(op, "delay"))}
     given |= options(op, "timeout", "idempotent")
+    if op["op"] == "stream":
+        return await read_stream(client.stream(function, payload, returns=str, **given), op)
     return {"result": await client.submit(function, payload, returns=str, **given)}
 
 
@@ -234,7 +246,7 @@ def outcome(call: asyncio.Task[Op]) -> Op:
         return {"kind": "fate_unknown"}
     except reparto.NoVerdict as error:
         return {
-            "kind": "no_verdict",
+            "kind": "cancelled" if error.reason == "CANCELLED" else "no_verdict",
             "code": error.code,
             "reason": error.reason,
             "message": error.message,

@@ -214,6 +214,7 @@ async function call(op, action) {
 function describe(error) {
   if (error instanceof TaskFateUnknown) return { kind: "fate_unknown" };
   const { code, reason, message, retryAfter } = error;
+  if (reason === "CANCELLED" && !(error instanceof TaskFailed)) return { kind: "cancelled" };
   return {
     kind: error instanceof TaskFailed ? "failed" : "no_verdict",
     code,
@@ -257,6 +258,16 @@ const operations = {
   stop: () => worker.stop(),
   connect: (op) => (client = createClient(connection(op))),
   submit: (op) => call(op, (options) => client.submit(op.function, op.payload ?? "", options)),
+  stream: (op) =>
+    call(op, async (options) => {
+      const answer = client.stream(op.function, op.payload ?? "", options);
+      for await (const piece of answer) {
+        emit("item", { call: op.call, text: piece.text() });
+        if (op.after_piece === "stall") await new Promise(() => {});
+        if (op.after_piece === "leave") break;
+      }
+      return answer.result();
+    }),
   enqueue: (op) =>
     call(op, (options) =>
       client.enqueue(op.function, op.payload ?? "", { ...options, manual: op.manual, unique: op.unique }),
@@ -317,7 +328,7 @@ const operations = {
 };
 
 const features =
-  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe jobs";
+  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe jobs streams";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

@@ -25,10 +25,9 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	var err error
 	switch op.Op {
 	case "submit":
-		out, err = d.client.Submit(ctx, client.Task{
-			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Metadata: op.Metadata,
-			Timeout: duration(op.TimeoutMs), Priority: op.Priority, MaxAttempts: op.MaxAttempts, Idempotent: op.Idempotent,
-		})
+		out, err = d.client.Submit(ctx, submitted(op))
+	case "stream":
+		out, err = d.readStream(ctx, op)
 	case "enqueue":
 		out.TaskID, err = d.client.Enqueue(ctx, client.DurableTask{
 			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs), Manual: op.Manual,
@@ -73,6 +72,13 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	done := describe(err)
 	done.Ev, done.Call, done.Task, done.Result = "done", op.Number, out.TaskID, string(out.Result)
 	d.emit(done)
+}
+
+func submitted(op script.Op) client.Task {
+	return client.Task{
+		Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Metadata: op.Metadata,
+		Timeout: duration(op.TimeoutMs), Priority: op.Priority, MaxAttempts: op.MaxAttempts, Idempotent: op.Idempotent,
+	}
 }
 
 // describe returns the fields of a done event for a call's error.

@@ -43,3 +43,20 @@ func (d *driver) readOutput(ctx context.Context, op script.Op) error {
 	}
 	return nil
 }
+
+func (d *driver) readStream(ctx context.Context, op script.Op) (client.Outcome, error) {
+	answer := d.client.Stream(ctx, submitted(op))
+	for piece, err := range answer.Pieces() {
+		if err != nil {
+			return client.Outcome{}, err
+		}
+		d.emit(script.Event{Ev: "item", Call: op.Number, Text: string(piece)})
+		if op.AfterPiece == "stall" {
+			<-ctx.Done()
+		}
+		if op.AfterPiece == "leave" {
+			break
+		}
+	}
+	return answer.Result()
+}

@@ -67,6 +67,9 @@ type Call struct {
 	KeepFailures bool     `json:"keep_failures,omitempty"`
 	DryRun       bool     `json:"dry_run,omitempty"`
 
+	// AfterPiece is what the loop of stream does after its first piece: "leave", "stall", or empty to go on.
+	AfterPiece string `json:"after_piece,omitempty"`
+
 	// Only enqueue_job has these.
 	Definition JobOptions `json:"definition,omitzero"`
 	Options    JobOptions `json:"options,omitzero"`

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"google.golang.org/grpc/codes"
@@ -61,7 +62,7 @@ func (s *Stream) Pieces() iter.Seq2[[]byte, error] {
 			return
 		}
 		s.read(func(piece []byte) bool { return yield(piece, nil) })
-		if s.err != nil && s.err != errStreamLeft {
+		if s.err != nil && !errors.Is(s.err, errStreamLeft) {
 			yield(nil, s.err)
 		}
 	}
@@ -70,10 +71,10 @@ func (s *Stream) Pieces() iter.Seq2[[]byte, error] {
 // Result returns the task's result after the loop over Pieces, or the error that ended that loop. If the loop was left
 // early, the error has reason CANCELLED. Without a loop, Result submits the task and drops its pieces.
 func (s *Stream) Result() (Outcome, error) {
-	switch s.state {
-	case streamUnread:
+	if s.state == streamUnread {
 		s.read(func([]byte) bool { return true })
-	case streamReading:
+	}
+	if s.state == streamReading {
 		return Outcome{}, errStreamInUse("the stream has no result yet: call Result after the loop over Pieces")
 	}
 	return s.out, s.err

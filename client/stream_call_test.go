@@ -129,7 +129,7 @@ func readAll(t *testing.T, s *Stream) (string, error) {
 			pieces = append(pieces, string(piece))
 		}
 	}
-	if out, err := s.Result(); err != last || err == nil && string(out.Result) != "done" {
+	if out, err := s.Result(); !errors.Is(err, last) || err == nil && string(out.Result) != "done" {
 		t.Errorf("Result returns %q, %v after a loop that ended with %v", out.Result, err, last)
 	}
 	return strings.Join(pieces, "|"), last
@@ -165,7 +165,7 @@ func TestStream_CallEnds_IsSubmittedAgainOnlyIfSafe(t *testing.T) {
 				b, dial := scriptStreams(t, c.first, wholeAnswer("again"))
 				pieces, err := readAll(t, dial().Stream(t.Context(), Task{Function: "f", Idempotent: c.idempotent}))
 				if c.want != "" {
-					wantError(t, err, c.want)
+					_ = wantError(t, err, c.want)
 				} else if err != nil {
 					t.Error(err)
 				}
@@ -188,11 +188,11 @@ func TestStream_ProxyWithoutBalancer_WaitsWithoutSendingTheTask(t *testing.T) {
 		b.absent.Store(true)
 		c, began := dial(), time.Now()
 		_, err := readAll(t, c.Stream(t.Context(), Task{Function: "f"}))
-		if wantError(t, err, "NO_CONNECTION"); time.Since(began) != defaultConnectTimeout {
+		if _ = wantError(t, err, "NO_CONNECTION"); time.Since(began) != defaultConnectTimeout {
 			t.Errorf("it gave up after %v", time.Since(began))
 		}
 		_, err = readAll(t, c.Stream(t.Context(), Task{Function: "f", Timeout: time.Second}))
-		if wantError(t, err, "TASK_EXPIRED"); errors.Is(err, ErrFateUnknown) || len(b.calls()) != 0 {
+		if _ = wantError(t, err, "TASK_EXPIRED"); errors.Is(err, ErrFateUnknown) || len(b.calls()) != 0 {
 			t.Errorf("%v after %d calls", err, len(b.calls()))
 		}
 
@@ -211,7 +211,7 @@ func TestStream_BalancerKeepsDraining_EndsAtTheRestartTimeout(t *testing.T) {
 		_, dial := scriptStreams(t, piecesThen(errStopping("0")))
 		began := time.Now()
 		_, err := readAll(t, dial().Stream(t.Context(), Task{Function: "f"}))
-		if wantError(t, err, "NO_CONNECTION"); time.Since(began) != defaultRestartTimeout {
+		if _ = wantError(t, err, "NO_CONNECTION"); time.Since(began) != defaultRestartTimeout {
 			t.Errorf("it gave up after %v", time.Since(began))
 		}
 	})
@@ -272,7 +272,7 @@ func TestStream_CallerLeaves_CancelsTheCall(t *testing.T) {
 				}
 			}
 			_, err := s.Result()
-			wantError(t, err, want)
+			_ = wantError(t, err, want)
 			if synctest.Wait(); !isClosed(ended) {
 				t.Errorf("%s: the call is still open", want)
 			}
@@ -302,7 +302,7 @@ func TestStream_TaskThatCannotStream_IsRefused(t *testing.T) {
 		"PAYLOAD_TOO_LARGE": {Payload: make([]byte, 1<<20+1), Idempotent: true},
 	} {
 		_, err := readAll(t, dial().Stream(t.Context(), task))
-		wantError(t, err, want)
+		_ = wantError(t, err, want)
 	}
 	if len(b.calls()) > 0 {
 		t.Errorf("the balancer got %v", b.calls())

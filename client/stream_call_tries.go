@@ -68,7 +68,7 @@ func (k *streamCall) run(caller context.Context) (Outcome, error) {
 		if err == nil {
 			return submittedOutcome(outcome)
 		}
-		if err == errStreamLeft {
+		if errors.Is(err, errStreamLeft) {
 			return Outcome{}, err
 		}
 		if hasEnded(ctx) {
@@ -121,7 +121,7 @@ func (k *streamCall) try(ctx context.Context) (*pb.SubmitResponse, error) {
 	}
 	stream, err := k.client.tasks.StreamCall(ctx, req, grpc.WaitForReady(false), grpc.MaxCallRecvMsgSize(maxReceived))
 	if err != nil {
-		if context.Cause(ctx) == errNoResponse {
+		if errors.Is(context.Cause(ctx), errNoResponse) {
 			err = errNoResponse
 		}
 		if status.Code(err) == codes.Unavailable {
@@ -132,7 +132,8 @@ func (k *streamCall) try(ctx context.Context) (*pb.SubmitResponse, error) {
 	sent := time.Now()
 	defer func() { k.waitingSince = k.waitingSince.Add(time.Since(sent)) }()
 	outcome, err := k.receive(ctx, stream, silence)
-	if err != nil && err != errStreamLeft && context.Cause(ctx) == errNoResponse {
+	wasSilent := errors.Is(context.Cause(ctx), errNoResponse)
+	if status.Code(err) == codes.Canceled && wasSilent && !errors.Is(err, errStreamLeft) {
 		err = errNoResponse
 	}
 	return outcome, err
@@ -195,14 +196,14 @@ func (k *streamCall) receive(ctx context.Context, stream pb.TaskService_StreamCa
 
 // finalError returns the caller's error after a try has failed, or nil if the task may be submitted again.
 func (k *streamCall) finalError(err error) error {
-	if _, unsent := err.(notSent); unsent {
+	if _, unsent := errors.AsType[notSent](err); unsent {
 		return nil
 	}
 	c := k.client
 	e := fromStatus(explainUnknownMethod(c.target, pb.TaskService_StreamCall_FullMethodName, err))
 	expired := !k.deadline.IsZero() && time.Until(k.deadline) <= 0
 	switch {
-	case err == errNoResponse && expired:
+	case errors.Is(err, errNoResponse) && expired:
 		return c.errUnanswered("")
 	case e.Reason == "" && k.pieces > 0:
 		return errStreamBroken(k.pieces, err)

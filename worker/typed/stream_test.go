@@ -2,6 +2,7 @@ package typed_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -58,7 +59,7 @@ func TestFunction_Stream_AppliesDefaultsAndRefusesAPayload(t *testing.T) {
 	var last error
 	for _, last = range s.Pieces() {
 	}
-	if _, err := s.Result(); last == nil || err != last {
+	if _, err := s.Result(); last == nil || !errors.Is(err, last) {
 		t.Errorf("the loop ended with %v, and Result with %v", last, err)
 	}
 }

@@ -116,11 +116,14 @@ var streamRows = []Row{
 		x.refused(x.call("stream", "a", script.Call{}), codes.InvalidArgument, reason.TaskID)
 		equal(x, "calls", len(x.balancer.streamCalls), 0)
 	}},
-	{"streams/older-balancer", "If the balancer lacks StreamCall, the error is FEATURE_MISSING.", may | announced, func(x *scene) {
+	{"streams/older-balancer", "If the balancer lacks StreamCall, the error is FEATURE_MISSING, also if it answers with UNKNOWN_METHOD.", may | announced, func(x *scene) {
 		x.connect()
-		c := x.call("stream", "", script.Call{Idempotent: true})
-		x.streamCall(c).end(status.Error(codes.Unimplemented, "unknown method StreamCall for service reparto.v1.TaskService"))
-		x.refused(c, codes.Unimplemented, reason.FeatureMissing)
+		ofGRPC := status.Error(codes.Unimplemented, "unknown method StreamCall for service reparto.v1.TaskService")
+		for _, unknown := range []error{ofGRPC, x.refusal(codes.Unimplemented, reason.UnknownMethod)} {
+			c := x.call("stream", "", script.Call{Idempotent: true})
+			x.streamCall(c).end(unknown)
+			x.refused(c, codes.Unimplemented, reason.FeatureMissing)
+		}
 	}},
 }
 

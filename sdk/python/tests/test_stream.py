@@ -231,7 +231,7 @@ async def test_span_reaches_the_handler_and_is_not_current_in_the_loop(
             answer = client.stream(parent, key="acme", priority=2)
             async for piece in answer:
                 assert trace.get_current_span() is span
-    assert f"{span.get_span_context().trace_id:032x}" in piece.text
+                assert f"{span.get_span_context().trace_id:032x}" in piece.text
     assert await answer.result() == "acme/2"
 
 

@@ -172,4 +172,4 @@ async def streams(client: Client, blocking: SyncClient) -> None:
     assert_type(await answer.result(), str)
     assert_type(blocking.stream(half, 1).result(), float)
     assert_type(blocking.stream("other", returns=int), reparto.SyncStream[int])
-    client.stream(resize, 1)  # type: ignore[misc]
+    client.stream(resize, 1)  # type: ignore[arg-type]

@@ -28,7 +28,7 @@ describe.each(["grpc", "http", "fake"] as const)("by %s", (port) => {
     const seen = gate();
     const c = await start({
       async bytewise(task, context) {
-        for (const byte of Buffer.from(task.json<string>())) {
+        for (const byte of Buffer.from(task.json() as string)) {
           await context.emit(Uint8Array.of(byte));
           context.log("no piece");
           await seen.handler(task, context);

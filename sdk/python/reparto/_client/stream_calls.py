@@ -43,6 +43,8 @@ class StreamCalls:
                 await self._find_balancer()
                 return await self._try(request, deadline, count)
             except NoVerdict as error:
+                if error.reason == "UNKNOWN_METHOD":  # it has looked for a worker's method too
+                    raise _status.missing_call(self._unary.endpoint.address, _PATH) from None
                 if _status.is_break(error) or error.reason == "DRAINING":
                     self._answered_until = 0.0
                 now = time.monotonic()
@@ -86,7 +88,8 @@ class StreamCalls:
                 if response.outcome.HasField("failure"):
                     raise failure_in(response.outcome)
                 if response.HasField("outcome"):
-                    return response.outcome.result
+                    result: bytes = response.outcome.result
+                    return result
         raise _status.broken("the stream has ended without an outcome")
 
 

@@ -38,9 +38,7 @@ def from_rpc(rpc: grpc.RpcError, address: str, path: str) -> NoVerdict:
     code, message = Code(rpc.code().value[0]), shorten(rpc.details() or "", 8192)
     unknown = message.startswith(("unknown method", "unknown service"))
     if code == Code.UNIMPLEMENTED and unknown and info.domain != "reparto":
-        call = path.rpartition("/")[2]
-        message = f"the balancer at {address} does not have the call {call}: update the balancer"
-        return NoVerdict(code, "FEATURE_MISSING", message, metadata={"method": path})
+        return missing_call(address, path)
     if not info.reason and _HTTP_404 in message:
         message += _WRONG_PORT
     if not info.reason and _ABOVE_MAX_MESSAGE in message:
@@ -52,6 +50,12 @@ def from_rpc(rpc: grpc.RpcError, address: str, path: str) -> NoVerdict:
         retry_after=retry.retry_delay.ToNanoseconds() / 1e9 or None,
         metadata=info.metadata,
     )
+
+
+def missing_call(address: str, path: str) -> NoVerdict:
+    call = path.rpartition("/")[2]
+    message = f"the balancer at {address} does not have the call {call}: update the balancer"
+    return NoVerdict(Code.UNIMPLEMENTED, "FEATURE_MISSING", message, metadata={"method": path})
 
 
 def after_success(error: NoVerdict) -> NoVerdict:

@@ -155,7 +155,8 @@ class StreamCall {
     if (cause.code === Code.ResourceExhausted && !cause.reason && /larger than/.test(cause.message))
       return new NoVerdict(Code.InvalidArgument, "PAYLOAD_TOO_LARGE", cause.message);
     const isUnknown = cause.code === Code.Unimplemented && !cause.reason;
-    if (!isUnknown || !(await this.#isBalancer(signal))) return undefined;
+    const isTooOld = cause.reason === "UNKNOWN_METHOD" || (isUnknown && (await this.#isBalancer(signal)));
+    if (!isTooOld) return undefined;
     const message = `the balancer at ${this.caller.settings.url} does not have the call StreamCall: update the balancer`;
     const metadata = { method: `/${TaskService.typeName}/StreamCall` };
     return new NoVerdict(Code.Unimplemented, "FEATURE_MISSING", message, { metadata });

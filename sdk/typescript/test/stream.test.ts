@@ -125,7 +125,8 @@ describe.each(["grpc", "http", "fake"] as const)("by %s", (port) => {
     expect(() => c.stream("echo", "", { id: "mine" } as never)).toThrow("can't have an id");
     expect(() => c.stream("echo", "", { retention: "1h" } as never)).toThrow("use enqueue or run");
     expect(() => c.stream("echo", new Blob(["x"]))).toThrow("can't upload a Blob");
-    for (const size of [4 << 20, 20 << 20])
+    // Far above its limit, the HTTP port may reset the connection before the client reads the refusal.
+    for (const size of port === "http" ? [4 << 20] : [4 << 20, 20 << 20])
       await expect(all(c.stream("echo", new Uint8Array(size)))).rejects.toMatchObject({
         reason: "PAYLOAD_TOO_LARGE",
       });

@@ -17,7 +17,7 @@ import (
 )
 
 var callGuides = []guide{
-	{"docs/guides/calls.md", []string{"runModel []float64", "scoreAll []float64", "toSpanish string"}, checkCalls},
+	{"docs/guides/calls.md", []string{"runModel []float64", "scoreAll []float64", "toSpanish string", "show"}, checkCalls},
 }
 
 func checkCalls(e *example) {
@@ -36,7 +36,12 @@ func checkCalls(e *example) {
 	checkBatches(e)
 
 	e.returns("toSpanish", "Hola.")
-	e.contains(e.enter("--follow"), "Hola.Hola.")
+	e.contains(e.enter("--stream"), "Hola.Hola.")
+	e.equal(e.call("showTranslation", []string{"Hello.", "Hi."}), "2")
+	e.equal(e.calls("show", 2), `["Hola." "Hola."]`)
+	e.returns("toSpanish", errDown)
+	_, err = e.try("showTranslation", []string{"Hello."})
+	e.contains(err, errDown.Error())
 }
 
 // submitDocument calls a function of the page with a text of this length.

@@ -38,7 +38,7 @@ func checkCalls(e *example) {
 	e.returns("toSpanish", "Hola.")
 	e.contains(e.enter("--stream"), "Hola.Hola.")
 	e.equal(e.call("showTranslation", []string{"Hello.", "Hi."}), "2")
-	e.equal(e.calls("show", 2), `["Hola." "Hola."]`)
+	e.equal(e.calls("show", 2), "[Hola. Hola.]")
 	e.returns("toSpanish", errDown)
 	_, err = e.try("showTranslation", []string{"Hello."})
 	e.contains(err, errDown.Error())

@@ -7,6 +7,7 @@ import { Blobs } from "./blobs.js";
 import { quote } from "./check.js";
 import { Caller } from "./client/caller.js";
 import { Client } from "./client/client.js";
+import { cancellingFetch } from "./client/fetch.js";
 import { CLIENT_NAMES, WORKER_ONLY } from "./client/names.js";
 import { settingsOf, type CommonClientOptions } from "./client/options.js";
 import { rememberRoutes } from "./client/routes.js";
@@ -51,7 +52,7 @@ export function createClient(options: ClientOptions): Client {
   const connect = createConnectTransport({
     baseUrl: url.href,
     useBinaryFormat: true,
-    fetch,
+    fetch: cancellingFetch(fetch),
     interceptors: [authorize(token)],
   });
   const transport = rememberRoutes(connect);

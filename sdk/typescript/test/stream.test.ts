@@ -158,6 +158,21 @@ test("an abandoned iterator cancels its task once it is collected", async () => 
   held.release();
 });
 
+test("by HTTP, break cancels the task also after a garbage collection", async () => {
+  const [b, held] = [await balancer(), gate()];
+  worker(b.grpc, { once: (task, context) => context.emit("a").then(() => held.handler(task, context)) });
+  const program = `
+    import { setImmediate } from "node:timers/promises";
+    import { createClient } from "@reparto/sdk";
+    for await (const piece of createClient({ baseUrl: "${b.http}" }).stream("once", "")) {
+      for (let i = 0; i < 3; i++) await setImmediate().then(gc);
+      break;
+    }`;
+  expect(await node("--expose-gc", "--input-type=module", "-e", program).ended).toBe(0);
+  await expect.poll(() => held.signals.map((signal) => signal.aborted)).toEqual([true]);
+  held.release();
+});
+
 test("a proxy without a balancer does not get the task", async () => {
   let checks = 0;
   const { url } = await fake((router) =>

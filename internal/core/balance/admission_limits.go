@@ -131,7 +131,7 @@ func (ad *admission) refuseIfLate(now time.Time, t *task.Task, f *function, k *k
 	if k.line != nil {
 		wait = max(wait, l.wait(now, &k.Gate, k.rule, k.waitingTasks()), l.service.ToFinish(k.line.tasks(), 1))
 	}
-	if f.ring.HasWorkers() && f.ring.Next() == nil || !f.ring.HasWorkers() && f.ring.Active() > 0 && q.first != nil {
+	if f.ring.HasWorkers() && !f.ring.HasFree() || !f.ring.HasWorkers() && f.ring.Active() > 0 && q.first != nil {
 		// All slots are taken. Those that the function has now are its part of them.
 		wait = max(wait, l.service.ToFinish(all+1, max(q.gate.Running(), f.ring.Active())))
 	}

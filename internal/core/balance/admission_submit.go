@@ -3,6 +3,7 @@ package balance
 import (
 	"time"
 
+	"reparto/internal/core/balance/ring"
 	"reparto/internal/core/task"
 )
 
@@ -114,7 +115,7 @@ func (s *State) sessionInTurn(f *function, t *task.Task) *Session {
 	if f.ring.Selective() || t.BringsInputs() {
 		return s.freeSessionFor(f, t, sizeOf(t))
 	}
-	ses := f.ring.Next()
+	ses := f.ring.Next(ring.Request{})
 	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil {
 		// suspects don't block other tasks
 		return nil

@@ -191,7 +191,7 @@ func (s *State) assignReopened(now time.Time) {
 // worker that has just answered would get every task of a function that is at its limit.
 func (s *State) assignReopenedInTurn(now time.Time) {
 	for i := 0; i < len(s.pending.reopened); i++ { // the list may shrink meanwhile
-		if f := s.pending.reopened[i]; f.ring.Next() != nil {
+		if f := s.pending.reopened[i]; f.ring.HasFree() {
 			s.assignWaiting(now, f)
 		}
 	}

@@ -59,6 +59,8 @@ func (b *bitmap) has(i int) bool {
 	return len(b.levels) > 0 && i/64 < len(b.levels[0]) && b.levels[0][i/64]&(1<<(i%64)) != 0
 }
 
+func (b *bitmap) isEmpty() bool { return len(b.levels) == 0 || b.levels[len(b.levels)-1][0] == 0 }
+
 // next returns the smallest member that is at least from, or -1.
 func (b *bitmap) next(from int) int {
 	for n := range b.levels {

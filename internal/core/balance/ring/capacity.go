@@ -49,9 +49,12 @@ func (c Capacity) Pages() bool { return c&noPages == 0 }
 func (c Capacity) Repeats() bool { return c&noRepeats == 0 }
 
 // Knows reports whether the session has the features that a task needs.
-func (c Capacity) Knows(t *task.Task) bool {
-	return (c.Inputs() || !t.NeedsInputs()) && (c.Saves() || !t.HasSaves) && (c.Pages() || !t.Paged) &&
-		(c.Repeats() || !t.Repeats())
+func (c Capacity) Knows(t *task.Task) bool { return c&excludedBy(t) == 0 }
+
+// excludedBy returns the bits of a Capacity that keep a session from getting a task.
+func excludedBy(t *task.Task) Capacity {
+	needed := Features{Inputs: t.NeedsInputs(), Saves: t.HasSaves, Pages: t.Paged, Repeats: t.Repeats()}
+	return NewCapacity(0, Features{}) &^ NewCapacity(0, needed)
 }
 
 // Accepts reports whether the session may get a task of this size.

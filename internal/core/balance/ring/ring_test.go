@@ -14,7 +14,7 @@ import (
 func takeTurns(r *Ring[string], n int) string {
 	var names []string
 	for range n {
-		ses := r.Next()
+		ses := r.Next(Request{})
 		if ses == nil {
 			names = append(names, "-")
 			continue
@@ -108,7 +108,7 @@ func TestRing_ChangesDuringRound_KeepTurns(t *testing.T) {
 func TestRing_Next_DoesNotAdvance(t *testing.T) {
 	r := ringOf("a b")
 	for range 2 {
-		if got := *r.Next(); got != "a" {
+		if got := *r.Next(Request{}); got != "a" {
 			t.Errorf("the turn moved on by itself, to %s", got)
 		}
 	}
@@ -181,7 +181,7 @@ func fuzzRing(t *testing.T, read func() (byte, bool)) {
 					break
 				}
 			}
-			got := r.Next()
+			got := r.Next(Request{})
 			if (got == nil) != (want < 0) || got != nil && got != model[want].ses {
 				t.Fatalf("the turn at %d of %d is %v's, want position %d", cursor, len(model), got, want)
 			}
@@ -304,7 +304,7 @@ func TestRing_BigTasksAndSuspects_GoOnlyToMembersThatTakeThem(t *testing.T) {
 		want    string
 	}{{9, false, "large"}, {81, false, ""}, {9, true, ""}, {8, true, "small"}} {
 		got, tk := "", &task.Task{}
-		if ses := r.NextFor(tk, c.size, Kind{Big: r.Classify(tk, c.size), Suspect: c.suspect}); ses != nil {
+		if ses := r.Next(NewRequest(tk, c.size, Kind{Big: r.Classify(tk, c.size), Suspect: c.suspect})); ses != nil {
 			got = *ses
 		}
 		if got != c.want {

@@ -7,24 +7,12 @@ type roundRobin struct {
 	round  int // how often the cursor has gone round, modulo probeEvery
 }
 
-// Next returns the worker's session that is free and has the turn, or nil. The turn moves only in Advance.
-func (r *Ring[S]) Next() *S { return r.inTurn(&r.free) }
-
-// inTurn returns the first member of t at or after the cursor, or else the first of all. It returns nil if t is empty.
-func (r *Ring[S]) inTurn(t *roundRobin) *S {
-	if r.prefersSome() { // a failing or congested worker gets fewer turns
-		if s := r.nextPreferred(t, t.has); s != nil {
-			return s
-		}
+// from returns the first position at or after pos, or else the first of all. It returns -1 if t is empty.
+func (t *roundRobin) from(pos int) int {
+	if next := t.next(pos); next >= 0 {
+		return next
 	}
-	pos := t.next(t.cursor)
-	if pos < 0 {
-		pos = t.next(0)
-	}
-	if pos < 0 {
-		return nil
-	}
-	return r.places[pos].session
+	return t.next(0)
 }
 
 // advance moves the cursor past the member at pos, which has got a task. size is the number of positions in the ring.

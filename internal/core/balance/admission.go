@@ -38,7 +38,7 @@ func (ad *admission) check(now time.Time, t *task.Task, f *function, bytes int, 
 // is free does not count as waiting.
 func (ad *admission) checkLimits(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
 	name := t.Function
-	if f != nil && (f.queue.limits != nil || t.Key != "") {
+	if f != nil && (f.isLimited() || t.Key != "") {
 		if err := ad.admit(now, t, f, free); err != nil {
 			return err
 		}

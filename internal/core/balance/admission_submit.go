@@ -115,7 +115,7 @@ func (s *State) sessionInTurn(f *function, t *task.Task) *Session {
 	if f.ring.Selective() || t.BringsInputs() {
 		return s.freeSessionFor(f, t, sizeOf(t))
 	}
-	ses := f.ring.Next(ring.Request{})
+	ses := f.ring.Next(ring.Request{Key: firstKey(t)})
 	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil {
 		// suspects don't block other tasks
 		return nil

@@ -97,7 +97,7 @@ func (a *assignment) asPast() *pastAttempt {
 // unless a clean-up may wait for them.
 func (e *entry) leavesOrphan(reason string) bool {
 	harmless := reason == task.CancelDeadline || reason == task.CancelAttemptTimeout || reason == task.CancelSuperseded
-	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && (!harmless || e.mayBeUndone()))
+	return !e.foreign() && (e.fn.isLimited() || e.d != nil && (!harmless || e.mayBeUndone()))
 }
 
 // addAssignment is for an assignment whose session is being asked to stop it.

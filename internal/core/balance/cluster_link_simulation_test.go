@@ -200,7 +200,7 @@ func (w *network) step(n *node, what int) {
 	case what < 92:
 		l := randomLimits(w.rng)
 		if w.calm {
-			l.OnLimit = task.Wait
+			l.OnLimit, l.MaxWait = task.Wait, 0
 		}
 		w.note("%s limits a: %+v", n.name, l)
 		n.s.LimitFunction(w.now, "a", l)

@@ -41,6 +41,7 @@ func (e *entry) replacementClass() replacementClass {
 func (s *State) acknowledge(e *entry) {
 	d := *e.task.Durable // the original is shared
 	d.Submitted, e.task.Durable = false, &d
+	s.setTimer(e) // MaxWait no longer applies
 	s.Writes.touch(e)
 	if r := e.candidate(); r != nil {
 		r.unlink()

@@ -17,7 +17,12 @@ type functionLimits struct {
 	task.FunctionLimits
 	whole, perKey gate.Rule
 	service       gate.ServiceTime
+	onlyBalancing bool // it has nothing but Balance and MaxWait
 }
+
+// isLimited reports whether f has limits beside Balance and MaxWait. These two must not change what is accepted or
+// stored.
+func (f *function) isLimited() bool { return f.queue.limits != nil && !f.queue.limits.onlyBalancing }
 
 // gateOwner is the function or the key that a gate belongs to.
 type gateOwner struct {
@@ -43,7 +48,7 @@ func (l *functionLimits) ruleOf(key string) *gate.Rule {
 // LimitFunction replaces the limits of a function; zero limits remove them. They must be
 // valid. They apply to waiting tasks too, and running attempts count against them and
 // continue. A change costs a step for each key of the function, and for each task if it
-// begins or ends lines.
+// begins or ends lines, or changes MaxWait.
 func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits) {
 	if was := s.FunctionLimits(name); was.Equal(&l) {
 		return
@@ -53,7 +58,10 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 	if q.limits != nil {
 		from = *q.limits
 	}
-	to := &functionLimits{l, gate.NewRule(l.MaxRunning, l.Rate), gate.NewRule(l.KeyMaxRunning, l.KeyRate), from.service}
+	to := &functionLimits{
+		FunctionLimits: l, whole: gate.NewRule(l.MaxRunning, l.Rate), perKey: gate.NewRule(l.KeyMaxRunning, l.KeyRate),
+		service: from.service, onlyBalancing: l.WithoutBalancing().IsZero(),
+	}
 	to.perKey.Alone = l.Lined()
 	q.limits = to
 	if l.IsZero() {
@@ -81,6 +89,12 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 	}
 	for _, k := range q.activeKeys { // not in the order of a map: the same facts must give the same turns
 		q.refresh(k)
+	}
+	if l.Balance != from.Balance {
+		f.ring.SetBalance(l.Balance, (*Session).describe)
+	}
+	if l.MaxWait != from.MaxWait {
+		s.setMaxWaitTimers(f)
 	}
 	s.deferAssigning()
 	if l.IsZero() {

@@ -208,6 +208,10 @@ func randomLimits(rng *rand.Rand) (l task.FunctionLimits) {
 	if rng.IntN(3) == 0 {
 		l.KeyMaxRunningFor, l.KeyRateFor = []task.KeyMaxRunning{{Pattern: "a*", MaxRunning: rng.IntN(4)}}, []task.KeyRate{{Pattern: "b", Rate: rate()}}
 	}
+	l.Balance = task.Balance(rng.IntN(3))
+	if rng.IntN(4) == 0 {
+		l.MaxWait = time.Duration(1+rng.IntN(200)) * time.Millisecond
+	}
 	return l
 }
 

@@ -66,6 +66,8 @@ func (b *model) checkAssign(e *Effect) {
 		b.fail("%s was assigned to %s, which does not offer %s", e.TaskID, p.worker, j.t.Function)
 	case !p.accepts(&j.t):
 		b.fail("%s with %d bytes was assigned to %s, which accepts %d", e.TaskID, len(j.t.Payload), p.worker, p.maxPayload)
+	case b.waitedTooLong(j):
+		b.fail("%s was assigned after its longest wait", e.TaskID)
 	case b.seenTokens[e.Token]:
 		b.fail("token %x was given twice", e.Token)
 	case e.Attempt != j.attempt+1:
@@ -81,6 +83,7 @@ func (b *model) checkAssign(e *Effect) {
 	b.known = append(b.known, assignmentRef{e.Session, e.TaskID, e.Token, e.Attempt})
 	b.checkTurn(j, p)
 	b.checkCongestion(j, p)
+	b.checkChoice(j, p)
 	b.dequeue(j)
 	h := &occupiedSlot{slotKey: slotKey{e.Session, e.Token}, taskID: e.TaskID, attempt: e.Attempt, job: j, trial: j.losses > 1, trialEnd: b.now.Add(j.trial)}
 	j.state, j.current, j.attempt, j.since = task.Running, h, e.Attempt, b.now
@@ -107,6 +110,9 @@ func (b *model) sameQueue(w, j *job) bool {
 
 // checkFinish verifies that the model expects this outcome, and expects it only once.
 func (b *model) checkFinish(e *Effect) {
+	if j := b.ids[e.TaskID]; j != nil && j.ref == e.Ref && b.waitedTooLong(j) { // its turn came before a tick
+		b.endLongWait(j)
+	}
 	want, ok := b.wantOutcomes[e.Ref]
 	if !ok {
 		b.fail("%s ended a second time, or without a cause: %+v", e.TaskID, e.Outcome)
@@ -180,6 +186,9 @@ func (b *model) checkFairness() {
 // updateFreeSessions starts a new count of turns.
 func (b *model) updateFreeSessions(functions []string) {
 	for _, f := range functions {
+		if b.settings.of[f].Balance != task.RoundRobin {
+			continue
+		}
 		b.taskCounts[f] = map[*Session]int{}
 		for _, p := range b.sessions {
 			if p.freeFor(f) && !p.congested && slices.Contains(p.offers, f) {
@@ -222,7 +231,9 @@ func (b *model) checkTotals(s *State) {
 }
 
 func (b *model) inUse(function string) bool {
-	return slices.ContainsFunc(b.sessions, func(p *modelSession) bool { return slices.Contains(p.offers, function) }) ||
+	_, hasSettings := b.settings.of[function]
+	return hasSettings ||
+		slices.ContainsFunc(b.sessions, func(p *modelSession) bool { return slices.Contains(p.offers, function) }) ||
 		slices.ContainsFunc(b.jobs, func(j *job) bool { return j.t.Function == function })
 }
 
@@ -236,7 +247,7 @@ func (b *model) checkNextDeadline(s *State) {
 		}
 	}
 	for _, j := range b.jobs {
-		at(j.t.Deadline)
+		at(clock.Sooner(j.t.Deadline, b.maxWaitEnd(j)))
 		switch {
 		case j.state == task.Scheduled:
 			at(j.runAt)

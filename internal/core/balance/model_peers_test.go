@@ -142,6 +142,7 @@ func (b *model) join(ses *Session, r *Registration) {
 	}
 	p := &modelSession{ses: ses, worker: r.WorkerID, offers: r.Functions, slots: r.Slots, maxPayload: r.MaxPayload, text: r.Text}
 	p.modelHealth = newModelHealth()
+	p.joinedLate = b.count(task.Running) > 0
 	b.restrict(p)
 	b.sessions = append(b.sessions, p)
 	for _, c := range r.Running {

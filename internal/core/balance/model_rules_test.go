@@ -23,6 +23,8 @@ type modelHealth struct {
 	mayHold    string         // the present fact is an error of this function, for which a slot may be held
 	holdsEnd   time.Time
 	hadTrouble bool // it has ever been failing, or has had a hold
+	hadSetback bool // one of its attempts has ended without a result
+	joinedLate bool // tasks were running when it joined
 
 	congested bool
 }
@@ -84,6 +86,7 @@ func (b *model) isAtDeadline(j *job) bool { return j.t.Deadline.Sub(b.now) <= j.
 // noteAnswer records the answer of the current attempt of j.
 func (b *model) noteAnswer(j *job, f *task.Failure) {
 	p, function := b.session(j.current.ses), j.t.Function
+	p.hadSetback = p.hadSetback || f != nil
 	isReturn := f != nil && f.Reason == task.ReasonCancelled && f.Retry
 	switch {
 	case f == nil:
@@ -106,6 +109,7 @@ func (b *model) noteAnswer(j *job, f *task.Failure) {
 
 // noteTimeout records that the caller of j has left, or that its time is up, during its current attempt.
 func (b *model) noteTimeout(j *job) {
+	b.session(j.current.ses).hadSetback = true
 	if waited, ran := j.since.Sub(j.accepted), b.now.Sub(j.since); waited <= ran {
 		b.streakOf(b.session(j.current.ses), j).timeouts++
 		return

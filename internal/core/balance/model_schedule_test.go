@@ -19,6 +19,8 @@ type schedule struct {
 	log    []string
 	tasks  int
 	badDay bool // see badDayStep
+	// hasSettings says that the functions get random settings, and the tasks of each owner a key.
+	hasSettings bool
 
 	programs []*simProgram
 	left     []*Session // ended sessions; late answers may still name them
@@ -44,7 +46,7 @@ func newSchedule(pick func(int) int) *schedule {
 		o.MaxFunctionQueuedBytes, o.MaxBytes = 600+pick(10_000), 2000+pick(20_000)
 	}
 	s := New(o)
-	return &schedule{pick: pick, s: s, model: newModel(s.Options(), start)}
+	return &schedule{pick: pick, s: s, model: newModel(s.Options(), start), hasSettings: pick(4) == 0}
 }
 
 func (x *schedule) note(format string, args ...any) {
@@ -63,16 +65,19 @@ func (x *schedule) run(n int) (report string) {
 			report = strings.Join(append(x.log[max(0, len(x.log)-60):], "WRONG: "+string(w)), "\n")
 		}
 	}()
-	for range n {
+	for i := range n {
 		if x.pick(20) == 0 {
 			x.model.updateFreeSessions(scheduleFunctions)
 		}
 		if x.pick(3) == 0 {
 			x.model.now = x.model.now.Add(time.Duration(x.pick(40)) * time.Millisecond) // time passes without a tick
 		}
-		if x.badDay {
+		switch {
+		case x.hasSettings && (i < 4 || x.pick(30) == 0):
+			x.changeSettings()
+		case x.badDay:
 			x.badDayStep()
-		} else {
+		default:
 			x.step()
 		}
 		x.checkState()
@@ -128,6 +133,10 @@ func (x *schedule) submit() {
 	copy(t.Payload, t.ID)
 	if x.badDay && x.pick(8) > 0 {
 		t.Function, t.Owner, t.Payload, t.Deadline = "a", "", nil, x.model.now.Add(400*time.Millisecond)
+	}
+	hasSmallQueues := x.model.opt.MaxFunctionQueuedTasks <= 15 // the model lacks the share of a key in a full queue
+	if x.hasSettings && !hasSmallQueues {
+		t.Key = t.Owner
 	}
 	if x.pick(4) == 0 { // an ID chosen by the client, usually with the same content
 		t.ID, t.OwnID, t.Fingerprint = fmt.Sprint("own", x.pick(5)), true, task.Fingerprint(fmt.Sprint(x.pick(6)/5))
@@ -381,6 +390,9 @@ func (x *schedule) windDown() {
 			x.s.Leave(x.model.now, disconnected(x.model.now, p.ses))
 			x.checkState()
 		}
+	}
+	for _, function := range scheduleFunctions {
+		x.setSettings(function, task.FunctionLimits{})
 	}
 	s := x.s
 	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes + s.Memory().total(); n > 0 || s.Counts() != (Counts{}) {

@@ -19,6 +19,7 @@ type model struct {
 	now      time.Time
 	draining bool
 	rules    modelRules
+	settings modelSettings
 
 	jobs    []*job            // without an outcome, in order of acceptance
 	ids     map[string]*job   // the same jobs, and the kept ones
@@ -98,8 +99,8 @@ type past struct {
 
 func newModel(o Options, now time.Time) *model {
 	return &model{
-		rules: newModelRules(),
-		opt:   o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
+		rules: newModelRules(), settings: newModelSettings(),
+		opt: o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
 		limit: map[string]int{}, waitUntil: map[string]time.Time{},
 		wantOutcomes: map[Ref]task.Outcome{}, wantCancels: map[slotKey]string{},
 		seenTokens: map[uint64]bool{}, taskCounts: map[string]map[*Session]int{}, done: map[*Session]int64{}, totals: map[string]*measure.Totals{},

@@ -17,11 +17,14 @@ func (b *model) tick() {
 				o.Failure = &task.Failure{Reason: task.ReasonTaskExpired}
 			}
 			b.end(j, o, task.CancelDeadline)
+		case b.waitedTooLong(j):
+			b.endLongWait(j)
 		case j.state == task.Scheduled && !j.runAt.After(b.now):
 			due = append(due, j)
 		case j.state == task.Running && j.t.AttemptTimeout > 0 && !j.since.Add(j.t.AttemptTimeout).After(b.now):
 			h := j.current
 			b.streakOf(b.session(h.ses), j).timeouts++
+			b.session(h.ses).hadSetback = true
 			j.current = nil
 			j.past[h.token] = &past{attempt: h.attempt}
 			j.late = append(j.late, h)

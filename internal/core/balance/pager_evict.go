@@ -56,17 +56,17 @@ func (pg *Pager) longestWarm(pressure int) int {
 
 // wakeOf returns when a waiting task must be in memory again, whatever the workers do.
 func (pg *Pager) wakeOf(e *entry) time.Time {
-	wake := e.due
+	wake, end := e.due, clock.Sooner(e.task.Deadline, e.maxWaitEnd())
 	switch {
 	case e.waitsFor.Has(task.WaitOlderTask):
 		wake = pg.now.Add(olderTaskRecheck)
 	case !e.waitsFor.Has(task.TimedWaits) || e.waitsFor.Has(task.WaitTurn): // its shelf is read in its turn
-		return e.task.Deadline
+		return end
 	}
-	if wake.Before(e.task.Deadline) {
+	if wake.Before(end) {
 		return wake
 	}
-	return e.task.Deadline
+	return end
 }
 
 // wakesSoon reports whether a task would have to be read again at once.

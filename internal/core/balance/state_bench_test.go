@@ -121,6 +121,27 @@ func BenchmarkFunctions(b *testing.B) {
 	}
 }
 
+// BenchmarkBalance is BenchmarkCycle under each policy, with two keys for each session, and half of the slots in use.
+func BenchmarkBalance(b *testing.B) {
+	for _, sessions := range []int{4, 100, 1000} {
+		for policy, name := range []string{"round-robin", "least-busy", "by-key"} {
+			b.Run(fmt.Sprintf("sessions=%d/%s", sessions, name), func(b *testing.B) {
+				run(b, newKeyedCycle(b, sessions, task.FunctionLimits{Balance: task.Balance(policy)}))
+			})
+		}
+	}
+}
+
+func newKeyedCycle(tb testing.TB, sessions int, l task.FunctionLimits) *cycle {
+	c := newCycle(tb, sessions, 8, 1, sessions*4)
+	c.s.LimitFunction(c.now, "f0", l)
+	c.tasks = c.tasks[:sessions*8]
+	for i := range c.tasks {
+		c.tasks[i].Key = fmt.Sprint("chat-", i%(sessions*2)) // each stays in use, since a new key allocates
+	}
+	return c
+}
+
 func run(b *testing.B, c *cycle) {
 	b.ReportAllocs()
 	for b.Loop() {
@@ -150,6 +171,8 @@ func TestCycle_TablesAtFullSize_DoesNotAllocate(t *testing.T) {
 		"slots are free": newCycle(t, 100, 4, 1, 200),
 		"tasks wait":     newCycle(t, 100, 4, 1, 1000),
 		"many functions": newCycle(t, 100, 4, 50, 200),
+		"least-busy":     newKeyedCycle(t, 100, task.FunctionLimits{Balance: task.LeastBusy, MaxWait: time.Second}),
+		"by-key":         newKeyedCycle(t, 100, task.FunctionLimits{Balance: task.ByKey}),
 	} {
 		for range 5000 { // grow
 			c.step(t)

@@ -42,7 +42,7 @@ type function struct {
 	crowding                         crowding
 	swamping                         wasteScore // see watchForSwamping
 	overloadWarning, crowdingWarning warningPause
-	failingWarning                   warningPause
+	failingWarning, maxWaitWarning   warningPause
 
 	submitted, finished measure.Rate
 	totals              measure.Totals   // since it came into use

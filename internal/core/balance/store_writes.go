@@ -98,7 +98,7 @@ func (ws *Writes) Changes(changes []task.Change) []task.Change {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
 		if f := ws.core.functions[r.Function]; f != nil { // a finished task has no e.fn
-			c.Limited = f.queue.limits != nil
+			c.Limited = f.isLimited()
 		}
 		c.Callback = ws.callbackOf(r)
 		c.Notes = ws.core.Dependencies.take(e)

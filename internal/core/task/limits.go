@@ -34,6 +34,10 @@ type FunctionLimits struct {
 	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for,omitempty"`
 	KeyRateFor       []KeyRate       `json:"key_rate_for,omitempty"`
 
+	Balance Balance `json:"balance,omitzero"`
+	// MaxWait is how long a call may wait for its first attempt. It does not apply to jobs.
+	MaxWait time.Duration `json:"max_wait_ns,omitzero"`
+
 	Defaults FunctionDefaults `json:"defaults,omitzero"`
 }
 
@@ -143,7 +147,8 @@ func (l *FunctionLimits) Check() error {
 	case l.Admit < AdmitAll || l.Admit > AdmitInTime:
 		return badLimit("admit is %d, which this balancer does not know", l.Admit)
 	}
-	return cmp.Or(l.Rate.check("rate"), l.KeyRate.check("key_rate"), l.checkOrder(), l.Defaults.check(), checkPatterns("key_weights", l.Weights),
+	return cmp.Or(l.Rate.check("rate"), l.KeyRate.check("key_rate"), l.checkOrder(), l.checkBalancing(),
+		l.Defaults.check(), checkPatterns("key_weights", l.Weights),
 		checkPatterns("key_max_running_for", l.KeyMaxRunningFor), checkPatterns("key_rate_for", l.KeyRateFor))
 }
 

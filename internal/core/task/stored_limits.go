@@ -32,6 +32,7 @@ const laterAdmit Admit = -1
 func (l *FunctionLimits) takeLater(from *FunctionLimits) {
 	l.Scope, l.KeyOrder, l.KeyDebounce, l.KeyDebounceMax = from.Scope, from.KeyOrder, from.KeyDebounce, from.KeyDebounceMax
 	l.KeyMaxRunningFor, l.KeyRateFor, l.Defaults = from.KeyMaxRunningFor, from.KeyRateFor, from.Defaults
+	l.Balance, l.MaxWait = from.Balance, from.MaxWait
 }
 
 // Changes returns the changes that store the limits of a function, or that remove zero limits.

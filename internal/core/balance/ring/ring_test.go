@@ -304,7 +304,7 @@ func TestRing_BigTasksAndSuspects_GoOnlyToMembersThatTakeThem(t *testing.T) {
 		want    string
 	}{{9, false, "large"}, {81, false, ""}, {9, true, ""}, {8, true, "small"}} {
 		got, tk := "", &task.Task{}
-		if ses := r.Next(NewRequest(tk, c.size, Kind{Big: r.Classify(tk, c.size), Suspect: c.suspect})); ses != nil {
+		if ses := r.Next(NewRequest(tk, c.size, Kind{Big: r.Classify(tk, c.size), Suspect: c.suspect}, "")); ses != nil {
 			got = *ses
 		}
 		if got != c.want {

@@ -10,20 +10,22 @@ type Kind struct {
 	Suspect bool
 }
 
-// Request is what a Ring must know of a task. The zero Request is for an ordinary task.
+// Request is what a Ring must know of a task. The zero Request is for an ordinary task without a key.
 type Request struct {
 	Kind
+	// Key is for task.ByKey. It is empty if one member is as good as another.
+	Key string
 
 	size     int32    // only of a big task
 	excluded Capacity // likewise; see excludedBy
 }
 
 // NewRequest returns that of a task of this size.
-func NewRequest(t *task.Task, size int32, k Kind) Request {
+func NewRequest(t *task.Task, size int32, k Kind, key string) Request {
 	if !k.Big {
-		return Request{Kind: k}
+		return Request{Kind: k, Key: key}
 	}
-	return Request{Kind: k, size: size, excluded: excludedBy(t)}
+	return Request{Kind: k, Key: key, size: size, excluded: excludedBy(t)}
 }
 
 // HasFree reports whether a worker is free for an ordinary task.
@@ -38,16 +40,22 @@ func (r *Ring[S]) Next(q Request) *S {
 	if pos < 0 {
 		return nil
 	}
+	if r.balancing != nil {
+		pos = r.balancing.policy.choose(r, q, pos)
+	}
 	return r.places[pos].session
 }
 
-// Advance moves the turn on after a member has got a task.
+// Advance moves the turn on, for a task that a member is about to get. Call it before SetFree for that task.
 func (r *Ring[S]) Advance(pos int, k Kind) {
-	if r.places[pos].Remote {
+	switch {
+	case r.places[pos].Remote:
 		r.remote.cursor = pos + 1
-		return
+	case r.balancing != nil:
+		r.balancing.advance(r, pos, k)
+	default:
+		r.turnsOf(k).advance(pos, len(r.places))
 	}
-	r.turnsOf(k).advance(pos, len(r.places))
 }
 
 func (r *Ring[S]) turnsOf(k Kind) *roundRobin {

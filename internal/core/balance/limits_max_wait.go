@@ -1,0 +1,69 @@
+package balance
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/internal/core/balance/clock"
+	"reparto/internal/core/task"
+)
+
+// task.FunctionLimits.MaxWait ends only calls that no handler can have got, so their callers may repeat them. An
+// assignment that was never sent, or that a peer has returned, is undone and does not count. One that a worker has
+// given back does count, since its answer does not show whether the handler had begun.
+
+// maxWaitEnd returns when a call ends unless it has an attempt by then; zero if MaxWait does not apply to e.
+func (e *entry) maxWaitEnd() time.Time {
+	if e.attempt > 0 {
+		return time.Time{}
+	}
+	l := e.fn.queue.limits
+	if l == nil || l.MaxWait == 0 || !e.isCall() {
+		return time.Time{}
+	}
+	return e.waitsSince().Add(l.MaxWait)
+}
+
+// waitsSince returns when a call was first ready to run.
+func (e *entry) waitsSince() time.Time {
+	d := e.task.Durable
+	if d == nil {
+		return e.accepted
+	}
+	debounce := max(d.RunAt.Sub(e.enqueued()), 0)
+	lastSubmitted := e.task.Deadline.Add(-d.TTL) // its caller may have repeated it under its ID
+	return clock.Later(e.accepted.Add(debounce), lastSubmitted)
+}
+
+func (e *entry) waitedTooLong(now time.Time) bool {
+	end := e.maxWaitEnd()
+	return !end.IsZero() && !end.After(now)
+}
+
+// endLongWait ends a call that has waitedTooLong.
+func (s *State) endLongWait(now time.Time, e *entry) {
+	f, limit := e.fn, e.fn.queue.limits.MaxWait
+	cure := "try again later"
+	switch {
+	case f.paused:
+		cure = "the function is paused"
+	case f.ring.Active() == 0:
+		cure = "no worker offers the function"
+	}
+	message := fmt.Sprintf("the call has not started within %v, the max-wait of function %s: %s", limit, f.name, cure)
+	failure := &task.Failure{Reason: task.ReasonTaskExpired, Message: message, Retry: true}
+	s.Warnings.reachedMaxWait(now, f)
+	s.finish(now, e, task.Outcome{State: task.Expired, Failure: failure}, task.CancelDeadline)
+}
+
+// setMaxWaitTimers updates the timers of the waiting calls of f, after a change of its MaxWait.
+func (s *State) setMaxWaitTimers(f *function) {
+	if f.tasks == 0 {
+		return
+	}
+	for _, e := range s.tasks.entries {
+		if e != nil && e.fn == f && e.unstarted() && e.isCall() {
+			s.setTimer(e)
+		}
+	}
+}

@@ -47,7 +47,8 @@ const (
 	// CANCELLED: the task was cancelled.
 	TaskCancelled Reason = "TASK_CANCELLED"
 	// DEADLINE_EXCEEDED: the time limit passed before there was an outcome. The
-	// metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING.
+	// metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING. With a retry
+	// delay, the task has reached FunctionLimits.max_wait, and no worker has got it.
 	TaskExpired Reason = "TASK_EXPIRED"
 	// INVALID_ARGUMENT: the payload is larger than `max_payload_bytes`.
 	PayloadTooLarge Reason = "PAYLOAD_TOO_LARGE"

@@ -24,6 +24,65 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Balance is how a function chooses among the free workers of one balancer. No task waits for a
+// certain worker.
+type Balance int32
+
+const (
+	// In a response, as BALANCE_ROUND_ROBIN. In a request, the function keeps what it has.
+	Balance_BALANCE_UNSPECIFIED Balance = 0
+	// The worker with the smallest share of its slots in use, among up to 16.
+	Balance_BALANCE_LEAST_BUSY Balance = 1
+	// The same worker for all tasks of a key, unless it is much busier than another. It follows from
+	// the key and the workers' IDs. Retries and tasks without a key go as with BALANCE_LEAST_BUSY.
+	Balance_BALANCE_BY_KEY Balance = 2
+	// The workers take exact turns. Responses have BALANCE_UNSPECIFIED instead.
+	Balance_BALANCE_ROUND_ROBIN Balance = 3
+)
+
+// Enum value maps for Balance.
+var (
+	Balance_name = map[int32]string{
+		0: "BALANCE_UNSPECIFIED",
+		1: "BALANCE_LEAST_BUSY",
+		2: "BALANCE_BY_KEY",
+		3: "BALANCE_ROUND_ROBIN",
+	}
+	Balance_value = map[string]int32{
+		"BALANCE_UNSPECIFIED": 0,
+		"BALANCE_LEAST_BUSY":  1,
+		"BALANCE_BY_KEY":      2,
+		"BALANCE_ROUND_ROBIN": 3,
+	}
+)
+
+func (x Balance) Enum() *Balance {
+	p := new(Balance)
+	*p = x
+	return p
+}
+
+func (x Balance) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Balance) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (Balance) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[0]
+}
+
+func (x Balance) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Balance.Descriptor instead.
+func (Balance) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
 // Scope is where the limits of a function hold.
 type Scope int32
 
@@ -62,11 +121,11 @@ func (x Scope) String() string {
 }
 
 func (Scope) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
 }
 
 func (Scope) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[0]
+	return &file_reparto_v1_admin_proto_enumTypes[1]
 }
 
 func (x Scope) Number() protoreflect.EnumNumber {
@@ -75,7 +134,7 @@ func (x Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Scope.Descriptor instead.
 func (Scope) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
 }
 
 // KeyOrder is the order in which the tasks of one key run.
@@ -117,11 +176,11 @@ func (x KeyOrder) String() string {
 }
 
 func (KeyOrder) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
 }
 
 func (KeyOrder) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[1]
+	return &file_reparto_v1_admin_proto_enumTypes[2]
 }
 
 func (x KeyOrder) Number() protoreflect.EnumNumber {
@@ -130,7 +189,7 @@ func (x KeyOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use KeyOrder.Descriptor instead.
 func (KeyOrder) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 // OnLimit is what happens to a new task that can't run at once.
@@ -184,11 +243,11 @@ func (x OnLimit) String() string {
 }
 
 func (OnLimit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[3].Descriptor()
 }
 
 func (OnLimit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[2]
+	return &file_reparto_v1_admin_proto_enumTypes[3]
 }
 
 func (x OnLimit) Number() protoreflect.EnumNumber {
@@ -197,7 +256,7 @@ func (x OnLimit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OnLimit.Descriptor instead.
 func (OnLimit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 // Admit selects the new tasks that the balancer accepts.
@@ -234,11 +293,11 @@ func (x Admit) String() string {
 }
 
 func (Admit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[3].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[4].Descriptor()
 }
 
 func (Admit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[3]
+	return &file_reparto_v1_admin_proto_enumTypes[4]
 }
 
 func (x Admit) Number() protoreflect.EnumNumber {
@@ -247,7 +306,7 @@ func (x Admit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Admit.Descriptor instead.
 func (Admit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 // TextPeerKind is the role of a program that speaks the text protocol.
@@ -284,11 +343,11 @@ func (x TextPeerKind) String() string {
 }
 
 func (TextPeerKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[4].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[5].Descriptor()
 }
 
 func (TextPeerKind) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[4]
+	return &file_reparto_v1_admin_proto_enumTypes[5]
 }
 
 func (x TextPeerKind) Number() protoreflect.EnumNumber {
@@ -297,7 +356,7 @@ func (x TextPeerKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TextPeerKind.Descriptor instead.
 func (TextPeerKind) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 // Coverage says, by their names, for which balancers a response speaks.
@@ -1596,8 +1655,15 @@ type FunctionLimits struct {
 	// The longest wait of a key with `key_debounce`: from that period to 240 h. 0 or absent: ten
 	// periods. It needs the feature `debounce-max`.
 	KeyDebounceMax *durationpb.Duration `protobuf:"bytes,16,opt,name=key_debounce_max,json=keyDebounceMax,proto3" json:"key_debounce_max,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// `balance` and `max_wait` need the feature `balancing`. So that an older client can't remove them
+	// unawares, SetFunctionLimits keeps each that is absent from these limits. To remove them, send
+	// BALANCE_ROUND_ROBIN and a `max_wait` of 0, or no limits at all.
+	Balance Balance `protobuf:"varint,17,opt,name=balance,proto3,enum=reparto.v1.Balance" json:"balance,omitempty"`
+	// 1 ms to 24 h. A submitted task that has waited for so long, and has had no attempt, ends with
+	// TASK_EXPIRED. Enqueued tasks wait on.
+	MaxWait       *durationpb.Duration `protobuf:"bytes,18,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FunctionLimits) Reset() {
@@ -1738,6 +1804,20 @@ func (x *FunctionLimits) GetDefaultRetention() *durationpb.Duration {
 func (x *FunctionLimits) GetKeyDebounceMax() *durationpb.Duration {
 	if x != nil {
 		return x.KeyDebounceMax
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetBalance() Balance {
+	if x != nil {
+		return x.Balance
+	}
+	return Balance_BALANCE_UNSPECIFIED
+}
+
+func (x *FunctionLimits) GetMaxWait() *durationpb.Duration {
+	if x != nil {
+		return x.MaxWait
 	}
 	return nil
 }
@@ -3015,6 +3095,7 @@ type GetServerInfoResponse struct {
 	//
 	//	after           EnqueueTask.after, TaskFilter.waiting
 	//	age             EnqueueTask.age
+	//	balancing       `balance` and `max_wait` of FunctionLimits
 	//	blobs           payload_ref
 	//	callbacks       on_finish
 	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions
@@ -4359,7 +4440,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"7\n" +
 	"\x16ResumeFunctionResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xea\x06\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xcf\a\n" +
 	"\x0eFunctionLimits\x12\x1f\n" +
 	"\vmax_running\x18\x01 \x01(\x05R\n" +
 	"maxRunning\x12$\n" +
@@ -4380,7 +4461,9 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x14default_max_attempts\x18\r \x01(\x05R\x12defaultMaxAttempts\x12Q\n" +
 	"\x17default_attempt_timeout\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x15defaultAttemptTimeout\x12F\n" +
 	"\x11default_retention\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x10defaultRetention\x12C\n" +
-	"\x10key_debounce_max\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x0ekeyDebounceMax\"J\n" +
+	"\x10key_debounce_max\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x0ekeyDebounceMax\x12-\n" +
+	"\abalance\x18\x11 \x01(\x0e2\x13.reparto.v1.BalanceR\abalance\x124\n" +
+	"\bmax_wait\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"J\n" +
 	"\rKeyMaxRunning\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x1f\n" +
 	"\vmax_running\x18\x02 \x01(\x05R\n" +
@@ -4575,7 +4658,12 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch*E\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch*g\n" +
+	"\aBalance\x12\x17\n" +
+	"\x13BALANCE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12BALANCE_LEAST_BUSY\x10\x01\x12\x12\n" +
+	"\x0eBALANCE_BY_KEY\x10\x02\x12\x17\n" +
+	"\x13BALANCE_ROUND_ROBIN\x10\x03*E\n" +
 	"\x05Scope\x12\x15\n" +
 	"\x11SCOPE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSCOPE_CLUSTER\x10\x01\x12\x12\n" +
@@ -4632,173 +4720,176 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_admin_proto_rawDescData
 }
 
-var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
 var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(Scope)(0),                         // 0: reparto.v1.Scope
-	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
-	(OnLimit)(0),                       // 2: reparto.v1.OnLimit
-	(Admit)(0),                         // 3: reparto.v1.Admit
-	(TextPeerKind)(0),                  // 4: reparto.v1.TextPeerKind
-	(*Coverage)(nil),                   // 5: reparto.v1.Coverage
-	(*ListWorkersRequest)(nil),         // 6: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 7: reparto.v1.ListWorkersResponse
-	(*CrashLoop)(nil),                  // 8: reparto.v1.CrashLoop
-	(*Worker)(nil),                     // 9: reparto.v1.Worker
-	(*Running)(nil),                    // 10: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 11: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 12: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 13: reparto.v1.Function
-	(*Latency)(nil),                    // 14: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 15: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 16: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 17: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 18: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 19: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 20: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 21: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 22: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 23: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 24: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 25: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 26: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 27: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 28: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 29: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 30: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 31: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 32: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 33: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 34: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 35: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 36: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 37: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 38: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 39: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 40: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 41: reparto.v1.GetServerInfoResponse
-	(*AuthWarning)(nil),                // 42: reparto.v1.AuthWarning
-	(*Stall)(nil),                      // 43: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 44: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 45: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 46: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 47: reparto.v1.Setting
-	(*Principal)(nil),                  // 48: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 49: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 50: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 51: reparto.v1.Node
-	(*NodeLink)(nil),                   // 52: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 53: reparto.v1.Journal
-	nil,                                // 54: reparto.v1.Worker.LabelsEntry
-	nil,                                // 55: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 56: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 57: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 58: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 59: google.protobuf.MethodOptions
+	(Balance)(0),                       // 0: reparto.v1.Balance
+	(Scope)(0),                         // 1: reparto.v1.Scope
+	(KeyOrder)(0),                      // 2: reparto.v1.KeyOrder
+	(OnLimit)(0),                       // 3: reparto.v1.OnLimit
+	(Admit)(0),                         // 4: reparto.v1.Admit
+	(TextPeerKind)(0),                  // 5: reparto.v1.TextPeerKind
+	(*Coverage)(nil),                   // 6: reparto.v1.Coverage
+	(*ListWorkersRequest)(nil),         // 7: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 8: reparto.v1.ListWorkersResponse
+	(*CrashLoop)(nil),                  // 9: reparto.v1.CrashLoop
+	(*Worker)(nil),                     // 10: reparto.v1.Worker
+	(*Running)(nil),                    // 11: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 12: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 13: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 14: reparto.v1.Function
+	(*Latency)(nil),                    // 15: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 16: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 17: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 18: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 19: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 20: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 21: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 22: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 23: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 24: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 25: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 26: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 27: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 28: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 29: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 30: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 31: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 32: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 33: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 34: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 35: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 36: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 37: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 38: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 39: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 40: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 41: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 42: reparto.v1.GetServerInfoResponse
+	(*AuthWarning)(nil),                // 43: reparto.v1.AuthWarning
+	(*Stall)(nil),                      // 44: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 45: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 46: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 47: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 48: reparto.v1.Setting
+	(*Principal)(nil),                  // 49: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 50: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 51: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 52: reparto.v1.Node
+	(*NodeLink)(nil),                   // 53: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 54: reparto.v1.Journal
+	nil,                                // 55: reparto.v1.Worker.LabelsEntry
+	nil,                                // 56: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 57: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 58: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 59: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 60: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	9,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	8,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
-	5,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	57, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	54, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	57, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	57, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	57, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
-	57, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	13, // 10: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	5,  // 11: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	57, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	14, // 13: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	14, // 14: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	19, // 15: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	57, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	57, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	22, // 18: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	22, // 19: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	23, // 20: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	2,  // 21: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	3,  // 22: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	0,  // 23: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	1,  // 24: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	57, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	20, // 26: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	21, // 27: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	57, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	57, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	57, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
-	22, // 31: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	57, // 32: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	19, // 33: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	19, // 34: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	30, // 35: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	5,  // 36: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	57, // 37: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	57, // 38: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	5,  // 39: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	37, // 40: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	5,  // 41: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	4,  // 42: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	57, // 43: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	57, // 44: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	37, // 45: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	57, // 46: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	44, // 47: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	58, // 48: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	48, // 49: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	5,  // 50: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	43, // 51: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	55, // 52: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	42, // 53: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
-	57, // 54: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	57, // 55: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	57, // 56: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	57, // 57: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	57, // 58: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	47, // 59: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	48, // 60: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	51, // 61: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	57, // 62: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	53, // 63: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	52, // 64: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	56, // 65: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	57, // 66: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	57, // 67: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	59, // 68: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 69: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 70: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 71: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 72: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 73: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 74: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 75: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 76: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 77: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 78: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	49, // 79: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	45, // 80: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 81: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 82: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 83: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 84: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 85: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 86: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 87: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 88: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 89: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 90: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 91: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 92: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	50, // 93: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	46, // 94: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 95: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 96: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	83, // [83:97] is the sub-list for method output_type
-	69, // [69:83] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	68, // [68:69] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	10, // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	9,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
+	6,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
+	58, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	55, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	58, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	58, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	11, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	58, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	58, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	14, // 10: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	6,  // 11: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	58, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	15, // 13: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	15, // 14: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	20, // 15: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	58, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	58, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	23, // 18: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	23, // 19: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	24, // 20: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	3,  // 21: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	4,  // 22: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	1,  // 23: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	2,  // 24: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	58, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	21, // 26: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	22, // 27: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	58, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	58, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	58, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	0,  // 31: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
+	58, // 32: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
+	23, // 33: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	58, // 34: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	20, // 35: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	20, // 36: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	31, // 37: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	6,  // 38: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	58, // 39: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	58, // 40: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	6,  // 41: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	38, // 42: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	6,  // 43: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	5,  // 44: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	58, // 45: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	58, // 46: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	38, // 47: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	58, // 48: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	45, // 49: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	59, // 50: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	49, // 51: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	6,  // 52: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	44, // 53: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	56, // 54: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	43, // 55: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
+	58, // 56: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	58, // 57: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	58, // 58: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	58, // 59: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	58, // 60: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	48, // 61: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	49, // 62: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	52, // 63: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	58, // 64: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	54, // 65: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	53, // 66: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	57, // 67: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	58, // 68: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	58, // 69: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	60, // 70: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	7,  // 71: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	12, // 72: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	41, // 73: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	16, // 74: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	18, // 75: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	25, // 76: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	27, // 77: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	29, // 78: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	32, // 79: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	34, // 80: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	50, // 81: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	46, // 82: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	36, // 83: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	39, // 84: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	8,  // 85: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	13, // 86: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	42, // 87: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	17, // 88: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	19, // 89: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	26, // 90: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	28, // 91: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	30, // 92: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	33, // 93: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	35, // 94: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	51, // 95: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	47, // 96: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	37, // 97: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	40, // 98: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	85, // [85:99] is the sub-list for method output_type
+	71, // [71:85] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	70, // [70:71] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4811,7 +4902,7 @@ func file_reparto_v1_admin_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      6,
 			NumMessages:   52,
 			NumExtensions: 1,
 			NumServices:   1,

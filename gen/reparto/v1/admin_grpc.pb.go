@@ -60,7 +60,7 @@ type AdminServiceClient interface {
 	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
 	// running tasks continue. They are stored, and reach all balancers that share the store.
 	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
-	// function.
+	// function. See FunctionLimits.balance for two fields that it may keep.
 	SetFunctionLimits(ctx context.Context, in *SetFunctionLimitsRequest, opts ...grpc.CallOption) (*SetFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error)
@@ -267,7 +267,7 @@ type AdminServiceServer interface {
 	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
 	// running tasks continue. They are stored, and reach all balancers that share the store.
 	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
-	// function.
+	// function. See FunctionLimits.balance for two fields that it may keep.
 	SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error)

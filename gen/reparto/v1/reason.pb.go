@@ -72,7 +72,8 @@ const (
 	// CANCELLED: the task was cancelled.
 	Reason_TASK_CANCELLED Reason = 10
 	// DEADLINE_EXCEEDED: the time limit passed before there was an outcome. The
-	// metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING.
+	// metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING. With a retry
+	// delay, the task has reached FunctionLimits.max_wait, and no worker has got it.
 	Reason_TASK_EXPIRED Reason = 11
 	// INVALID_ARGUMENT: the payload is larger than `max_payload_bytes`.
 	Reason_PAYLOAD_TOO_LARGE Reason = 12

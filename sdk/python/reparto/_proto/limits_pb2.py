@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1breparto/_proto/limits.proto\x12\x0ereparto.python\x1a\x1egoogle/protobuf/duration.proto\"\xde\x04\n\x0e\x46unctionLimits\x12\x13\n\x0bmax_running\x18\x01 \x01(\x05\x12\"\n\x04rate\x18\x02 \x01(\x0b\x32\x14.reparto.python.Rate\x12\x17\n\x0fkey_max_running\x18\x03 \x01(\x05\x12&\n\x08key_rate\x18\x04 \x01(\x0b\x32\x14.reparto.python.Rate\x12.\n\x0bkey_weights\x18\x05 \x03(\x0b\x32\x19.reparto.python.KeyWeight\x12\x10\n\x08on_limit\x18\x06 \x01(\x05\x12\r\n\x05\x61\x64mit\x18\x07 \x01(\x05\x12\r\n\x05scope\x18\x08 \x01(\x05\x12\x11\n\tkey_order\x18\t \x01(\x05\x12/\n\x0ckey_debounce\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12:\n\x13key_max_running_for\x18\x0b \x03(\x0b\x32\x1d.reparto.python.KeyMaxRunning\x12-\n\x0ckey_rate_for\x18\x0c \x03(\x0b\x32\x17.reparto.python.KeyRate\x12\x1c\n\x14\x64\x65\x66\x61ult_max_attempts\x18\r \x01(\x05\x12:\n\x17\x64\x65\x66\x61ult_attempt_timeout\x18\x0e \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x34\n\x11\x64\x65\x66\x61ult_retention\x18\x0f \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x33\n\x10key_debounce_max\x18\x10 \x01(\x0b\x32\x19.google.protobuf.Duration\"5\n\rKeyMaxRunning\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x13\n\x0bmax_running\x18\x02 \x01(\x05\">\n\x07KeyRate\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\"\n\x04rate\x18\x02 \x01(\x0b\x32\x14.reparto.python.Rate\"L\n\x04Rate\x12\r\n\x05\x63ount\x18\x01 \x01(\x05\x12&\n\x03per\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\r\n\x05\x62urst\x18\x03 \x01(\x05\",\n\tKeyWeight\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x0e\n\x06weight\x18\x02 \x01(\x05\"\\\n\x18SetFunctionLimitsRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\x12.\n\x06limits\x18\x02 \x01(\x0b\x32\x1e.reparto.python.FunctionLimits\",\n\x18GetFunctionLimitsRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\"\\\n\x19GetFunctionLimitsResponse\x12.\n\x06limits\x18\x01 \x01(\x0b\x32\x1e.reparto.python.FunctionLimits\x12\x0f\n\x07in_file\x18\x02 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1breparto/_proto/limits.proto\x12\x0ereparto.python\x1a\x1egoogle/protobuf/duration.proto\"\x9c\x05\n\x0e\x46unctionLimits\x12\x13\n\x0bmax_running\x18\x01 \x01(\x05\x12\"\n\x04rate\x18\x02 \x01(\x0b\x32\x14.reparto.python.Rate\x12\x17\n\x0fkey_max_running\x18\x03 \x01(\x05\x12&\n\x08key_rate\x18\x04 \x01(\x0b\x32\x14.reparto.python.Rate\x12.\n\x0bkey_weights\x18\x05 \x03(\x0b\x32\x19.reparto.python.KeyWeight\x12\x10\n\x08on_limit\x18\x06 \x01(\x05\x12\r\n\x05\x61\x64mit\x18\x07 \x01(\x05\x12\r\n\x05scope\x18\x08 \x01(\x05\x12\x11\n\tkey_order\x18\t \x01(\x05\x12/\n\x0ckey_debounce\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12:\n\x13key_max_running_for\x18\x0b \x03(\x0b\x32\x1d.reparto.python.KeyMaxRunning\x12-\n\x0ckey_rate_for\x18\x0c \x03(\x0b\x32\x17.reparto.python.KeyRate\x12\x1c\n\x14\x64\x65\x66\x61ult_max_attempts\x18\r \x01(\x05\x12:\n\x17\x64\x65\x66\x61ult_attempt_timeout\x18\x0e \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x34\n\x11\x64\x65\x66\x61ult_retention\x18\x0f \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x33\n\x10key_debounce_max\x18\x10 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0f\n\x07\x62\x61lance\x18\x11 \x01(\x05\x12+\n\x08max_wait\x18\x12 \x01(\x0b\x32\x19.google.protobuf.Duration\"5\n\rKeyMaxRunning\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x13\n\x0bmax_running\x18\x02 \x01(\x05\">\n\x07KeyRate\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\"\n\x04rate\x18\x02 \x01(\x0b\x32\x14.reparto.python.Rate\"L\n\x04Rate\x12\r\n\x05\x63ount\x18\x01 \x01(\x05\x12&\n\x03per\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\r\n\x05\x62urst\x18\x03 \x01(\x05\",\n\tKeyWeight\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x0e\n\x06weight\x18\x02 \x01(\x05\"\\\n\x18SetFunctionLimitsRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\x12.\n\x06limits\x18\x02 \x01(\x0b\x32\x1e.reparto.python.FunctionLimits\",\n\x18GetFunctionLimitsRequest\x12\x10\n\x08\x66unction\x18\x01 \x01(\t\"\\\n\x19GetFunctionLimitsResponse\x12.\n\x06limits\x18\x01 \x01(\x0b\x32\x1e.reparto.python.FunctionLimits\x12\x0f\n\x07in_file\x18\x02 \x01(\x08\x62\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto._proto.limits_pb2', globals())
@@ -22,19 +22,19 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   _FUNCTIONLIMITS._serialized_start=80
-  _FUNCTIONLIMITS._serialized_end=686
-  _KEYMAXRUNNING._serialized_start=688
-  _KEYMAXRUNNING._serialized_end=741
-  _KEYRATE._serialized_start=743
-  _KEYRATE._serialized_end=805
-  _RATE._serialized_start=807
-  _RATE._serialized_end=883
-  _KEYWEIGHT._serialized_start=885
-  _KEYWEIGHT._serialized_end=929
-  _SETFUNCTIONLIMITSREQUEST._serialized_start=931
-  _SETFUNCTIONLIMITSREQUEST._serialized_end=1023
-  _GETFUNCTIONLIMITSREQUEST._serialized_start=1025
-  _GETFUNCTIONLIMITSREQUEST._serialized_end=1069
-  _GETFUNCTIONLIMITSRESPONSE._serialized_start=1071
-  _GETFUNCTIONLIMITSRESPONSE._serialized_end=1163
+  _FUNCTIONLIMITS._serialized_end=748
+  _KEYMAXRUNNING._serialized_start=750
+  _KEYMAXRUNNING._serialized_end=803
+  _KEYRATE._serialized_start=805
+  _KEYRATE._serialized_end=867
+  _RATE._serialized_start=869
+  _RATE._serialized_end=945
+  _KEYWEIGHT._serialized_start=947
+  _KEYWEIGHT._serialized_end=991
+  _SETFUNCTIONLIMITSREQUEST._serialized_start=993
+  _SETFUNCTIONLIMITSREQUEST._serialized_end=1085
+  _GETFUNCTIONLIMITSREQUEST._serialized_start=1087
+  _GETFUNCTIONLIMITSREQUEST._serialized_end=1131
+  _GETFUNCTIONLIMITSRESPONSE._serialized_start=1133
+  _GETFUNCTIONLIMITSRESPONSE._serialized_end=1225
 # @@protoc_insertion_point(module_scope)

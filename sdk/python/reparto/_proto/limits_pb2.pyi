@@ -7,8 +7,9 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FunctionLimits(_message.Message):
-    __slots__ = ["admit", "default_attempt_timeout", "default_max_attempts", "default_retention", "key_debounce", "key_debounce_max", "key_max_running", "key_max_running_for", "key_order", "key_rate", "key_rate_for", "key_weights", "max_running", "on_limit", "rate", "scope"]
+    __slots__ = ["admit", "balance", "default_attempt_timeout", "default_max_attempts", "default_retention", "key_debounce", "key_debounce_max", "key_max_running", "key_max_running_for", "key_order", "key_rate", "key_rate_for", "key_weights", "max_running", "max_wait", "on_limit", "rate", "scope"]
     ADMIT_FIELD_NUMBER: _ClassVar[int]
+    BALANCE_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_ATTEMPT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_RETENTION_FIELD_NUMBER: _ClassVar[int]
@@ -21,10 +22,12 @@ class FunctionLimits(_message.Message):
     KEY_RATE_FOR_FIELD_NUMBER: _ClassVar[int]
     KEY_WEIGHTS_FIELD_NUMBER: _ClassVar[int]
     MAX_RUNNING_FIELD_NUMBER: _ClassVar[int]
+    MAX_WAIT_FIELD_NUMBER: _ClassVar[int]
     ON_LIMIT_FIELD_NUMBER: _ClassVar[int]
     RATE_FIELD_NUMBER: _ClassVar[int]
     SCOPE_FIELD_NUMBER: _ClassVar[int]
     admit: int
+    balance: int
     default_attempt_timeout: _duration_pb2.Duration
     default_max_attempts: int
     default_retention: _duration_pb2.Duration
@@ -37,10 +40,11 @@ class FunctionLimits(_message.Message):
     key_rate_for: _containers.RepeatedCompositeFieldContainer[KeyRate]
     key_weights: _containers.RepeatedCompositeFieldContainer[KeyWeight]
     max_running: int
+    max_wait: _duration_pb2.Duration
     on_limit: int
     rate: Rate
     scope: int
-    def __init__(self, max_running: _Optional[int] = ..., rate: _Optional[_Union[Rate, _Mapping]] = ..., key_max_running: _Optional[int] = ..., key_rate: _Optional[_Union[Rate, _Mapping]] = ..., key_weights: _Optional[_Iterable[_Union[KeyWeight, _Mapping]]] = ..., on_limit: _Optional[int] = ..., admit: _Optional[int] = ..., scope: _Optional[int] = ..., key_order: _Optional[int] = ..., key_debounce: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key_max_running_for: _Optional[_Iterable[_Union[KeyMaxRunning, _Mapping]]] = ..., key_rate_for: _Optional[_Iterable[_Union[KeyRate, _Mapping]]] = ..., default_max_attempts: _Optional[int] = ..., default_attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., default_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key_debounce_max: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    def __init__(self, max_running: _Optional[int] = ..., rate: _Optional[_Union[Rate, _Mapping]] = ..., key_max_running: _Optional[int] = ..., key_rate: _Optional[_Union[Rate, _Mapping]] = ..., key_weights: _Optional[_Iterable[_Union[KeyWeight, _Mapping]]] = ..., on_limit: _Optional[int] = ..., admit: _Optional[int] = ..., scope: _Optional[int] = ..., key_order: _Optional[int] = ..., key_debounce: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key_max_running_for: _Optional[_Iterable[_Union[KeyMaxRunning, _Mapping]]] = ..., key_rate_for: _Optional[_Iterable[_Union[KeyRate, _Mapping]]] = ..., default_max_attempts: _Optional[int] = ..., default_attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., default_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key_debounce_max: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., balance: _Optional[int] = ..., max_wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class GetFunctionLimitsRequest(_message.Message):
     __slots__ = ["function"]

@@ -125,7 +125,8 @@ export enum Reason {
 
   /**
    * DEADLINE_EXCEEDED: the time limit passed before there was an outcome. The
-   * metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING.
+   * metadata key "state" is QUEUED or RUNNING, "attempts" as with DRAINING. With a retry
+   * delay, the task has reached FunctionLimits.max_wait, and no worker has got it.
    *
    * @generated from enum value: TASK_EXPIRED = 11;
    */

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"reparto/client/admin"
 )
 
 // The load of a bad day. The scale changes only dayLength, since HAProxy and the balancer have times of their own.
@@ -30,34 +32,53 @@ type day struct {
 	name  string
 	load  float64 // as a share of what a healthy pool can finish
 	fault fault
+	// onlyHangsUp says that the callers don't send their timeout.
+	onlyHangsUp bool
+	// caches says that the calls have keys, and that the row counts cache hits; see bad_day_caches.go.
+	caches bool
 }
 
 var days = []day{
-	{"none", 0.6, noFault},
-	{"twice the capacity", 2, noFault},
-	{"1.2 times the capacity", 1.2, noFault},
-	{"one worker fails at once", 0.6, failsAtOnce},
-	{"one hangs", 0.6, hangs},
-	{"one is four times slower", 0.6, isSlow},
+	{name: "none", load: 0.6},
+	{name: "twice the capacity", load: 2},
+	{name: "1.2 times the capacity", load: 1.2},
+	{name: "one worker fails at once", load: 0.6, fault: failsAtOnce},
+	{name: "one hangs", load: 0.6, fault: hangs},
+	{name: "one is four times slower", load: 0.6, fault: isSlow},
 }
 
-// poolStarter starts a balancer with its workers, and returns the URL for calls. It reads Slots and Fault.
+var hangUpDay = day{name: "twice the capacity; callers only hang up", load: 2, onlyHangsUp: true}
+
+// poolStarter starts a balancer with its workers, and returns the URL for calls. It reads Slots, Fault and Caches.
 type poolStarter func(context.Context, *stage, config) (url string, err error)
+
+// poolSystem is a column of the table.
+type poolSystem struct {
+	title string
+	start poolStarter
+}
+
+// The titles of the columns that the rows for caches have too.
+const (
+	plainReparto, chosenReparto = "Reparto", "Reparto, settings"
+	plainHAProxy, tunedHAProxy  = "HAProxy, `leastconn`", "HAProxy, tuned"
+)
 
 var (
 	possibleCalls = column{"possible", count}
-	poolSystems   = []struct {
-		title string
-		start poolStarter
-	}{
-		{"Reparto", repartoPool(0)},
-		{"Reparto, `refuse`", repartoPool(admittedCalls)},
-		{"HAProxy, `leastconn`", haproxyPool("")},
-		{"HAProxy, tuned", haproxyPool(haproxyTuning)},
+	poolSystems   = []poolSystem{
+		{plainReparto, repartoPool(admin.FunctionLimits{})},
+		{"Reparto, `refuse`", repartoPool(admin.FunctionLimits{MaxRunning: admittedCalls, OnLimit: admin.Refuse})},
+		{chosenReparto, repartoPool(admin.FunctionLimits{Balance: admin.LeastBusy, MaxWait: queueTimeout})},
+		{"Reparto, settings and retries", withRetries(repartoPool(admin.FunctionLimits{
+			Balance: admin.LeastBusy, MaxWait: queueTimeout, DefaultAttemptTimeout: attemptTimeout,
+		}))},
+		{plainHAProxy, haproxyPool("")},
+		{tunedHAProxy, haproxyPool(haproxyTuning)},
 	}
 )
 
-// badDayTable has the share of calls that succeed under overload, and beside a broken worker.
+// badDayTable has the share of calls that succeed under overload and beside a broken worker, or that find their cache.
 func badDayTable(z scale) table {
 	length := z.time(dayLength)
 	t := table{name: "bad-day", head: "slots | trouble", columns: []column{possibleCalls}, waits: length + callerWait}
@@ -65,33 +86,43 @@ func badDayTable(z scale) table {
 		t.columns = append(t.columns, column{system.title, percent})
 	}
 	for _, d := range days {
-		t.rows = append(t.rows, d.row("right", 1, length))
+		t.rows = append(t.rows, d.row("right", 1, length, poolSystems))
 	}
+	t.rows = append(t.rows, hangUpDay.row("right", 1, length, poolSystems))
 	for _, d := range days {
-		t.rows = append(t.rows, d.row("default", 0, length))
+		t.rows = append(t.rows, d.row("default", 0, length, poolSystems))
 	}
+	t.rows = append(t.rows, cacheRows(length)...)
 	return t
 }
 
 // row has a trial for each system. The number of the round seeds the arrivals, so all systems get the same ones.
-func (d day) row(slotsName string, slots int, length time.Duration) row {
+func (d day) row(slotsName string, slots int, length time.Duration, systems []poolSystem) row {
 	r := row{name: slotsName + " | " + d.name}
-	for _, system := range poolSystems {
+	for _, system := range systems {
 		var round uint64
 		r.trials = append(r.trials, func(ctx context.Context, s *stage) (cells, error) {
 			round++
-			url, err := system.start(ctx, s, config{Slots: slots, Fault: d.fault})
+			url, err := system.start(ctx, s, config{Slots: slots, Fault: d.fault, Caches: d.caches})
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", system.title, err)
 			}
-			arrivals := d.arrivals(round, length)
-			good, err := countSuccesses(ctx, arrivals, postTo(url))
+			measure := d.measureSuccesses
+			if d.caches {
+				measure = d.measureHits
+			}
+			measured, err := measure(ctx, url, d.arrivals(round, length), system.title)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", system.title, err)
 			}
-			most := float64(d.possible(arrivals))
-			return cells{possibleCalls.title: most, system.title: float64(good) / most}, nil
+			return measured, nil
 		})
 	}
 	return r
+}
+
+func (d day) measureSuccesses(ctx context.Context, url string, arrivals []time.Duration, title string) (cells, error) {
+	good, err := countSuccesses(ctx, arrivals, d.postTo(url))
+	most := float64(d.possible(arrivals))
+	return cells{possibleCalls.title: most, title: float64(good) / most}, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"reparto/client"
 	"reparto/client/admin"
@@ -13,8 +14,19 @@ import (
 // admittedCalls is what a healthy pool finishes in 8 s, about half of callerWait.
 const admittedCalls = 16
 
-// repartoPool returns a poolStarter of a balancer that refuses calls above maxRunning, unless that is 0.
-func repartoPool(maxRunning int) poolStarter {
+// These are the times of haproxyTuning.
+const queueTimeout, attemptTimeout = 6 * time.Second, 10 * time.Second
+
+// withRetries returns a poolStarter whose workers ask for a retry after an error.
+func withRetries(start poolStarter) poolStarter {
+	return func(ctx context.Context, s *stage, c config) (string, error) {
+		c.Retries = true
+		return start(ctx, s, c)
+	}
+}
+
+// repartoPool returns a poolStarter of a balancer whose function has these limits.
+func repartoPool(limits admin.FunctionLimits) poolStarter {
 	return func(ctx context.Context, s *stage, c config) (string, error) {
 		rpc, _, err := s.newAddress()
 		if err != nil {
@@ -31,20 +43,19 @@ func repartoPool(maxRunning int) poolStarter {
 		}
 		c.Role, c.Address = "sdk-pool", rpc
 		_, err = s.startPool(c)
-		if err == nil && maxRunning > 0 {
-			err = refuseAbove(ctx, rpc, maxRunning)
+		if err == nil {
+			err = setLimits(ctx, rpc, limits)
 		}
 		return "http://" + web + "/v1/functions/" + function, err
 	}
 }
 
-func refuseAbove(ctx context.Context, address string, maxRunning int) error {
+func setLimits(ctx context.Context, address string, limits admin.FunctionLimits) error {
 	c, err := client.Dial(address)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	limits := admin.FunctionLimits{MaxRunning: maxRunning, OnLimit: admin.Refuse}
 	return admin.New(c).SetFunctionLimits(ctx, function, limits)
 }
 

@@ -17,6 +17,9 @@ import (
 // arrivals returns the times of calls that don't depend on each other, in rising order. The first is 0.
 func (d day) arrivals(seed uint64, length time.Duration) (times []time.Duration) {
 	random, meanGap := rand.New(rand.NewPCG(seed, 0)), float64(callTime)/poolSize/d.load
+	if d.caches {
+		meanGap /= batchSize
+	}
 	for at := time.Duration(0); at < length; at += time.Duration(random.ExpFloat64() * meanGap) {
 		times = append(times, at)
 	}
@@ -77,20 +80,34 @@ func countSuccesses(ctx context.Context, arrivals []time.Duration, call poolCall
 }
 
 // postTo returns a poolCall that has its own connection each time.
-func postTo(url string) poolCall {
+func (d day) postTo(url string) poolCall {
 	return func(ctx context.Context) (bool, error) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader("input"))
-		if err != nil {
-			return false, err
-		}
-		req.Close = true
-		req.Header.Set("Reparto-Timeout", callerWait.String())
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return false, err
-		}
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		return resp.StatusCode == http.StatusOK && string(body) == poolResult, err
+		result, err := d.post(ctx, url, "")
+		return result == poolResult, err
 	}
+}
+
+// post makes one call with a key, which may be empty. It returns the worker's result, or "" for another answer.
+func (d day) post(ctx context.Context, url, key string) (result string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader("input"))
+	if err != nil {
+		return "", err
+	}
+	req.Close = true
+	if !d.onlyHangsUp {
+		req.Header.Set("Reparto-Timeout", callerWait.String())
+	}
+	if key != "" {
+		req.Header.Set(keyHeader, key)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return "", err
+	}
+	return string(body), err
 }

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,10 +52,10 @@ func TestCountSuccesses_OneDevice_CountsOnlyResultsInTime(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			life, stop := context.WithTimeout(t.Context(), 2*time.Hour)
 			defer stop()
-			d := newDevices(life, f)[poolSize-1]
+			d := newDevices(life, config{Fault: f})[poolSize-1]
 			arrivals := append(make([]time.Duration, 10), time.Hour)
 			got, err := countSuccesses(t.Context(), arrivals, func(context.Context) (bool, error) {
-				_, err := d.run()
+				_, err := d.run("")
 				return err == nil, nil
 			})
 			if got != want || err != nil {
@@ -80,8 +82,37 @@ func TestPostTo_Answers_OnlyAResultSucceeds(t *testing.T) {
 			w.WriteHeader(c.status)
 			_, _ = io.WriteString(w, c.body)
 		}))
-		if got, err := postTo(server.URL)(t.Context()); got != c.want || err != nil {
+		if got, err := (day{}).postTo(server.URL)(t.Context()); got != c.want || err != nil {
 			t.Errorf("%+v: %v, %v", c, got, err)
+		}
+		server.Close()
+	}
+}
+
+func TestCache_MoreKeysThanFit_DropsTheLeastRecentlyUsed(t *testing.T) {
+	var c cache
+	for i := range cacheSize {
+		c.use(strconv.Itoa(i))
+	}
+	got := []bool{c.use("0"), c.use("new"), c.use("0"), c.use("2"), c.use("1")}
+	if want := []bool{true, false, true, true, false}; !slices.Equal(got, want) {
+		t.Errorf("the hits are %v, want %v", got, want)
+	}
+}
+
+func TestMeasureHits_CacheOfAllKeysOrNone_CountsNoFirstCall(t *testing.T) {
+	for remembers, want := range map[bool]float64{true: 1, false: 0} {
+		var seen sync.Map
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			result := poolResult
+			if _, had := seen.LoadOrStore(r.Header.Get(keyHeader), true); had && remembers {
+				result = hitResult
+			}
+			_, _ = io.WriteString(w, result)
+		}))
+		got, err := day{}.measureHits(t.Context(), server.URL, make([]time.Duration, 2*cacheKeys), "system")
+		if got["system"] != want || err != nil {
+			t.Errorf("%v, %v; want %v", got, err, want)
 		}
 		server.Close()
 	}

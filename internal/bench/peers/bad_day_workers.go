@@ -18,25 +18,34 @@ import (
 const poolResult = "done"
 
 // device is what a worker of a bad day runs its calls on: one at a time, whether or not the caller still waits.
+// With a cache, it runs batchSize at a time.
 type device struct {
 	fault fault
 	busy  chan struct{} // holds a token during a call
+	cache *cache        // may be nil
 	stop  <-chan struct{}
 }
 
 // newDevices returns those of a pool. The last one has the fault. All calls return when ctx ends.
-func newDevices(ctx context.Context, f fault) []device {
+func newDevices(ctx context.Context, c config) []device {
 	all := make([]device, poolSize)
 	for i := range all {
 		all[i] = device{busy: make(chan struct{}, 1), stop: ctx.Done()}
+		if c.Caches {
+			all[i].busy, all[i].cache = make(chan struct{}, batchSize), &cache{}
+		}
 	}
-	all[poolSize-1].fault = f
+	all[poolSize-1].fault = c.Fault
 	return all
 }
 
-func (d device) run() ([]byte, error) {
+func (d device) run(key string) ([]byte, error) {
 	d.busy <- struct{}{}
 	defer func() { <-d.busy }()
+	result := poolResult
+	if d.cache != nil && d.cache.use(key) {
+		result = hitResult
+	}
 	var done <-chan time.Time
 	switch d.fault {
 	case noFault:
@@ -49,15 +58,15 @@ func (d device) run() ([]byte, error) {
 	}
 	select {
 	case <-done:
-		return []byte(poolResult), nil
+		return []byte(result), nil
 	case <-d.stop:
 		return nil, context.Canceled
 	}
 }
 
 // ServeHTTP implements http.Handler.
-func (d device) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	result, err := d.run()
+func (d device) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	result, err := d.run(r.Header.Get(keyHeader))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -74,14 +83,20 @@ func runSDKPool(ctx context.Context, c config, reply say) error {
 		defer replying.Unlock()
 		reply("ready", nil)
 	}
-	for i, d := range newDevices(ctx, c.Fault) {
+	for i, d := range newDevices(ctx, c) {
 		workers.Go(func() error {
 			conn, err := dial(c.Address)
 			if err != nil {
 				return err
 			}
 			defer conn.Close()
-			handlers := worker.Handlers{function: func(context.Context, worker.Task) ([]byte, error) { return d.run() }}
+			handlers := worker.Handlers{function: func(_ context.Context, t worker.Task) ([]byte, error) {
+				result, err := d.run(t.Key)
+				if err != nil && c.Retries {
+					err = worker.Retry(err, 0)
+				}
+				return result, err
+			}}
 			return worker.Run(ctx, conn, handlers, worker.Options{
 				ID: fmt.Sprint("w", i), Slots: c.Slots, OnRegistered: registered, Log: slog.New(slog.DiscardHandler),
 			})
@@ -94,7 +109,7 @@ func runSDKPool(ctx context.Context, c config, reply say) error {
 func runHTTPPool(ctx context.Context, c config, reply say) error {
 	var servers sync.WaitGroup
 	defer servers.Wait()
-	for _, d := range newDevices(ctx, c.Fault) {
+	for _, d := range newDevices(ctx, c) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return err

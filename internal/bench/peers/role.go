@@ -27,6 +27,8 @@ type config struct {
 	Workers int   // in a worker process
 	Slots   int   // of a worker of Reparto or River in Go; 0: Reparto's default
 	Fault   fault // of one worker of a pool
+	Retries bool  // the workers of a pool ask for a retry after an error
+	Caches  bool  // the workers of a pool run several calls at once, and have caches
 
 	// ReportAfter has the number of jobs in each load. If it is set, a worker reports when its handlers start.
 	ReportAfter []int

@@ -46,6 +46,11 @@ type FunctionLimits struct {
 	DefaultRetention      time.Duration `json:"default_retention,omitzero"`
 	// KeyDebounceMax is from KeyDebounce to 240 h. 0: ten times KeyDebounce.
 	KeyDebounceMax time.Duration `json:"key_debounce_max,omitzero"`
+	// Balance chooses the worker for a task, once the limits above have let it start.
+	Balance Balance `json:"balance,omitzero"`
+	// MaxWait (1 ms to 24 h) ends a submitted task that has waited for so long without an attempt. Its
+	// error has the reason TASK_EXPIRED and a RetryAfter. Enqueued tasks wait on.
+	MaxWait time.Duration `json:"max_wait,omitzero"`
 }
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
@@ -140,6 +145,7 @@ func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l Functi
 		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
 		DefaultMaxAttempts: convert.Int32(l.DefaultMaxAttempts), DefaultAttemptTimeout: convert.Duration(l.DefaultAttemptTimeout), DefaultRetention: convert.Duration(l.DefaultRetention),
+		Balance: l.Balance.wire(), MaxWait: durationpb.New(l.MaxWait), // absent, they would be kept
 	}
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
@@ -213,6 +219,7 @@ func functionLimitsOf(l *pb.FunctionLimits) FunctionLimits {
 		Scope: Scope(l.GetScope()), KeyOrder: KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
 		KeyDebounceMax:     l.GetKeyDebounceMax().AsDuration(),
 		DefaultMaxAttempts: int(l.GetDefaultMaxAttempts()), DefaultAttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), DefaultRetention: l.GetDefaultRetention().AsDuration(),
+		Balance: balanceOf(l.GetBalance()), MaxWait: l.GetMaxWait().AsDuration(),
 	}
 	for _, m := range l.GetKeyMaxRunningFor() {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, KeyMaxRunning{Pattern: m.GetPattern(), MaxRunning: int(m.GetMaxRunning())})

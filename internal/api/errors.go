@@ -307,10 +307,14 @@ func noVerdict(o *task.Outcome) *refusal {
 		if o.Failure != nil {
 			message = o.Failure.Message
 		}
-		return &refusal{
+		r := &refusal{
 			code: codes.DeadlineExceeded, reason: task.ReasonTaskExpired, message: message,
 			metadata: map[string]string{"state": state.String(), "attempts": strconv.Itoa(o.Attempt)},
 		}
+		if o.WaitedTooLong() {
+			r.retryAfter = retryHint
+		}
+		return r
 	}
 	return nil
 }

@@ -34,10 +34,13 @@ func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimits
 	}
 	needed := feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern()) | feature.FunctionDefaults.If(l.Defaults != task.FunctionDefaults{})
 	needed |= feature.DebounceMax.If(l.KeyDebounceMax != 0) | feature.KeepFirst.If(l.OnLimit == task.KeepFirst)
+	needed |= feature.Balancing.If(l.Balance != task.RoundRobin || l.MaxWait != 0)
 	if missing := needed &^ s.features(); missing != 0 {
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old for "+missing.List()[0].Option+": update that balancer first")
 	}
+	present, _ := s.backend.FunctionLimits(req.GetFunction())
+	limitform.KeepUnnamed(&l, &present, req.GetLimits())
 	if err := s.backend.SetFunctionLimits(ctx, req.GetFunction(), l); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}

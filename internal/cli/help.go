@@ -76,7 +76,7 @@ var flagGroups = []flagGroup{
 			"claim-window worker-wait expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent " +
 			"reorder-overloaded avoid-failing-workers"),
 	},
-	{"Limits", words("memory max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
+	{"Limits", words("memory max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit balance max-wait"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
 	{"Text protocol", words("legacy-clients legacy-workers"), words("legacy-* text-peers-for")},
 	{"Output", words("output log log-level"), words("log-rate metrics-functions metrics-schedules")},
 	{"Configuration", words("config print-config"), nil},

@@ -64,6 +64,7 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 	if x.StoreDown != nil {
 		say("The store is unavailable, so no durable task is given out: %v.", x.StoreDown)
 	}
+	says = append(says, explainBalancing(x)...)
 	if r.State == task.Running {
 		return strings.Join(says, " ")
 	}

@@ -68,6 +68,10 @@ var Fields = []Field{
 	duration("key-debounce", "a task waits for this `DURATION`, and a newer one of its key replaces it", func(l *task.FunctionLimits) *time.Duration { return &l.KeyDebounce }),
 	duration("key-debounce-max", "constant traffic postpones the run of a key by this `DURATION` at most (default ten times --key-debounce)",
 		func(l *task.FunctionLimits) *time.Duration { return &l.KeyDebounceMax }),
+	choice("balance", "`POLICY` that chooses among the free workers: round-robin, least-busy, or by-key, which prefers one worker for each key",
+		[]string{"round-robin", "least-busy", "by-key"}, func(l *task.FunctionLimits) *task.Balance { return &l.Balance }),
+	duration("max-wait", "a call that has not started after this `DURATION` ends with TASK_EXPIRED; jobs wait on",
+		func(l *task.FunctionLimits) *time.Duration { return &l.MaxWait }),
 	defaultMaxAttempts, defaultAttemptTimeout, defaultRetention,
 }
 

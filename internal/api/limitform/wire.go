@@ -1,6 +1,8 @@
 package limitform
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
@@ -17,6 +19,7 @@ func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
 		MaxRunning: int32(l.MaxRunning), Rate: rateToWire(l.Rate), KeyMaxRunning: int32(l.KeyMaxRunning), KeyRate: rateToWire(l.KeyRate),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
 		DefaultMaxAttempts: int32(l.Defaults.MaxAttempts), DefaultAttemptTimeout: convert.Duration(l.Defaults.AttemptTimeout), DefaultRetention: convert.Duration(l.Defaults.Retention),
+		Balance: pb.Balance(l.Balance), MaxWait: convert.Duration(l.MaxWait),
 	}
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
@@ -36,6 +39,30 @@ func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
 	return to
 }
 
+// ToRequest is ToWire for SetFunctionLimits. It names the fields that the function would otherwise keep.
+func ToRequest(l *task.FunctionLimits) *pb.FunctionLimits {
+	to := ToWire(l)
+	if to == nil {
+		return nil
+	}
+	to.Balance, to.MaxWait = cmp.Or(to.Balance, pb.Balance_BALANCE_ROUND_ROBIN), durationpb.New(l.MaxWait)
+	return to
+}
+
+// KeepUnnamed copies Balance and MaxWait from the present limits to l, unless the request names them or removes all
+// limits. A client that is too old to know them would otherwise drop them whenever it changes another limit.
+func KeepUnnamed(l, present *task.FunctionLimits, request *pb.FunctionLimits) {
+	if request == nil {
+		return
+	}
+	if request.GetBalance() == pb.Balance_BALANCE_UNSPECIFIED {
+		l.Balance = present.Balance
+	}
+	if request.GetMaxWait() == nil {
+		l.MaxWait = present.MaxWait
+	}
+}
+
 func rateToWire(r task.Rate) *pb.Rate {
 	if r.Count == 0 {
 		return nil
@@ -50,12 +77,16 @@ func FromWire(l *pb.FunctionLimits) task.FunctionLimits {
 		OnLimit: task.OnLimit(l.GetOnLimit()), Admit: task.Admit(l.GetAdmit()),
 		Scope: task.Scope(l.GetScope()), KeyOrder: task.KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
 		KeyDebounceMax: l.GetKeyDebounceMax().AsDuration(),
+		Balance:        task.Balance(l.GetBalance()), MaxWait: l.GetMaxWait().AsDuration(),
 		Defaults: task.FunctionDefaults{
 			MaxAttempts: int(l.GetDefaultMaxAttempts()), AttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), Retention: l.GetDefaultRetention().AsDuration(),
 		},
 	}
 	if l.GetScope() == pb.Scope_SCOPE_BALANCER {
 		to.Scope = task.ScopeBalancer
+	}
+	if l.GetBalance() == pb.Balance_BALANCE_ROUND_ROBIN {
+		to.Balance = task.RoundRobin
 	}
 	if l.GetKeyOrder() == pb.KeyOrder_KEY_ORDER_NONE {
 		to.KeyOrder = task.AnyOrder

@@ -20,6 +20,7 @@ var limitLabels = map[string]string{
 	"key-burst": "KeyBurst", "key-weight": "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
 	"key-max-running-for": "KeyMaxRunningFor", "key-rate-for": "KeyRateFor", "key-burst-for": "KeyBurstFor",
 	"scope": "LimitsScope", "key-order": "KeyOrder", "key-debounce": "KeyDebounce", "key-debounce-max": "KeyDebounceMax",
+	"balance": "Balance", "max-wait": "MaxWait",
 	"default-max-attempts": "DefaultMaxAttempts", "default-attempt-timeout": "DefaultAttemptTimeout", "default-retention": "DefaultRetention",
 }
 
@@ -66,7 +67,7 @@ func (p *page) limits() (any, error) {
 		KeysTitle: fmt.Sprintf(p.T["BusiestKeys"], len(keys.Keys), p.number(keys.Total)),
 	}
 	l := limitform.FromWire(resp.Limits)
-	if d.Lined = l.Lined(); !l.IsZero() && !l.ClusterWide() {
+	if d.Lined = l.Lined(); !l.WithoutBalancing().IsZero() && !l.ClusterWide() {
 		d.PerBalancer = p.perBalancer()
 	}
 	for _, f := range limitform.Fields {
@@ -99,6 +100,6 @@ func (a *action) setLimits() (next string, err error) {
 	if err = cmp.Or(err, l.Check()); err != nil {
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
-	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToWire(&l)})
+	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToRequest(&l)})
 	return limitsPath(name) + "&notice=HasSetLimits", err
 }

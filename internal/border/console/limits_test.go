@@ -35,6 +35,14 @@ func TestLimits_Form_SetsThemForAdministrators(t *testing.T) {
 			t.Errorf("the page lacks %q:\n%s", want, text)
 		}
 	}
+	_, _, text = s.post("limits", "function", "sum", "balance", "least-busy", "max-wait", "6s")
+	if !strings.Contains(text, "selected>least-busy") || !strings.Contains(text, `name="max-wait" value="6s"`) {
+		t.Errorf("the page lacks balance or max-wait:\n%s", text)
+	}
+	_, _, text = s.post("limits", "function", "sum", "key-rate", "50/s", "balance", "round-robin")
+	if strings.Contains(text, "selected>least-busy") || strings.Contains(text, `value="6s"`) {
+		t.Errorf("the form has not removed balance and max-wait:\n%s", text)
+	}
 	s.post("signin", "token", s.tokens["viewer"])
 	if code, _, _ := s.post("limits", "function", "sum"); code != http.StatusForbidden {
 		t.Errorf("an observer's form: %d", code)

@@ -82,6 +82,10 @@ var commonWords = map[string]text{
 	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order, a debounce or keep-first, or because newer tasks have replaced them or may replace their children: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden, una espera o keep-first, o porque tareas más nuevas las han sustituido o pueden sustituir a sus hijas: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
 	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
+	// Balancing.
+	"Balance": {"Choice among the free workers", "Elección entre los trabajadores libres"},
+	"MaxWait": {"Longest wait of a call for its start, such as 6s", "Espera máxima de una llamada hasta su inicio, como 6s"},
+
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},
 	"SignOnRefused":   {"Your sign-in has expired, or gives no rights here.", "Tu sesión ha caducado, o no da permisos aquí."},

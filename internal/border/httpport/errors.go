@@ -79,6 +79,9 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		to.Reason == string(reason.InboxClosed), to.Reason == string(reason.InboxFull), to.Reason == string(reason.CleanUpBegun):
 		// The request is right, but too early or too late.
 		code = http.StatusConflict
+	case to.Reason == string(reason.TaskExpired) && e.Meta().Get("Retry-After") != "":
+		// The call has reached its function's max-wait. Unlike after a 504, it is certain that it has not run.
+		code = http.StatusServiceUnavailable
 	case code == 0:
 		code = http.StatusInternalServerError
 	}

@@ -33,6 +33,7 @@ const limitsExamples = `  client functions limits sum --key-max-running 3 --key-
   client functions limits call-bank --scope cluster --rate 50/s
   client functions limits apply-event --key-order strict
   client functions limits reindex --key-debounce 10s
+  client functions limits predict --balance least-busy --max-wait 6s
   client functions limits resize --default-max-attempts 5 --default-retention 7d
   client functions limits sum
   client functions limits sum --clear`
@@ -149,7 +150,7 @@ func (f *limitsFlags) print(ctx context.Context, l *task.FunctionLimits) {
 			f.printf("%-*s %s\n", width, part.Key(), display.Clean(strings.TrimSuffix(line, "\n")))
 		}
 	}
-	if l.OnlyDefaults() || l.ClusterWide() {
+	if l.WithoutBalancing().OnlyDefaults() || l.ClusterWide() {
 		return
 	}
 	nodes, _ := f.admin.Nodes(ctx) // the limits are right without the note
@@ -162,8 +163,8 @@ func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
 	to := task.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: task.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: task.Rate(l.KeyRate),
 		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit), Scope: task.Scope(l.Scope), KeyOrder: task.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
-		KeyDebounceMax: l.KeyDebounceMax,
-		Defaults:       task.FunctionDefaults{MaxAttempts: l.DefaultMaxAttempts, AttemptTimeout: l.DefaultAttemptTimeout, Retention: l.DefaultRetention},
+		KeyDebounceMax: l.KeyDebounceMax, Balance: task.Balance(l.Balance), MaxWait: l.MaxWait,
+		Defaults: task.FunctionDefaults{MaxAttempts: l.DefaultMaxAttempts, AttemptTimeout: l.DefaultAttemptTimeout, Retention: l.DefaultRetention},
 	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, task.KeyMaxRunning(m))
@@ -181,7 +182,7 @@ func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 	to := admin.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: admin.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: admin.Rate(l.KeyRate),
 		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit), Scope: admin.Scope(l.Scope), KeyOrder: admin.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
-		KeyDebounceMax:     l.KeyDebounceMax,
+		KeyDebounceMax: l.KeyDebounceMax, Balance: admin.Balance(l.Balance), MaxWait: l.MaxWait,
 		DefaultMaxAttempts: l.Defaults.MaxAttempts, DefaultAttemptTimeout: l.Defaults.AttemptTimeout, DefaultRetention: l.Defaults.Retention,
 	}
 	for _, m := range l.KeyMaxRunningFor {

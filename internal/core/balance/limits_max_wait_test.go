@@ -185,6 +185,25 @@ func TestMaxWait_SlotIsFreedBeforeALateTick_TheCallDoesNotStart(t *testing.T) {
 	r.wantMaxWaitAfter(0, late, "")
 }
 
+func TestMaxWait_StoredCallsAreCold_TheyEndInTime(t *testing.T) {
+	const wait = time.Minute
+	r := newColdRig(t, Options{Window: 8})
+	r.s.LimitFunction(r.now, "f", task.FunctionLimits{Scope: task.ScopeCluster, MaxWait: wait})
+	for n := range 60 {
+		call := r.task(n, "")
+		call.Durable.TTL, call.Durable.Submitted = 24*time.Hour, n >= 50 // behind 50 jobs
+		r.enqueue(call)
+	}
+	r.advance(wait / 2)
+	if r.s.Cold() < 40 || len(r.outcomes) > 0 {
+		t.Fatalf("%d tasks are cold, and %d have ended", r.s.Cold(), len(r.outcomes))
+	}
+	r.advance(wait/2 + time.Millisecond)
+	if len(r.outcomes) != 10 || r.outcomes["t00059"] != task.Expired {
+		t.Errorf("the outcomes are %v, want those of the ten calls", r.outcomes)
+	}
+}
+
 func TestCuringMaxWait_PatienceAndRunTime_LeavesTimeToRun(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for _, c := range []struct{ patience, run, want time.Duration }{

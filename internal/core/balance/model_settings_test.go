@@ -110,6 +110,10 @@ func TestSimulation_RandomSettings_AreFollowed(t *testing.T) {
 		o.MaxQueuedTasks, o.MaxFunctionQueuedTasks, o.MaxFunctionQueuedBytes, o.MaxBytes = 0, 0, 0, 0
 		x.s, x.hasSettings = New(o), true
 		x.model = newModel(x.s.Options(), start)
+		for range 6 { // a policy needs workers to choose from
+			x.join()
+			x.checkState()
+		}
 		if report := x.run(250); report != "" {
 			t.Fatalf("seed %d:\n%s", seed, report)
 		}

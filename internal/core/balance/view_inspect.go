@@ -144,7 +144,29 @@ type Explanation struct {
 	// for a session that has no other suspect on trial.
 	Suspect bool
 	// Overflow says that the task is queued in its owner's overflow, and takes no turns with its key yet.
-	Overflow bool
+	Overflow  bool
+	Balancing Balancing
+}
+
+// Balancing is what the settings of its function mean for a task.
+type Balancing struct {
+	Balance task.Balance
+	// ByKey says that the task's key chooses its next worker.
+	ByKey bool
+	// MaxWait is that of the function. WaitLeft is the rest of it; 0 if it does not apply to the task.
+	MaxWait, WaitLeft time.Duration
+}
+
+func (e *entry) balancing(now time.Time) (b Balancing) {
+	l := e.fn.queue.limits
+	if l == nil {
+		return b
+	}
+	b = Balancing{Balance: l.Balance, ByKey: l.Balance == task.ByKey && e.request().Key != "", MaxWait: l.MaxWait}
+	if end := e.maxWaitEnd(); !end.IsZero() {
+		b.WaitLeft = max(end.Sub(now), 1)
+	}
+	return b
 }
 
 // maxPosition limits the cost of Explain.
@@ -162,6 +184,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		return x, true
 	}
 	x.Paused = e.fn.paused
+	x.Balancing = e.balancing(now)
 	x.Line = s.linePlace(e)
 	var accepting []*Session
 	for _, ses := range e.fn.ring.Members {

@@ -30,6 +30,7 @@ func TestStoredLimits_InAnyOrder_AreThoseThatWereStored(t *testing.T) {
 		{FunctionLimits{}, 0},
 		{FunctionLimits{MaxRunning: 3, Admit: AdmitInTime}, 1},
 		{FunctionLimits{KeyOrder: StrictOrder}, 1},
+		{FunctionLimits{MaxRunning: 3, Balance: ByKey, MaxWait: time.Second}, 2},
 		{FunctionLimits{Scope: ScopeCluster, OnLimit: KeepLatest}, 2},
 		{FunctionLimits{Rate: rate, KeyDebounce: time.Second, KeyMaxRunningFor: []KeyMaxRunning{{"a*", 0}}, KeyRateFor: []KeyRate{{"b", rate}}}, 2},
 	} {

@@ -103,7 +103,7 @@ func (p *promoter) rerun(c *promoted) error {
 		return nil
 	}
 	r, err := p.store.Task(c.ctx, c.id)
-	if err == nil && r.Outcome.Failure == nil && r.Durable.Retention == c.Task.Durable.Retention {
+	if err == nil && endedUnanswered(r) && r.Durable.Retention == c.Task.Durable.Retention {
 		_, err = p.store.allTasks().RetryTask(c.ctx, c.id, RetryOptions{})
 		c.sent, c.retried = err == nil, err == nil
 	}
@@ -111,6 +111,12 @@ func (p *promoter) rerun(c *promoted) error {
 		return nil
 	}
 	return err
+}
+
+// endedUnanswered reports whether a cancelled or expired task has no failure, or only that of its function's MaxWait.
+func endedUnanswered(r *task.Record) bool {
+	o := task.Outcome{State: r.State, Failure: r.Outcome.Failure}
+	return o.Failure == nil || o.WaitedTooLong()
 }
 
 // waitOnce waits for a task until the drain begins, and from then on for a short time.

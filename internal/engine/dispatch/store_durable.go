@@ -84,6 +84,8 @@ type Explanation struct {
 	// Failing describes the workers that are failing for the function. It is also set for a task that has failed or
 	// expired.
 	Failing FailingPool `json:",omitzero"`
+	// Balancing is set for an unfinished task whose function has a policy or a longest wait.
+	Balancing balance.Balancing `json:",omitzero"`
 	// Peers is how many sets of workers at other balancers offer the function and accept the
 	// payload's size, and PeerSlots is how many free slots they have.
 	Peers, PeerSlots int

@@ -5,11 +5,8 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/core/shell"
 )
-
-// refuseExcess is the cure for overload that works with any slots, keys and callers.
-const refuseExcess = "set the function's limit max-running to the calls that its workers finish " +
-	"in half a timeout, with on-limit: refuse"
 
 // logWarnings writes a line for each warning of the core, which keeps them from repeating.
 func logWarnings(log *slog.Logger, warnings []balance.Warning) {
@@ -22,7 +19,10 @@ func logWarnings(log *slog.Logger, warnings []balance.Warning) {
 			log.Warn("function is overloaded: its calls wait inside workers that have too many slots",
 				"function", w.Function, "worker_id", w.WorkerID, "slots", w.Slots,
 				"took_alone", w.Alone.Round(time.Millisecond), "took_lately", w.Lately.Round(time.Millisecond),
-				"do", "set slots to what the worker really runs at once, or "+refuseExcess)
+				"do", crowdingCure(w))
+		case balance.ReachedMaxWait:
+			log.Warn("calls have reached their function's max-wait, and were ended unstarted", "function", w.Function,
+				"max_wait", w.MaxWait, "do", maxWaitCure(w))
 		case balance.FunctionFailing:
 			log.Warn("function is failing: five tasks in a row ended with errors or timeouts", "function", w.Function,
 				"task_id", w.TaskID, "reason", w.Reason,
@@ -39,11 +39,33 @@ func logWarnings(log *slog.Logger, warnings []balance.Warning) {
 }
 
 func overloadCure(w balance.Overloaded) string {
-	cure := "add workers, or " + refuseExcess
+	cure := "add workers, or end the calls that would start too late with " +
+		limitsCommand(w.Function, "--max-wait", w.MaxWait.String())
 	if w.HungUp {
-		return "let callers send their timeout instead of only hanging up; also " + cure
+		return cure + "; also let callers send their timeout instead of only hanging up"
 	}
 	return cure
+}
+
+// crowdingCure leaves N to the operator: the balancer can't see how many calls a worker really runs at once.
+func crowdingCure(w balance.TooManySlots) string {
+	return "set slots to what the worker really runs at once, or keep the calls at the balancer with " +
+		limitsCommand(w.Function, "--max-running", "N", "--balance", "least-busy", "--max-wait", w.MaxWait.String()) +
+		", where N is what all its workers really run at once"
+}
+
+func maxWaitCure(w balance.ReachedMaxWait) string {
+	switch {
+	case w.Paused:
+		return "resume the function"
+	case w.Workers == 0:
+		return "start a worker that offers the function"
+	}
+	return "if this lasts, add workers, or raise the limit that the calls wait for"
+}
+
+func limitsCommand(function string, flags ...string) string {
+	return shell.Command("functions limits", []string{function}, flags...)
 }
 
 // commonCauses names what can fail tasks in this way at a healthy worker.

@@ -302,6 +302,7 @@ func (f *filler) addSettings() {
 			KeyRateFor:       []*pb.KeyRate{{Pattern: "acme", Rate: &pb.Rate{Count: 7, Per: minute, Burst: 2}}},
 		},
 		"debounced-and-idle": {KeyDebounce: minute, KeyDebounceMax: durationpb.New(time.Hour)},
+		"balanced-and-idle":  {MaxRunning: 1, Balance: pb.Balance_BALANCE_BY_KEY, MaxWait: minute},
 		"with-defaults":      {MaxRunning: 1, DefaultMaxAttempts: 5, DefaultAttemptTimeout: minute, DefaultRetention: durationpb.New(time.Hour)},
 	} {
 		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))

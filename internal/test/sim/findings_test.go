@@ -140,6 +140,7 @@ func (f *findings) checkTask(s *story) {
 		f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
 		f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
 		f.checkFirstAnswerWins, f.checkLateSaves, f.checkDecisionsStay, f.checkStoredFirst, f.checkCauseOfOutcome,
+		f.checkMaxWait,
 		f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
 		f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
 		f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.checkChildOutcomes,

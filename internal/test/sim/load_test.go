@@ -303,7 +303,7 @@ func (b *batch) submit(s *story) {
 		ID: s.id, Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, AttemptTimeout: t.AttemptTimeout, Timeout: timeout,
 	})
 	h.locked(func() {
-		s.sent.to, s.refusal = h.now(), reasonOf(err)
+		s.sent.to, s.refusal, s.reachedMaxWait = h.now(), reasonOf(err), isMaxWait(err)
 		if id, _, _ := strings.Cut(string(out.Result), "#"); err == nil && id != s.id {
 			s.firstID = id
 		} else if err == nil {

@@ -178,6 +178,7 @@ func planOf(seed uint64) *plan {
 	}
 	p.fitFeatures(diceOf(seed, "features"))
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
+	p.chooseBalancing(diceOf(seed, "balancing"))
 	return p
 }
 

@@ -218,7 +218,7 @@ func (c *capacity) heldBack(t *storedTask, v *version) spans {
 			held = append(held, span{a.from, min(a.to, a.from+callLimit) + bulkCancelHolds})
 		}
 	}
-	if _, has := c.plan.Limits[l.function]; !has {
+	if _, has := c.plan.Limits[l.function]; !has || l.function == plain { // that has at most a policy and a max-wait
 		return held
 	}
 	for _, at := range c.history.takeovers { // a handler that was cancelled keeps its place for a claim window

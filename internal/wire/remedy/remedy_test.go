@@ -28,8 +28,9 @@ func TestFit_EachMessageThatNamesAFlag_HasAFormForApplications(t *testing.T) {
 		source, err := fs.ReadFile(root, path)
 		for _, text := range literals(source) {
 			found += len(balancerFlag.FindAllString(text, 1))
-			text = strings.ReplaceAll(text, "reparto-worker --", "") // that program also serves embedded balancers
-			if balancerFlag.MatchString(rewrite(text)) {
+			text = strings.ReplaceAll(text, "reparto-worker --", "")   // that program also serves embedded balancers
+			isLimit := text == "--max-running" || text == "--max-wait" // so does "reparto functions limits"
+			if !isLimit && balancerFlag.MatchString(rewrite(text)) {
 				t.Errorf("%s: add the advice in %s to forApplication, and see that it passes Fit", path, text)
 			}
 		}

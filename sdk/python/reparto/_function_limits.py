@@ -18,9 +18,17 @@ _CHOICES = {
     "admit": ("all", "would-meet-deadline"),
     "scope": ("balancer", "cluster", "balancer"),
     "key_order": ("none", "strict", "none"),
+    "balance": ("round-robin", "least-busy", "by-key", "round-robin"),
 }
 _COUNTS = "max_running", "key_max_running", "default_max_attempts"
-_DURATIONS = "key_debounce", "key_debounce_max", "default_attempt_timeout", "default_retention"
+_DURATIONS = (
+    "key_debounce",
+    "key_debounce_max",
+    "default_attempt_timeout",
+    "default_retention",
+    "max_wait",
+)
+_BALANCE_ROUND_ROBIN = 3
 
 
 @_keywords.checked
@@ -52,6 +60,10 @@ class Limits:
         key_order: With "strict", the tasks of a key run one after another.
         key_debounce, key_debounce_max: Only the last task of a key's burst runs, after this time.
         default_max_attempts, default_attempt_timeout, default_retention: For tasks without them.
+        balance: Which free worker gets a task: each in turn, the one with the smallest share of
+            its slots in use, or the same one for all tasks of a key.
+        max_wait: A call that has not started after this time raises NoVerdict with the reason
+            TASK_EXPIRED. Jobs wait on.
     """
 
     max_running: int = 0
@@ -70,6 +82,8 @@ class Limits:
     default_max_attempts: int = 0
     default_attempt_timeout: Duration | None = None
     default_retention: Duration | None = None
+    balance: Literal["round-robin", "least-busy", "by-key"] = "round-robin"
+    max_wait: Duration | None = None
 
 
 def message(limits: Limits) -> pb.FunctionLimits:
@@ -91,6 +105,9 @@ def message(limits: Limits) -> pb.FunctionLimits:
         converted.key_rate_for.add(pattern=pattern, rate=_rate(rate))
     for pattern, weight in limits.key_weights.items():
         converted.key_weights.add(pattern=pattern, weight=weight)
+    if converted.ByteSize():  # the function would keep these two if they were absent
+        converted.balance = converted.balance or _BALANCE_ROUND_ROBIN
+        converted.max_wait.SetInParent()
     return converted
 
 
@@ -117,6 +134,7 @@ def features_for(limits: Limits) -> tuple[str, ...]:
         "cluster-limits": limits.scope == "cluster"
         or limits.key_order == "strict"
         or limits.key_debounce,
+        "balancing": limits.balance != "round-robin" or limits.max_wait,
         "debounce-max": limits.key_debounce_max,
         "keep-first": limits.on_limit == "keep-first",
         "key-patterns": limits.key_max_running_for or limits.key_rate_for,

@@ -13,6 +13,7 @@ MINUTE = timedelta(minutes=1)
 RATE = Rate(50, MINUTE, burst=5)
 
 BY_FEATURE = {
+    "balancing": Limits(balance="by-key", max_wait=MINUTE),
     "cluster-limits": Limits(scope="cluster", key_order="strict", admit="would-meet-deadline"),
     "debounce-max": Limits(scope="cluster", key_debounce=MINUTE, key_debounce_max=2 * MINUTE),
     "keep-first": Limits(scope="cluster", on_limit="keep-first"),
@@ -45,6 +46,15 @@ async def test_limits_apply_or_are_refused(client):
         await client.set_limits("f", Limits(on_limit="drop"))
     with pytest.raises(TypeError, match="invalid rate '50/s'"):
         await client.set_limits("f", Limits(rate="50/s"))
+
+
+async def test_max_wait_ends_a_call_with_a_retry_delay(client):
+    await client.set_limits("f", Limits(balance="least-busy", max_wait="20ms"))
+    with pytest.raises(NoVerdict, match="within 20ms, the max-wait of function f") as raised:
+        await client.submit("f", b"", timeout="1h")
+    assert raised.value.reason == "TASK_EXPIRED" and raised.value.retry_after
+    with pytest.raises(ValueError, match="invalid balance 'leastconn'.*by-key.*least-busy"):
+        await client.set_limits("f", Limits(balance="leastconn"))
 
 
 @pytest.mark.parametrize("feature", BY_FEATURE)

@@ -9,6 +9,8 @@ import { balancer, client, logger } from "./setup.js";
 const rate = { count: 10, per: 60_000, burst: 2 };
 // Some limits exclude others.
 const SETS: FunctionLimits[] = [
+  { balance: "least-busy" },
+  { balance: "by-key", maxWait: 6000 },
   { maxRunning: 4, rate, keyMaxRunning: 2, keyRate: rate, onLimit: "refuse", admit: "would-meet-deadline" },
   { keyMaxRunning: 1, keyMaxRunningFor: { "vip-*": 5 }, keyRateFor: { a: rate }, keyWeights: { a: 3 } },
   { scope: "cluster", keyOrder: "strict", defaultMaxAttempts: 7, defaultAttemptTimeout: 5000 },
@@ -41,6 +43,19 @@ test("a limit applies", async () => {
   expect(await c.enqueue("f", "1", { key: "k" })).toBe(await c.enqueue("f", "2", { key: "k" }));
 });
 
+test.each(["grpc", "http"] as const)("maxWait ends a call over %s, with a retry delay", async (kind) => {
+  const c = client((await balancer())[kind], kind);
+  await new Limits(c).set("f", { maxWait: "20ms" });
+  await expect(c.submit("f", "1", { timeout: "1h" })).rejects.toMatchObject({
+    reason: "TASK_EXPIRED",
+    retryAfter: 500,
+    message: expect.stringContaining("within 20ms, the max-wait of function f") as string,
+  });
+  await expect(new Limits(c).set("f", { balance: "leastconn" as "by-key" })).rejects.toThrow(
+    "pass one of round-robin, least-busy, by-key",
+  );
+});
+
 test("a balancer that would ignore a limit does not get it", async () => {
   const { url } = await fake((router) =>
     router.service(AdminService, { getServerInfo: () => ({ features: ["keys"] }) }),
@@ -48,6 +63,7 @@ test("a balancer that would ignore a limit does not get it", async () => {
   const limits = new Limits(client(url));
   const needs: Record<string, FunctionLimits> = {
     "cluster-limits": { keyOrder: "strict" },
+    balancing: { maxWait: "6s" },
     "debounce-max": { keyDebounceMax: "1s" },
     "keep-first": { onLimit: "keep-first" },
     "key-patterns": { keyRateFor: { a: null } },

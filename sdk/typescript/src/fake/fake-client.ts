@@ -36,7 +36,7 @@ import { TaskCalls } from "./task-service.js";
 const FEATURES =
   "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order unique " +
   "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
-  "failed-steps step-keys drop-signal repair cluster-views";
+  "failed-steps step-keys drop-signal repair cluster-views balancing";
 
 /** Enough for a test that relays meanwhile, and below the time limits of test runners. */
 const ARRIVAL_MS = 2000;

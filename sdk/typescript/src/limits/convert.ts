@@ -6,6 +6,7 @@ import { integer, quote } from "../check.js";
 import { duration } from "../client/convert.js";
 import {
   Admit,
+  Balance,
   FunctionLimitsSchema,
   KeyOrder,
   OnLimit,
@@ -25,6 +26,11 @@ const ON_LIMIT = {
 const ADMIT = { all: Admit.UNSPECIFIED, "would-meet-deadline": Admit.WOULD_MEET_DEADLINE };
 const SCOPE = { balancer: Scope.UNSPECIFIED, cluster: Scope.CLUSTER };
 const KEY_ORDER = { none: KeyOrder.UNSPECIFIED, strict: KeyOrder.STRICT };
+const BALANCE = {
+  "round-robin": Balance.ROUND_ROBIN,
+  "least-busy": Balance.LEAST_BUSY,
+  "by-key": Balance.BY_KEY,
+};
 
 const checkLimits = onlyNames<FunctionLimits>(
   "the limits",
@@ -45,6 +51,8 @@ const checkLimits = onlyNames<FunctionLimits>(
     defaultMaxAttempts: true,
     defaultAttemptTimeout: true,
     defaultRetention: true,
+    balance: true,
+    maxWait: true,
   },
   { concurrency: "did you mean maxRunning?", limiter: "did you mean rate?" },
 );
@@ -80,6 +88,9 @@ export function toWire(given: FunctionLimits): WireLimits {
     defaultMaxAttempts: count("defaultMaxAttempts", given.defaultMaxAttempts),
     defaultAttemptTimeout: duration("defaultAttemptTimeout", given.defaultAttemptTimeout),
     defaultRetention: duration("defaultRetention", given.defaultRetention),
+    // The function would keep these two if they were absent.
+    balance: choice("balance", given.balance, BALANCE) ?? Balance.ROUND_ROBIN,
+    maxWait: duration("maxWait", given.maxWait) ?? {},
   });
 }
 
@@ -102,6 +113,8 @@ export function fromWire(wire: WireLimits): FunctionLimits {
     defaultMaxAttempts: wire.defaultMaxAttempts,
     defaultAttemptTimeout: msOf(wire.defaultAttemptTimeout),
     defaultRetention: msOf(wire.defaultRetention),
+    balance: hasPolicy(wire) ? wordOf(wire.balance, BALANCE) : undefined,
+    maxWait: msOf(wire.maxWait),
   };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value));
 }
@@ -114,6 +127,7 @@ export function featuresOf(wire: WireLimits): [feature: string, option: string][
       "cluster-limits",
       "scope, keyOrder or keyDebounce",
     ],
+    [hasPolicy(wire) || msOf(wire.maxWait), "balancing", "balance or maxWait"],
     [msOf(wire.keyDebounceMax), "debounce-max", "keyDebounceMax"],
     [wire.onLimit === OnLimit.KEEP_FIRST, "keep-first", 'onLimit "keep-first"'],
     [wire.keyMaxRunningFor.length + wire.keyRateFor.length, "key-patterns", "a limit for a pattern"],
@@ -124,6 +138,10 @@ export function featuresOf(wire: WireLimits): [feature: string, option: string][
     ],
   ];
   return needs.filter(([used]) => used).map(([, feature, option]) => [feature, option]);
+}
+
+function hasPolicy({ balance }: WireLimits): boolean {
+  return balance !== Balance.UNSPECIFIED && balance !== Balance.ROUND_ROBIN;
 }
 
 function count(name: string, value = 0): number {

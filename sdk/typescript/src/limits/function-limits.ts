@@ -39,4 +39,11 @@ export interface FunctionLimits {
   defaultMaxAttempts?: number;
   defaultAttemptTimeout?: Duration;
   defaultRetention?: Duration;
+  /**
+   * Which free worker gets a task: each in turn, the one with the smallest share of its slots in use, or the same
+   * one for all tasks of a key. Default: "round-robin".
+   */
+  balance?: "round-robin" | "least-busy" | "by-key";
+  /** A call that has not started after this time rejects with TASK_EXPIRED. Jobs wait on. */
+  maxWait?: Duration;
 }

@@ -12,16 +12,18 @@ import (
 // assignment that was never sent, or that a peer has returned, is undone and does not count. One that a worker has
 // given back does count, since its answer does not show whether the handler had begun.
 
-// maxWaitEnd returns when a call ends unless it has an attempt by then; zero if MaxWait does not apply to e.
-func (e *entry) maxWaitEnd() time.Time {
-	if e.attempt > 0 {
-		return time.Time{}
-	}
+// hasMaxWait reports whether MaxWait applies to e.
+func (e *entry) hasMaxWait() bool {
 	l := e.fn.queue.limits
-	if l == nil || l.MaxWait == 0 || !e.isCall() {
+	return l != nil && l.MaxWait > 0 && e.attempt == 0 && e.isCall()
+}
+
+// maxWaitEnd returns when a call ends unless it has an attempt by then; zero unless it hasMaxWait.
+func (e *entry) maxWaitEnd() time.Time {
+	if !e.hasMaxWait() {
 		return time.Time{}
 	}
-	return e.waitsSince().Add(l.MaxWait)
+	return e.waitsSince().Add(e.fn.queue.limits.MaxWait)
 }
 
 // waitsSince returns when a call was first ready to run.
@@ -36,8 +38,7 @@ func (e *entry) waitsSince() time.Time {
 }
 
 func (e *entry) waitedTooLong(now time.Time) bool {
-	end := e.maxWaitEnd()
-	return !end.IsZero() && !end.After(now)
+	return e.hasMaxWait() && !e.maxWaitEnd().After(now)
 }
 
 // endLongWait ends a call that has waitedTooLong.

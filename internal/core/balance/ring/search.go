@@ -36,14 +36,25 @@ func (r *Ring[S]) HasFreeForSuspect() bool { return !r.withoutTrial.isEmpty() }
 
 // Next returns the session of the free worker that should get a task, or nil. The turn moves only in Advance.
 func (r *Ring[S]) Next(q Request) *S {
-	pos := r.inTurn(q)
+	var pos int
+	if r.balancing == nil && q.Kind == (Kind{}) && !r.prefersSome() { // the usual case
+		pos = r.free.from(r.free.cursor)
+	} else {
+		pos = r.choose(q)
+	}
 	if pos < 0 {
 		return nil
 	}
-	if r.balancing != nil {
-		pos = r.balancing.policy.choose(r, q, pos)
-	}
 	return r.places[pos].session
+}
+
+// choose returns the position of the member that should get a task, or -1.
+func (r *Ring[S]) choose(q Request) int {
+	turn := r.inTurn(q)
+	if turn < 0 || r.balancing == nil {
+		return turn
+	}
+	return r.balancing.policy.choose(r, q, turn)
 }
 
 // Advance moves the turn on, for a task that a member is about to get. Call it before SetFree for that task.
@@ -83,13 +94,10 @@ func (r *Ring[S]) takes(pos int, q Request) bool {
 // inTurn returns the position of the member that takes a task and has the turn, or -1.
 func (r *Ring[S]) inTurn(q Request) int {
 	t := r.turnsOf(q.Kind)
-	if r.counts.congested > 0 || r.PassesOver() {
+	if r.prefersSome() {
 		if pos := r.search(t, q, true); pos >= 0 {
 			return pos
 		}
-	}
-	if !q.Big { // every member of t takes it
-		return t.from(t.cursor)
 	}
 	return r.search(t, q, false)
 }

@@ -171,7 +171,8 @@ func TestExplain_StoredCallWithMaxWait_SaysWhenItExpires(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, door := range []*linked{a, b} {
 			x, err := door.Explain(t.Context(), "call")
-			if err != nil || !strings.Contains(x.Text, "balance least-busy") || !strings.Contains(x.Text, "Unless it starts within 40s") {
+			namesPolicy := strings.Contains(x.Text, "balance least-busy")
+			if err != nil || !namesPolicy || !strings.Contains(x.Text, "Unless it starts within 40s") {
 				t.Errorf("%q, %v", x.Text, err)
 			}
 		}

@@ -199,6 +199,22 @@ func TestPolicies_BigTask_GoesOnlyToWorkersThatAcceptIt(t *testing.T) {
 	})
 }
 
+func TestPolicies_BigTaskPassesOneThatFitsNoWorker_FollowsThePolicy(t *testing.T) {
+	sized := func(bytes int) func(*task.Task) { return func(t *task.Task) { t.Payload = make([]byte, bytes) } }
+	r := poolRig(t, leastBusy)
+	for _, w := range []Registration{
+		{WorkerID: "small", Slots: 1, MaxPayload: 4},
+		{WorkerID: "few", Slots: 4, MaxPayload: 8},
+		{WorkerID: "many", Slots: 16, MaxPayload: 8},
+	} {
+		w.Functions = []string{"f"}
+		r.s.Join(r.now, w)
+	}
+	r.submit("", 1, sized(9), ownedBy("other"))
+	r.submit("", 5, sized(5))
+	r.wantByWorker(r.started, "map[few:1 many:4]")
+}
+
 func TestPolicies_Removed_TurnsAreExactAgain(t *testing.T) {
 	eachPolicy(t, func(t *testing.T, l task.FunctionLimits) {
 		r := poolRig(t, l, 40, 20, 20)

@@ -37,7 +37,7 @@ func (l *FunctionLimits) WithoutBalancing() *FunctionLimits {
 func (l *FunctionLimits) checkBalancing() error {
 	switch {
 	case l.Balance < RoundRobin || l.Balance > ByKey:
-		return badLimit("balance is %d, which this balancer does not know; give round-robin, least-busy or by-key", l.Balance)
+		return badLimit("balance is %d; give round-robin, least-busy or by-key", l.Balance)
 	case l.MaxWait != 0 && (l.MaxWait < ShortestMaxWait || l.MaxWait > LongestMaxWait):
 		return badLimit("max_wait is %v; give 1ms to 24h, or 0 for no limit", l.MaxWait)
 	}

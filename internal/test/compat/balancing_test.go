@@ -95,5 +95,7 @@ func TestSharedStore_BalancerWithoutBalancing_MakesTheOthersRefuseIt(t *testing.
 		return status.Code(next.setLimits("f", balancedLimits(3))) == codes.Unimplemented
 	})
 	stop(t, old.Process)
-	testkit.Eventually(t, "it takes them when it is alone", func() bool { return next.setLimits("f", balancedLimits(3)) == nil })
+	testkit.Eventually(t, "it takes them when it is alone", func() bool {
+		return next.setLimits("f", balancedLimits(3)) == nil
+	})
 }

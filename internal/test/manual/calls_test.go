@@ -24,7 +24,7 @@ func checkCalls(e *example) {
 	e.returns("runModel", []float64{0.5, 1.5})
 	e.work()
 	e.equal(e.call("vectorOf", "hello"), "[0.5,1.5]")
-	e.contains(e.enter("submit"), "[0.5,1.5]")
+	e.contains(e.enter("submit --timeout 15s"), "[0.5,1.5]")
 
 	e.returns("runModel", errDown)
 	_, err := e.try("vectorOf", "hello")
@@ -34,6 +34,7 @@ func checkCalls(e *example) {
 
 	checkOverload(e)
 	checkBatches(e)
+	checkBalancing(e)
 
 	e.returns("toSpanish", "Hola.")
 	e.contains(e.enter("--stream"), "Hola.Hola.")
@@ -83,6 +84,15 @@ func checkOverload(e *example) {
 	e.equal(e.call("vectorOf", "refused"), "null")
 	leave()
 	e.contains(callers.Wait(), "cancel")
+}
+
+// checkBalancing enters the commands for max-wait and the policies. The tests of the server check their effects.
+func checkBalancing(e *example) {
+	e.contains(e.enter("--max-wait"), "6s")
+	e.contains(e.enter("--balance least-busy"), "least-busy")
+	e.contains(e.enter("--balance by-key"), "by-key")
+	e.on("runModel", func(context.Context, string) (any, error) { return []float64{2.5}, nil })
+	e.contains(e.enter("--key chat-17"), "[2.5]")
 }
 
 func checkBatches(e *example) {

@@ -11,11 +11,12 @@ type byKey[S any] struct{}
 // follows the average would let one hot key leave members idle.
 const busyFactor, busySlack = 2, 4
 
-func (byKey[S]) choose(r *Ring[S], q Request, turn int) int {
+// Choose implements policy.
+func (byKey[S]) Choose(r *Ring[S], q Request, turn int) int {
 	var fallback leastBusy[S]
-	isProbe := r.isPassedOver(turn) && fallback.choose(r, q, turn) == turn
+	isProbe := r.isPassedOver(turn) && fallback.Choose(r, q, turn) == turn
 	if q.Key == "" || isProbe {
-		return fallback.choose(r, q, turn)
+		return fallback.Choose(r, q, turn)
 	}
 	standings, key := r.balancing.standings, hash(q.Key)
 	best, bestScore := -1, uint64(0)
@@ -34,7 +35,7 @@ func (byKey[S]) choose(r *Ring[S], q Request, turn int) int {
 		}
 	}
 	if best < 0 { // all free members are congested or passed over
-		return fallback.choose(r, q, turn)
+		return fallback.Choose(r, q, turn)
 	}
 	return best
 }

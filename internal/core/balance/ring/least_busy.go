@@ -9,7 +9,8 @@ type leastBusy[S any] struct{}
 // maxCompared is how many members are compared for a task, with the one whose turn it is.
 const maxCompared = 16
 
-func (p leastBusy[S]) choose(r *Ring[S], q Request, turn int) int {
+// Choose implements policy.
+func (p leastBusy[S]) Choose(r *Ring[S], q Request, turn int) int {
 	w := r.worker(turn)
 	if w.Used == 0 {
 		return turn

@@ -5,8 +5,8 @@ import "reparto/internal/core/task"
 // A policy may give a task to another member than the one whose turn it is. It never makes a task wait. Round-robin
 // needs none. To add a policy, write its file, and name it in SetBalance.
 type policy[S any] interface {
-	// choose returns the position of a member that takes the task. turn is that of the member whose turn it is.
-	choose(r *Ring[S], q Request, turn int) (pos int)
+	// Choose returns the position of a member that takes the task. turn is that of the member whose turn it is.
+	Choose(r *Ring[S], q Request, turn int) (pos int)
 }
 
 // Worker is what a policy must know of a session. Only Used changes.

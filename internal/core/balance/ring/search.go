@@ -54,7 +54,7 @@ func (r *Ring[S]) choose(q Request) int {
 	if turn < 0 || r.balancing == nil {
 		return turn
 	}
-	return r.balancing.policy.choose(r, q, turn)
+	return r.balancing.policy.Choose(r, q, turn)
 }
 
 // Advance moves the turn on, for a task that a member is about to get. Call it before SetFree for that task.

@@ -57,18 +57,6 @@ func (r *Ring[S]) choose(q Request) int {
 	return r.balancing.policy.Choose(r, q, turn)
 }
 
-// Advance moves the turn on, for a task that a member is about to get. Call it before SetFree for that task.
-func (r *Ring[S]) Advance(pos int, k Kind) {
-	switch {
-	case r.places[pos].Remote:
-		r.remote.cursor = pos + 1
-	case r.balancing != nil:
-		r.balancing.advance(r, pos, k)
-	default:
-		r.turnsOf(k).advance(pos, len(r.places))
-	}
-}
-
 func (r *Ring[S]) turnsOf(k Kind) *roundRobin {
 	switch {
 	case k.Big:

@@ -73,7 +73,8 @@ balancer has a blob store (see docs/guides/payloads.md).
 
 The end of standard error is a failure's stack, which 'client get' shows. With
 --exec-log and --exec-emit, 'client run --follow' and 'client output' show a
-command's standard error and output while it runs.
+command's standard error and output while it runs. So does 'client submit
+--stream' for its output.
 
 The command's environment has REPARTO_TASK_ID, REPARTO_TASK_FUNCTION,
 REPARTO_TASK_ATTEMPT, and the metadata as JSON in REPARTO_TASK_METADATA. For a

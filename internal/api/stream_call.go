@@ -23,6 +23,9 @@ import (
 type StreamOptions struct {
 	// Once allows no attempt after one that may have begun. Default: none after the first piece.
 	Once bool
+	// HasStatus says that the first send settles a status, as in HTTP. No sign of life then comes while the function's
+	// max-wait may still end the call, so that a proxy can repeat it.
+	HasStatus bool
 	// Interrupt makes a send that blocks fail. Another goroutine calls it, with the call's error, if the pieces that
 	// the caller has not read were dropped. Default: the call ends when the send has returned.
 	Interrupt func(err error)
@@ -79,7 +82,10 @@ func (s *Tasks) CallStreaming(
 	defer held.Release()
 	c.pipe = s.pipes.Open(admission.From(ctx).Owner())
 	defer c.pipe.Close()
-	stream := streamedCall{s: s, c: c, send: send, interrupt: o.Interrupt}
+	stream := streamedCall{s: s, c: c, function: t.Function, send: send, interrupt: o.Interrupt}
+	if o.HasStatus {
+		stream.unsettledSince = time.Now()
+	}
 	if err := stream.run(ctx); err != nil {
 		return nil, err
 	}
@@ -109,9 +115,12 @@ func (c *call) Pipe() *output.Pipe { return c.pipe }
 type streamedCall struct {
 	s         *Tasks
 	c         *call
+	function  string
 	send      func([][]byte) error
 	interrupt func(error)
 	hasSent   bool // since the last tick
+	// unsettledSince is the start of a call with StreamOptions.HasStatus, until its first send. Otherwise it is zero.
+	unsettledSince time.Time
 }
 
 // ackInterval is the longest that a piece stays unacknowledged after its caller has taken it.
@@ -163,8 +172,8 @@ func (sc *streamedCall) pump(ctx context.Context, ended <-chan error) error {
 			if sc.hasSent {
 				silent, sc.hasSent = interval, false
 			}
-			if silent+interval > silence {
-				silent, err = 0, sc.send(nil)
+			if silent+interval > silence && !sc.awaitsMaxWait() {
+				silent, sc.unsettledSince, err = 0, time.Time{}, sc.send(nil)
 			}
 		case verdict := <-ended:
 			for more := true; more && err == nil && ctx.Err() == nil; {
@@ -178,12 +187,21 @@ func (sc *streamedCall) pump(ctx context.Context, ended <-chan error) error {
 	}
 }
 
+// awaitsMaxWait reports whether the call may yet get the status for its function's max-wait.
+func (sc *streamedCall) awaitsMaxWait() bool {
+	if sc.unsettledSince.IsZero() {
+		return false
+	}
+	limits, _ := sc.s.admin.backend.FunctionLimits(sc.function)
+	return limits.MaxWait > 0 && time.Since(sc.unsettledSince) < limits.MaxWait+ackInterval
+}
+
 func (sc *streamedCall) sendNext() (more bool, _ error) {
 	if pieces := sc.c.pipe.Next(); len(pieces) > 0 {
 		if err := sc.send(pieces); err != nil {
 			return false, err
 		}
-		sc.hasSent = true
+		sc.hasSent, sc.unsettledSince = true, time.Time{}
 	}
 	return sc.c.pipe.Sent(), nil
 }

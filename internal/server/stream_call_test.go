@@ -339,6 +339,30 @@ func TestStreamCall_Once_IsAssignedAgainOnlyIfItNeverBegan(t *testing.T) {
 	}
 }
 
+func TestStreamCall_NotBegunUntilMaxWait_ExpiresWithoutASignOfLife(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{})
+		const maxWait = 40 * time.Second
+		if err := admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{MaxWait: maxWait}); err != nil {
+			t.Fatal(err)
+		}
+		b.work(worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) {
+			return nil, worker.Fail("NOT_BEGUN", errors.New("still loading"))
+		}}, 1)
+		ctx, caller, err := b.s.services.Admit(t.Context(), pb.TaskService_StreamCall_FullMethodName, auth.Credentials{}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer caller.Leave()
+		began := time.Now()
+		_, err = b.s.services.CallStreaming(ctx, &pb.SubmitRequest{Function: "f"}, api.StreamOptions{HasStatus: true},
+			func([][]byte) error { return errors.New("a sign of life has settled the status") })
+		if codeWithReason(err) != "DeadlineExceeded TASK_EXPIRED" || time.Since(began).Round(time.Second) != maxWait {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
 func TestSubmit_FailureNotBegun_IsAFailureLikeAnyOther(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		b := at.balancer("a", Options{})
@@ -491,6 +515,20 @@ func TestStreamCall_WhatCannotWork_IsRefused(t *testing.T) {
 			{&pb.SubmitRequest{Function: "f", FailFast: true}, "Unavailable NO_WORKER"},
 		} {
 			a.streamCall(t, c.req).want(c.want)
+		}
+	})
+}
+
+func TestStreamCall_DrainTimeoutPasses_SaysThatTheAnswerIsNotWhole(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{DrainTimeout: time.Second})
+		s := &streamScene{T: t, door: b, at: b}
+		s.begin()
+		s.w.Send(1, "a")
+		s.answer.want("a")
+		_ = b.stop() // it reports the unfinished task
+		if _, err := s.answer.stream.Recv(); codeWithReason(err) != "Unavailable DRAINING" || !strings.Contains(err.Error(), "a part of the answer") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -35,9 +35,11 @@ func (b *Border) streamFunction(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s := newEvents(w, "")
+	options := s.w.streamOptions(r)
+	options.HasStatus = true
 	var outcome *pb.SubmitResponse
 	err = b.stream(ctx, func(ctx context.Context) (err error) {
-		outcome, err = b.services.CallStreaming(ctx, req, s.w.streamOptions(r), s.pieces)
+		outcome, err = b.services.CallStreaming(ctx, req, options, s.pieces)
 		return err
 	})
 	if err != nil {

@@ -219,9 +219,13 @@ func (s *State) Shutdown(now time.Time) {
 }
 
 func (s *State) cancelForShutdown(now time.Time, e *entry) {
+	message := ErrDraining.Error()
+	if e.task.Stream == task.StreamBegun {
+		message = "the balancer has stopped before the answer was whole; " + afterFirstPiece
+	}
 	s.finish(now, e, task.Outcome{
 		State:   task.Cancelled,
 		Attempt: int(e.attempt),
-		Failure: &task.Failure{Reason: task.CancelShutdown, Message: ErrDraining.Error()},
+		Failure: &task.Failure{Reason: task.CancelShutdown, Message: message},
 	}, task.CancelShutdown)
 }

@@ -63,7 +63,19 @@ func lostInStream(worker string) *task.Failure {
 // requeueUndelivered is for a task that waits for its worker, whose assignment has never arrived there.
 func (s *State) requeueUndelivered(now time.Time, e *entry, p *pastAttempt) {
 	e.awaitedAttempt, p.lost = 0, false
+	s.requeueNotBegun(now, e)
+}
+
+// requeueNotBegun returns a task to its place after an attempt that had no effect.
+func (s *State) requeueNotBegun(now time.Time, e *entry) {
+	e.ensureHistory().notBegun++
 	s.retryReturned(now, e)
+}
+
+// hasNeverBegun reports whether e is unfinished, and has had no attempt that may have had an effect.
+func (e *entry) hasNeverBegun() bool {
+	onlyNotBegun := e.history != nil && e.attempt == e.history.notBegun
+	return (e.attempt == 0 || onlyNotBegun) && !e.state.Terminal()
 }
 
 // Run identifies one registration of a worker's process. The zero Run is that of a worker that names none.

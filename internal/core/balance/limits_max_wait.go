@@ -10,12 +10,12 @@ import (
 
 // task.FunctionLimits.MaxWait ends only calls that no handler can have got, so their callers may repeat them. An
 // assignment that was never sent, or that a peer has returned, is undone and does not count. One that a worker has
-// given back does count, since its answer does not show whether the handler had begun.
+// given back does count, since its answer does not show whether the handler had begun. NOT_BEGUN does show that.
 
 // hasMaxWait reports whether MaxWait applies to e.
 func (e *entry) hasMaxWait() bool {
 	l := e.fn.queue.limits
-	return l != nil && l.MaxWait > 0 && e.attempt == 0 && e.isCall()
+	return l != nil && l.MaxWait > 0 && e.hasNeverBegun() && e.isCall()
 }
 
 // maxWaitEnd returns when a call ends unless it has an attempt by then; zero unless it hasMaxWait.
@@ -63,7 +63,7 @@ func (s *State) setMaxWaitTimers(f *function) {
 		return
 	}
 	for _, e := range s.tasks.entries {
-		if e != nil && e.fn == f && e.unstarted() && e.isCall() {
+		if e != nil && e.fn == f && e.hasNeverBegun() && e.isCall() {
 			s.setTimer(e)
 		}
 	}

@@ -63,6 +63,8 @@ type attemptHistory struct {
 	suspicion
 	restored restoredAttempt
 
+	notBegun int32 // how many of the attempts are known to have had no effect; see requeueNotBegun
+
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning
 

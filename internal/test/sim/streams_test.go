@@ -48,6 +48,7 @@ func (b *batch) newStream() *story {
 	s := b.newStory(pick(d, plain, plain, pick(d, b.w.plan.Functions...)))
 	s.submitted, s.stream = true, &streaming{firstPiece: never, left: never}
 	s.script.Items, s.script.Takes = 1+d.IntN(8), max(s.script.Takes, d.between(0, 6*time.Second))
+	s.script.Declines = d.chance(15)
 	if d.chance(20) { // more than the windows hold
 		s.script.Items, s.script.ItemSize = 40, 16_000
 	}
@@ -100,6 +101,7 @@ var (
 	endIsTrue        = newCheck(wholeStream, "an answer without an error has all its pieces")
 	noSecondStart    = newCheck(wholeStream, "no attempt follows the first piece")
 	cutCostsNothing  = newCheck(wholeStream, "a stream outlasts a cut connection of its worker, and a slow caller")
+	notBegunReturns  = newCheck(wholeStream, "a call that has not begun returns to the queue")
 	leavingIsACancel = newCheck(wholeStream, "a caller that leaves cancels its handler")
 )
 
@@ -112,6 +114,9 @@ func (f *findings) checkStream(s *story) {
 	about := []*story{s}
 	if r.err == nil && f.judges(endIsTrue, false) && len(r.pieces) != s.script.Items {
 		f.report(wholeStream, about, "the answer has no error, and %d pieces of %d", len(r.pieces), s.script.Items)
+	}
+	if s.script.Declines && f.judges(notBegunReturns, false) && s.refusal == string(reason.NotBegun) {
+		f.report(wholeStream, about, "an attempt that has not begun has ended the call")
 	}
 	if len(r.pieces) == 0 {
 		return

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"reparto/gen/reason"
 	"reparto/internal/wire/dial"
 	"reparto/worker"
 )
@@ -24,6 +25,7 @@ type script struct {
 	Outlasts  time.Duration // how long a handler goes on after its context has ended
 	Retries   int           // how many attempts ask for another one
 	Snoozes   bool          // the first attempt does
+	Declines  bool          // the first attempt answers NOT_BEGUN; only for a call that streams
 	Broken    bool          // it fails until the operator has retried it
 	Message   int           // bytes of a failure's message
 	Items     int           // of output
@@ -123,6 +125,9 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		case <-alive.Done():
 		}
 	})
+	if s.Declines && t.Attempt == 1 {
+		return nil, worker.Fail(string(reason.NotBegun), errors.New("not ready"))
+	}
 	if err := (mover{w.history, st, t.Attempt}).run(ctx, alive); err != nil {
 		return nil, err
 	}

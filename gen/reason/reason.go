@@ -19,7 +19,7 @@ const (
 	// RESOURCE_EXHAUSTED: a queue is full, in tasks or in bytes. Try again later.
 	QueueFull Reason = "QUEUE_FULL"
 	// UNAVAILABLE: no connected worker offers the function, and the task had
-	// `fail_fast`.
+	// `fail_fast`. Or no worker forwards the name in a request for an HTTP server.
 	NoWorker Reason = "NO_WORKER"
 	// UNAVAILABLE: the balancer is stopping. Submit the task again, to the next
 	// balancer at this address. Of a submitted task, the metadata key "attempts" says
@@ -414,6 +414,8 @@ const (
 	OriginNotAllowed Reason = "ORIGIN_NOT_ALLOWED"
 	// INVALID_ARGUMENT: a query parameter is invalid or unknown.
 	Query Reason = "QUERY"
+	// INVALID_ARGUMENT: the path of a request for an HTTP server might leave the URL of that server.
+	Path Reason = "PATH"
 )
 
 // Known reports whether the contract has the reason.
@@ -639,7 +641,8 @@ func (r Reason) Known() bool {
 		BodyTimeout,
 		HostNotAllowed,
 		OriginNotAllowed,
-		Query:
+		Query,
+		Path:
 		return true
 	}
 	return false

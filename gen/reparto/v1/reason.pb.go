@@ -44,7 +44,7 @@ const (
 	// RESOURCE_EXHAUSTED: a queue is full, in tasks or in bytes. Try again later.
 	Reason_QUEUE_FULL Reason = 2
 	// UNAVAILABLE: no connected worker offers the function, and the task had
-	// `fail_fast`.
+	// `fail_fast`. Or no worker forwards the name in a request for an HTTP server.
 	Reason_NO_WORKER Reason = 3
 	// UNAVAILABLE: the balancer is stopping. Submit the task again, to the next
 	// balancer at this address. Of a submitted task, the metadata key "attempts" says
@@ -439,6 +439,8 @@ const (
 	Reason_ORIGIN_NOT_ALLOWED Reason = 224
 	// INVALID_ARGUMENT: a query parameter is invalid or unknown.
 	Reason_QUERY Reason = 225
+	// INVALID_ARGUMENT: the path of a request for an HTTP server might leave the URL of that server.
+	Reason_PATH Reason = 770
 )
 
 // Enum value maps for Reason.
@@ -666,6 +668,7 @@ var (
 		223: "HOST_NOT_ALLOWED",
 		224: "ORIGIN_NOT_ALLOWED",
 		225: "QUERY",
+		770: "PATH",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -890,6 +893,7 @@ var (
 		"HOST_NOT_ALLOWED":             223,
 		"ORIGIN_NOT_ALLOWED":           224,
 		"QUERY":                        225,
+		"PATH":                         770,
 	}
 )
 
@@ -925,7 +929,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xf1 \n" +
+	"reparto.v1*\xfc \n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1176,7 +1180,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x10HOST_NOT_ALLOWED\x10\xdf\x01\x12\x17\n" +
 	"\x12ORIGIN_NOT_ALLOWED\x10\xe0\x01\x12\n" +
 	"\n" +
-	"\x05QUERY\x10\xe1\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"\x05QUERY\x10\xe1\x01\x12\t\n" +
+	"\x04PATH\x10\x82\x06B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_reason_proto_rawDescOnce sync.Once

@@ -308,7 +308,9 @@ type Offer struct {
 	// They and their balancer know PAGES and SIGNALS of reparto.v1.
 	Pages bool `protobuf:"varint,42,opt,name=pages,proto3" json:"pages,omitempty"`
 	// They and their balancer know FAILED STEPS of reparto.v1, and Task.repeat_failed and `repeat_steps`.
-	Repeats       bool `protobuf:"varint,43,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Repeats bool `protobuf:"varint,43,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// They have Register.forwards, and their balancer knows FORWARDING of reparto.v1.
+	Forwards      bool `protobuf:"varint,44,opt,name=forwards,proto3" json:"forwards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -409,6 +411,13 @@ func (x *Offer) GetPages() bool {
 func (x *Offer) GetRepeats() bool {
 	if x != nil {
 		return x.Repeats
+	}
+	return false
+}
+
+func (x *Offer) GetForwards() bool {
+	if x != nil {
+		return x.Forwards
 	}
 	return false
 }
@@ -3095,7 +3104,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\vshared_fate\x18\b \x01(\bR\n" +
 	"sharedFate\x12'\n" +
 	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\x97\x02\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xb3\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -3108,7 +3117,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05notes\x18( \x01(\bR\x05notes\x12\x14\n" +
 	"\x05saves\x18) \x01(\bR\x05saves\x12\x14\n" +
 	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
-	"\arepeats\x18+ \x01(\bR\arepeats\"\xa7\x01\n" +
+	"\arepeats\x18+ \x01(\bR\arepeats\x12\x1a\n" +
+	"\bforwards\x18, \x01(\bR\bforwards\"\xa7\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +

@@ -20,6 +20,7 @@ type Offer struct {
 	Saves      bool     // as in Registration
 	Pages      bool     // as in Registration
 	Repeats    bool     // as in Registration
+	Forwards   bool     // as in Registration
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -40,6 +41,7 @@ type offerGroup struct {
 	functions  []string // in ascending order
 	repeatable []string // likewise
 	capacity   ring.Capacity
+	forwards   bool
 	sessions   int
 	available  int // sessions with a free slot
 	// Set by Offers: the sessions that are not draining, and their free slots.
@@ -47,20 +49,24 @@ type offerGroup struct {
 	offeredAs    string // likewise: its Offer.Key
 }
 
-func offerKey(functions, repeatable []string, c ring.Capacity) string {
-	return strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
+func offerKey(functions, repeatable []string, c ring.Capacity, forwards bool) string {
+	key := strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
+	if forwards {
+		return "forwards " + key
+	}
+	return key
 }
 
 func (o *offers) join(ses *Session) {
 	functions := slices.Sorted(slices.Values(ses.Functions))
 	repeatable := slices.Sorted(slices.Values(ses.Repeatable))
-	key := offerKey(functions, repeatable, ses.capacity())
+	key := offerKey(functions, repeatable, ses.capacity(), ses.Forwards)
 	g := o.groups[key]
 	if g == nil {
 		if o.groups == nil {
 			o.groups = map[string]*offerGroup{}
 		}
-		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, capacity: ses.capacity()}
+		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, capacity: ses.capacity(), forwards: ses.Forwards}
 		o.groups[key], o.changed = g, true
 	}
 	g.sessions++
@@ -154,7 +160,7 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	key, repeatable := g.key, g.repeatable
 	if len(functions) < len(g.functions) {
 		repeatable = slices.DeleteFunc(slices.Clone(repeatable), isLeftOut)
-		key = offerKey(functions, repeatable, g.capacity)
+		key = offerKey(functions, repeatable, g.capacity, g.forwards)
 	}
 	if i, same := l.places[key]; same { // the groups differ only in functions that are left out
 		l.all[i].Free += free
@@ -164,7 +170,7 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	l.all = append(l.all, Offer{
 		Functions: functions, Free: free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
 		Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
-		Repeats: g.capacity.Repeats(),
+		Repeats: g.capacity.Repeats(), Forwards: g.forwards,
 	})
 	return key
 }

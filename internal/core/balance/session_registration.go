@@ -44,6 +44,8 @@ type Registration struct {
 	StopsElsewhere bool
 	// NoPrefetch says that the worker begins each assignment at once.
 	NoPrefetch bool
+	// Forwards says that the worker passes the calls of its functions on to HTTP servers.
+	Forwards bool
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string

@@ -90,6 +90,9 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		a.KeySeed, a.EnqueuedMicros = seed.key, seed.enqueuedMicros
 		a.Foreign = true
 	}
+	if d.delivery.misdirected.intercept(ses, &a) {
+		return
+	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
 		a.Journal, a.More = d.delivery.foreign.journal, d.delivery.foreign.more

@@ -9,6 +9,8 @@ type delivery struct {
 	waiter   Waiter
 	finished []Finished // the outcomes of waiter
 	toSignal []*session // the sessions with new assignments
+
+	misdirected misdirected
 }
 
 // maxReusedOutcomes limits the memory that is reused for lists of outcomes, in entries.

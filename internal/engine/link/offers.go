@@ -57,7 +57,7 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages, f.Repeats)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards)
 		known := o.known[key]
 		if known == nil {
 			o.last++
@@ -69,6 +69,7 @@ func (l *Link) readOffers() {
 				Saves:           f.Saves,
 				Pages:           f.Pages,
 				Repeats:         f.Repeats,
+				Forwards:        f.Forwards,
 				MaxPayloadBytes: int64(f.MaxPayload),
 				MaxBlobBytes:    int64(f.MaxPayload),
 			}

@@ -16,6 +16,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
+	"reparto/internal/wire/forward"
 	"reparto/internal/wire/netaddr"
 )
 
@@ -75,8 +76,8 @@ type Border struct {
 	*Front
 	o       Options
 	routes  *http.ServeMux
-	handler http.Handler // routes, with CORS
-	drained http.Handler // refuses all, with CORS: a browser could not read the refusal otherwise
+	own     gate // to routes
+	servers gate // to the HTTP servers of workers
 	errors  *connect.ErrorWriter
 	origins http.CrossOriginProtection
 	bodies  bodies
@@ -109,15 +110,25 @@ func New(s *api.Services, o Options) *Border {
 	b.bodies.most = int64(o.MaxBodies)
 	b.addRPCs()
 	b.addRoutes()
-	b.handler = b.AllowOrigins(b.withMethods(), http.MethodGet, http.MethodPost)
-	b.drained = b.AllowOrigins(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Retry-After", "1")
-		b.refuse(w, r, draining)
-	}), http.MethodGet, http.MethodPost)
+	b.own = b.newGate(b.withMethods(), http.MethodGet, http.MethodPost)
+	b.servers = b.newGate(http.HandlerFunc(b.forward), forward.Methods...)
 	for _, origin := range o.Origins {
 		_ = b.origins.AddTrustedOrigin(origin) // CheckOrigins has accepted it
 	}
 	return b
+}
+
+// gate has the handlers for one kind of request, both with CORS: a browser could not read the refusal otherwise.
+type gate struct {
+	open, drained http.Handler
+}
+
+func (b *Border) newGate(open http.Handler, methods ...string) gate {
+	drained := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Retry-After", "1")
+		b.refuse(w, r, draining)
+	})
+	return gate{b.AllowOrigins(open, methods...), b.AllowOrigins(drained, methods...)}
 }
 
 // AllowOrigins lets the pages of Options.Origins use a handler with these methods (CORS).
@@ -148,16 +159,24 @@ func (b *Border) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// By HTTP/2, the limit of the server would end requests that wait for a task. The response
 	// sets its own when it begins.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // fails only in tests with a recorder
+	through := b.own
+	if r.Pattern == forwardRoute {
+		through = b.servers
+	}
 	if b.enter() {
 		defer b.leave()
-		b.handler.ServeHTTP(resp, r)
+		through.open.ServeHTTP(resp, r)
 		resp.socket.end()
 	} else {
-		b.drained.ServeHTTP(resp, r)
+		through.drained.ServeHTTP(resp, r)
 	}
 	route := r.Pattern
 	if route == "" || route == "/" {
 		route = "other" // the path is the client's: it must not become a metric
+	}
+	if resp.broken {
+		b.o.Observe(route, http.StatusBadGateway, time.Since(began))
+		abort(w, r)
 	}
 	b.o.Observe(route, resp.status, time.Since(began))
 }

@@ -64,6 +64,10 @@ var statusOf = map[connect.Code]int{
 // refuse answers a request with an error, in the format that its client expects.
 func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := toConnect(err)
+	if r.Pattern == forwardRoute {
+		refuseForwarded(w, e)
+		return
+	}
 	if !strings.HasPrefix(r.URL.Path, "/v1/") && b.errors.IsSupported(r) {
 		_ = b.errors.Write(w, r, e) // fails if the client has disconnected
 		return

@@ -43,13 +43,21 @@ func (b *Border) check(r *http.Request) error {
 	case b.o.CheckHost && !b.knownHost(r):
 		return api.NewRefusal(codes.PermissionDenied, reason.HostNotAllowed,
 			fmt.Sprintf("the balancer is not known as %q: start it with --http-host %s, or with --auth", r.Host, hostname(r.Host)))
-	case b.origins.Check(r) != nil:
+	case !b.knownOrigin(r):
 		return api.NewRefusal(codes.PermissionDenied, reason.OriginNotAllowed,
 			fmt.Sprintf("pages of %q may not make calls: start the balancer with --http-origin and that origin", r.Header.Get("Origin")))
 	case b.o.RequireCertificate && CallerOf(r).Credentials().Certificate == nil:
 		return api.NewRefusal(codes.Unauthenticated, reason.NoCredentials, "show a client certificate, as the gRPC port wants")
 	}
 	return nil
+}
+
+// knownOrigin reports whether a request has no effects, or comes from no page of another site.
+func (b *Border) knownOrigin(r *http.Request) bool {
+	if r.Pattern == forwardRoute && r.Method != http.MethodOptions { // at a worker's server, even a GET may have effects
+		r = &http.Request{Method: http.MethodPost, URL: r.URL, Host: r.Host, Header: r.Header}
+	}
+	return b.origins.Check(r) == nil
 }
 
 // hostname returns a Host header without its port, in its normal form.

@@ -15,6 +15,8 @@ type response struct {
 	// code for some errors that HTTP distinguishes.
 	instead int
 	socket  streamSocket
+	// broken means that the handler could not complete the body, so the response must be aborted.
+	broken bool
 }
 
 // Unwrap lets http.ResponseController reach the connection.

@@ -1,0 +1,52 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
+	"reparto/internal/api/admission"
+	"reparto/internal/wire/forward"
+)
+
+// forwardTimeout is the default time limit of a forwarded request. That of other calls would cut long answers.
+const forwardTimeout = time.Hour
+
+// ForwardTimeout returns the time limit of a forwarded request that sets none.
+func (s *Tasks) ForwardTimeout() time.Duration {
+	return min(max(forwardTimeout, s.limits.DefaultTimeout), s.limits.MaxTimeout)
+}
+
+// IsForwarded reports whether workers forward a function to HTTP servers, or did within Options.RememberMethods,
+// and no worker offers it as an ordinary function.
+func (s *Tasks) IsForwarded(function string) bool {
+	route, found := s.backend.FindMethod(forward.Route(function))
+	isKnown := found && (route.Offered || time.Since(route.Withdrawn) < s.opt.RememberMethods)
+	return isKnown && !s.isOrdinary(function)
+}
+
+// isOrdinary reports whether a worker that does not forward offers a function below forward.Prefix.
+func (s *Tasks) isOrdinary(function string) bool {
+	asMethod, _ := s.backend.FindMethod(function)
+	return asMethod.Offered
+}
+
+// CheckForwarded returns an error for the peer unless the caller may call the function, and that is forwarded.
+// Like CheckMethod, it waits while workers may still be reconnecting after the start.
+func (s *Tasks) CheckForwarded(ctx context.Context, function string) error {
+	if err := admission.From(ctx).MaySubmit(function); err != nil {
+		return Refuse(err)
+	}
+	found, err := s.awaitWorkers(ctx, func() bool { return s.IsForwarded(function) })
+	if found || err != nil {
+		return err
+	}
+	message := fmt.Sprintf("no worker forwards %s, or its server is not ready: start one with --forward", function)
+	if s.isOrdinary(function) {
+		message = fmt.Sprintf("a worker offers %s as an ordinary function: give that or the HTTP server another name", function)
+	}
+	return NewRefusal(codes.Unavailable, reason.NoWorker, message)
+}

@@ -1,0 +1,192 @@
+package httpport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+
+	"connectrpc.com/connect"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/api/taskheader"
+	"reparto/internal/core/task"
+	"reparto/internal/wire/forward"
+	"reparto/internal/wire/method"
+)
+
+// forwardRoute is the Pattern of each request for the HTTP server of a worker, and so its route in metrics.
+const forwardRoute = forward.Prefix + "{name}/{path...}"
+
+// forwardNames are the options of such a request. Its query belongs to the server.
+var forwardNames = names{headers: []string{"Timeout", "Priority", "Key"}}
+
+// Forwarding returns a handler that serves the requests for the HTTP servers of workers, and passes all others to next.
+// Put it before each ServeMux, which would answer a path with dots or two slashes with a redirect.
+func (b *Border) Forwarding(next http.Handler) http.Handler {
+	protected := b.Protect(b)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if b.isForServer(r) {
+			r.Pattern = forwardRoute
+			protected.ServeHTTP(w, r)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// isForServer reports whether a request belongs to forwardRoute. A POST to /http/NAME without a further slash is also
+// how Connect calls the method NAME of a service "http". It remains such a call unless workers forward that name.
+func (b *Border) isForServer(r *http.Request) bool {
+	if !strings.HasPrefix(pathAsSent(r), forward.Prefix) {
+		return false
+	}
+	_, namesMethod := method.Service(r.URL.Path)
+	mayCallMethod := namesMethod && (r.Method == http.MethodPost || r.Method == http.MethodOptions)
+	return !mayCallMethod || b.services.IsForwarded(r.URL.Path)
+}
+
+// pathAsSent returns the path of a request with its own escapes. EscapedPath alone would replace some.
+func pathAsSent(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.EscapedPath()) }
+
+// forward answers a request with the response of a worker's HTTP server.
+func (b *Border) forward(w http.ResponseWriter, r *http.Request) {
+	answer := &relay{w: w.(*response), method: r.Method}
+	err := b.callServer(answer, r)
+	switch {
+	case answer.phase == answerWhole:
+		answer.finish()
+	case answer.hasSent:
+		answer.breakOff()
+	default:
+		refuseForwarded(w, toConnect(cmp.Or(err, brokenAnswer("it has no end"))))
+	}
+}
+
+// callServer runs the call for a request, and passes its pieces to answer.
+func (b *Border) callServer(answer *relay, r *http.Request) error {
+	ctx, caller, err := b.admit(r.Context(), CallerOf(r), pb.TaskService_StreamCall_FullMethodName)
+	if err != nil {
+		return err
+	}
+	defer caller.Leave()
+	req, err := b.forwardedRequest(answer.w, r)
+	if err == nil {
+		err = b.services.CheckForwarded(ctx, req.GetFunction())
+	}
+	if err != nil {
+		return b.services.Refusals.Call(ctx, err)
+	}
+	if req.Payload, err = b.readBody(answer.w, r); err != nil {
+		return err
+	}
+	var outcome *pb.SubmitResponse
+	err = b.stream(ctx, func(ctx context.Context) (err error) {
+		options := answer.w.streamOptions(r)
+		options.Once = true
+		outcome, err = b.services.CallStreaming(ctx, req, options, answer.send)
+		return err
+	})
+	if failure := outcome.GetFailure(); failure != nil {
+		why := reason.Reason(failure.GetReason())
+		answer.w.instead = statusOfFailure[why]
+		return api.NewRefusal(codes.Unknown, why, failure.GetMessage())
+	}
+	return err
+}
+
+// statusOfFailure has the statuses for failures before the head. All others are 502.
+var statusOfFailure = map[reason.Reason]int{
+	reason.NoWorker:                 http.StatusServiceUnavailable,
+	reason.AttemptTimeout:           http.StatusGatewayTimeout,
+	reason.PayloadTooLargeForWorker: http.StatusRequestEntityTooLarge,
+}
+
+// forwardedRequest converts a request without its body.
+func (b *Border) forwardedRequest(w *response, r *http.Request) (*pb.SubmitRequest, error) {
+	target := strings.TrimPrefix(pathAsSent(r), forward.Prefix)
+	name, _, _ := strings.Cut(target, "/")
+	if !forward.IsName(name) {
+		return nil, api.NewRefusal(codes.NotFound, reason.Function,
+			fmt.Sprintf("%.128q is no name of a server: give /http/NAME/PATH, with the NAME of a worker's --forward", name))
+	}
+	if asksForWebSocket(r) {
+		return nil, api.NewRefusal(codes.Unimplemented, reason.Header, "WebSockets are not forwarded: connect to the server itself")
+	}
+	metadata, err := forward.Request{Method: r.Method, Path: target[len(name):], Query: r.URL.RawQuery, Header: r.Header}.Encode()
+	if errors.Is(err, forward.ErrMethod) {
+		return nil, api.NewRefusal(codes.Unimplemented, reason.UnknownMethod, err.Error())
+	}
+	if err != nil {
+		return nil, api.NewRefusal(codes.InvalidArgument, reason.Path, err.Error())
+	}
+	t := &taskheader.Task{}
+	if err := setForwardOptions(t, r.Header); err != nil {
+		return nil, err
+	}
+	if t.Timeout.AsDuration() == 0 {
+		t.Timeout = durationpb.New(b.services.ForwardTimeout())
+	}
+	if trace := r.Header.Get("Traceparent"); trace != "" && utf8.ValidString(trace) {
+		metadata["traceparent"] = trace
+	}
+	if size := task.MetadataBytes(metadata); size > task.MaxMetadataBytes {
+		w.instead = http.StatusRequestHeaderFieldsTooLarge
+		return nil, api.NewRefusal(codes.InvalidArgument, reason.MetadataTooLarge,
+			fmt.Sprintf("the path, the query and the headers take %d bytes; at most %d are allowed", size, task.MaxMetadataBytes))
+	}
+	t.Function, t.Metadata = forward.Prefix+name, metadata
+	return t.Submit(), nil
+}
+
+// asksForWebSocket also knows a handshake from which a proxy has removed Upgrade.
+func asksForWebSocket(r *http.Request) bool {
+	protocols := strings.ToLower(strings.Join(r.Header["Upgrade"], ","))
+	return strings.Contains(protocols, "websocket") || r.Header.Get("Sec-Websocket-Key") != ""
+}
+
+// setForwardOptions applies the headers of forwardNames, and refuses other options. It ignores the principal, since a
+// server may pass on the headers that it has received.
+func setForwardOptions(t *taskheader.Task, headers http.Header) error {
+	for name, values := range headers {
+		rest, isOption := strings.CutPrefix(name, headerPrefix)
+		if !isOption || name == forward.PrincipalHeader {
+			continue
+		}
+		if !forwardNames.hasHeader(name) {
+			return badHeader(api.Cut(name, 100), "this request has no such header"+forwardNames.headerAdvice(rest))
+		}
+		h, _ := taskheader.Find(taskheader.HTTP, rest)
+		if _, err := (option[taskheader.Task]{h.Name, h.Set}).apply(t, values); err != nil {
+			return badHeader(name, err.Error())
+		}
+	}
+	return nil
+}
+
+// forwardProblem is an error below /http/. It repeats the problem where the clients of OpenAI's API look for one.
+type forwardProblem struct {
+	problem
+	Error struct {
+		Message string `json:"message"`
+		Code    string `json:"code"`
+	} `json:"error"`
+}
+
+// refuseForwarded answers a request of forwardRoute with an error of the balancer or the worker.
+func refuseForwarded(w http.ResponseWriter, e *connect.Error) {
+	maps.Copy(w.Header(), e.Meta())
+	w.Header().Set("X-Content-Type-Options", "nosniff") // the message may be a worker's
+	w.Header().Set("Cache-Control", "no-store")
+	p := forwardProblem{problem: problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}}
+	p.Error.Message, p.Error.Code = p.Message, p.Reason
+	writeJSON(w, cmp.Or(statusOf[e.Code()], http.StatusBadGateway), p)
+}

@@ -1,0 +1,165 @@
+package httpport
+
+import (
+	"crypto/tls"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
+	"reparto/internal/api"
+	"reparto/internal/wire/forward"
+)
+
+// answerPhase says which piece of a forwarded answer comes next.
+type answerPhase uint8
+
+const (
+	awaitingHead answerPhase = iota
+	awaitingBody             // or the empty piece that ends it
+	answerWhole
+)
+
+// relay writes the pieces of a forwarded answer as a response.
+//
+// It keeps back the part after which a client would take the response for whole: the last piece of a body of known
+// length, or the head if no body follows. Otherwise a broken answer could look whole, and a client that hangs up after
+// its last byte would cancel a call that is about to succeed.
+type relay struct {
+	w      *response
+	method string
+
+	phase   answerPhase
+	head    forward.Head
+	missing int64  // bytes of the body that have not come, or forward.UnknownLength
+	last    []byte // the piece that has completed a body of known length
+	hasSent bool   // the head is written, so no error can replace the answer
+}
+
+func brokenAnswer(problem string) error {
+	return api.NewRefusal(codes.DataLoss, reason.StreamBroken, "the worker's answer is not valid: "+problem)
+}
+
+// send writes and flushes pieces. It ignores a sign of life, for which a body has no room.
+func (a *relay) send(pieces [][]byte) error {
+	if len(pieces) == 0 {
+		return nil
+	}
+	a.w.extend()
+	// By HTTP/2, a deadline would also end a response whose server is silent.
+	defer func() { _ = http.NewResponseController(a.w).SetWriteDeadline(time.Time{}) }()
+	for _, piece := range pieces {
+		if err := a.take(piece); err != nil {
+			return err
+		}
+	}
+	if a.phase == answerWhole || a.missing == 0 { // finish follows
+		return nil
+	}
+	a.sendHead()
+	if http.NewResponseController(a.w.ResponseWriter).Flush() != nil {
+		return errUnread
+	}
+	return nil
+}
+
+func (a *relay) take(piece []byte) error {
+	switch {
+	case a.phase == awaitingHead:
+		return a.takeHead(piece)
+	case a.phase == answerWhole:
+		return brokenAnswer("a piece follows its end")
+	case len(piece) > 0:
+		return a.takeBody(piece)
+	case a.missing > 0:
+		return brokenAnswer("its body is shorter than its head says")
+	}
+	a.phase = answerWhole
+	return nil
+}
+
+func (a *relay) takeHead(piece []byte) error {
+	head, err := forward.DecodeHead(piece)
+	if err != nil {
+		return brokenAnswer(err.Error())
+	}
+	a.phase, a.head, a.missing = awaitingBody, head, head.BodyLength(a.method)
+	return nil
+}
+
+func (a *relay) takeBody(piece []byte) error {
+	if a.missing != forward.UnknownLength {
+		if int64(len(piece)) > a.missing {
+			return brokenAnswer("its body is longer than its head says")
+		}
+		a.missing -= int64(len(piece))
+	}
+	if a.missing == 0 {
+		a.last = slices.Clone(piece)
+		return nil
+	}
+	a.sendHead()
+	if _, err := a.w.Write(piece); err != nil {
+		return errUnread
+	}
+	return nil
+}
+
+func (a *relay) sendHead() {
+	if !a.hasSent {
+		a.hasSent = true
+		maps.Copy(a.w.Header(), a.head.Header)
+		a.w.WriteHeader(a.head.Status)
+	}
+}
+
+// finish writes what was kept back of a whole answer.
+func (a *relay) finish() {
+	a.w.instead = 0 // a failure after the end changes nothing
+	a.w.extend()
+	a.sendHead()
+	if len(a.last) > 0 {
+		_, _ = a.w.Write(a.last) // fails if the client has disconnected
+	}
+}
+
+// breakOff has the response aborted. The head must leave first: a client may repeat a request after a connection has
+// ended without any response.
+func (a *relay) breakOff() {
+	a.w.extend()
+	a.w.Flush()
+	a.w.broken = true
+}
+
+// abort ends a response so that its client gets an error. It does not return.
+func abort(w http.ResponseWriter, r *http.Request) {
+	if !r.ProtoAtLeast(1, 1) { // there, an orderly close of the connection is the end of a body
+		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+			reset(conn)
+		}
+	}
+	panic(http.ErrAbortHandler)
+}
+
+// reset closes a connection with an error for the peer, if it is one of TCP.
+func reset(conn net.Conn) {
+	if secure, ok := conn.(*tls.Conn); ok { // its Close would announce a proper end
+		conn = secure.NetConn()
+	}
+	inner := conn
+	for {
+		counted, ok := inner.(interface{ Uncounted() net.Conn })
+		if !ok {
+			break
+		}
+		inner = counted.Uncounted()
+	}
+	if tcp, ok := inner.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // fails if the connection has ended
+	}
+	_ = conn.Close() // likewise
+}

@@ -81,7 +81,7 @@ func (p *pool) endContact() {
 	defer p.mu.Unlock()
 	p.epoch++
 	for j := p.waiting.pop(); j != nil; j = p.waiting.pop() {
-		j.answer.Failure = givenBack("the worker's session ended before the task began")
+		j.answer.Failure = p.forwarding.givenBack("the worker's session ended before the task began")
 		p.finish(j)
 	}
 }

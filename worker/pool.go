@@ -49,6 +49,7 @@ type pool struct {
 	originals *standin.Originals
 	// keepsFailures is Options.KeepFailures.
 	keepsFailures bool
+	forwarding    *forwarding // nil without Options.Forwards
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
@@ -141,6 +142,10 @@ func (p *pool) admit(j *job) error {
 		p.finish(j)
 		return nil
 	}
+	if j.answer.Failure = p.forwarding.refusal(j); j.answer.Failure != nil {
+		p.finish(j)
+		return nil
+	}
 	p.waiting.push(j)
 	return nil
 }
@@ -191,6 +196,7 @@ func (p *pool) run() {
 		if err := j.run(); err != nil {
 			p.abandon(err)
 		}
+		p.forwarding.handled(&j.answer)
 	}
 }
 
@@ -307,8 +313,11 @@ func (p *pool) cancel(token uint64, reason string) {
 func (p *pool) stop(j *job, reason string, givesBack bool) (runs bool) {
 	if j.state == waiting {
 		p.waiting.remove(j)
-		j.answer.Failure = failure.New(reasonCancelled, "cancelled before a handler was free for it: "+reason)
-		j.answer.Failure.Retry = givesBack
+		why := "cancelled before a handler was free for it: " + reason
+		j.answer.Failure = failure.New(reasonCancelled, why)
+		if givesBack {
+			j.answer.Failure = p.forwarding.givenBack(why)
+		}
 		p.finish(j)
 	}
 	return j.state == running

@@ -79,7 +79,11 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	if o.DrainTimeout > 0 {
 		clock.Go(func() { r.limitDrain(ctx, base, giveUp) })
 	}
-	err := r.serve(ctx, base)
+	serve := r.serve
+	if o.Forwards {
+		serve = r.serveForwarding
+	}
+	err := serve(ctx, base)
 	giveUp(nil)
 	clock.Wait()
 	return r.finish(err)

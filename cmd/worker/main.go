@@ -1,5 +1,5 @@
-// Command worker runs tasks for a balancer, with the built-in functions or with any
-// command (--exec).
+// Command worker runs tasks for a balancer, with the built-in functions, with any
+// command (--exec), or with an HTTP server (--forward).
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/resolver/dns"
 
 	"reparto/internal/cli"
+	"reparto/internal/cli/forwarder"
 	"reparto/internal/cli/functions"
 	"reparto/internal/wire/addresses"
 )
@@ -39,6 +40,9 @@ type flags struct {
 	execs        []string
 	execLog      bool
 	execEmit     bool
+	forwards     []string
+	forwardToken string
+	server       *forwarder.Server // nil without --forward
 	builtin      bool
 	functions    []string
 	drainTimeout time.Duration
@@ -58,7 +62,7 @@ waits and connects again. With several --balancer it serves each of them, with
 SIGINT or SIGTERM lets it finish the tasks that it has; a second one ends it at
 once.
 
-Without --exec it offers the built-in functions:
+Without --exec and --forward it offers the built-in functions:
   sum    adds integers of any size: 1,2,3,4,5 gives 15
   echo   returns its input
   sleep  waits for a duration such as 250ms
@@ -84,6 +88,11 @@ other flags. If the task is cancelled or its time is up, the command and all
 processes that it started get SIGTERM, and SIGKILL 5 s later. On Linux they also
 end if the worker is killed.
 
+--forward NAME=URL makes an HTTP server a worker: the balancer's HTTP port then
+serves /http/NAME/PATH as URL/PATH, and streams the answer. Callers reach every
+path below URL. The worker takes requests only while the server is ready (see
+docs/guides/http-servers.md).
+
 Each flag can also be set by the environment variable in brackets. If the flag
 may be repeated, each line of the variable is one value.
 
@@ -96,6 +105,7 @@ const examples = `  worker
   worker --balancer balancers.example:9090 --all-addresses --tls
   worker --exec 'rev=rev' --exec 'words=tr -s " " "\n" | wc -l'
   worker --exec 'small=convert - -resize 200x png:-' --slots 2 --label room=gpu
+  worker --forward llm=http://127.0.0.1:8000/v1 --slots 4
   worker --log classic`
 
 func newCommand() *cobra.Command {
@@ -121,11 +131,13 @@ func newFlags() (*cobra.Command, *flags) {
 	f.balancers.AddFlags(s)
 	s.BoolVar(&f.allAddresses, "all-addresses", false, "serve a balancer at each address of the host in --balancer, which is looked up every 5s")
 	s.StringVar(&f.id, "id", "", "the worker's id, which no other worker has (default worker_ and 8 hexadecimal digits)")
-	s.IntVar(&f.slots, "slots", 0, "how many tasks at once, 1 to 65536, for each balancer (default 512, but as many as CPUs with --exec)")
+	s.IntVar(&f.slots, "slots", 0, "how many tasks at once, 1 to 65536, for each balancer (default 512, but as many as CPUs with --exec, and 1 with --forward)")
 	s.IntVar(&f.prefetch, "prefetch", 0, "how many more tasks to hold ready; for very short tasks")
 	s.StringArrayVar(&f.execs, "exec", nil, "offer `NAME=COMMAND`; may be repeated")
 	s.BoolVar(&f.execLog, "exec-log", false, "also send a command's standard error to its task, as log lines")
 	s.BoolVar(&f.execEmit, "exec-emit", false, "also send a command's standard output to its task while it runs, as data")
+	s.StringArrayVar(&f.forwards, "forward", nil, "pass the requests for the balancer's /http/NAME/ on to one HTTP server: `NAME=URL`")
+	s.StringVar(&f.forwardToken, "forward-token-file", "", "send the token in this `FILE` to the server of --forward; read again when it changes")
 	s.BoolVar(&f.builtin, "builtin", false, "with --exec, offer the built-in functions too")
 	s.StringSliceVar(&f.functions, "functions", nil, "offer only these built-in functions, separated by commas")
 	s.DurationVar(&f.drainTimeout, "drain-timeout", 30*time.Second, "how long running tasks may take after SIGTERM; 0: no limit")

@@ -59,18 +59,36 @@ func openToken(ctx context.Context, file, value string, log *slog.Logger) (*toke
 		}
 		return t, nil
 	}
-	info, err := os.Stat(file)
-	if err == nil {
-		err = t.take(info, func(name string) ([]byte, error) { return smallfile.Read(ctx, name) })
+	if err := t.readFirst(ctx); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, fmt.Errorf("--token-file: %w", err)
-	}
-	smallfile.CheckSecret(log, file)
 	if value != "" && strings.TrimSpace(value) != t.value { // only servers pass a log
 		logOverrides(log, []override{tokenOverride})
 	}
 	return t, nil
+}
+
+// OpenTokenFile reads the token for another server than the balancer, from the file that a flag names. The result
+// returns the present token, as with --token-file, and may be called concurrently.
+func OpenTokenFile(ctx context.Context, flag, file string, log *slog.Logger) (func() string, error) {
+	t := &token{from: flag, file: file, log: log}
+	if err := t.readFirst(ctx); err != nil {
+		return nil, err
+	}
+	return t.current, nil
+}
+
+// readFirst reads the file for the first time. It waits for a pipe until ctx ends.
+func (t *token) readFirst(ctx context.Context) error {
+	info, err := os.Stat(t.file)
+	if err == nil {
+		err = t.take(info, func(name string) ([]byte, error) { return smallfile.Read(ctx, name) })
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", t.from, err)
+	}
+	smallfile.CheckSecret(t.log, t.file)
+	return nil
 }
 
 // TokenHint returns how to give a valid token if the balancer has refused the credentials
@@ -127,10 +145,14 @@ func checkToken(s string) (string, error) {
 	return s, nil
 }
 
-// GetRequestMetadata implements credentials.PerRPCCredentials. If the file can't be
-// read any more, it sends the old token: the balancer decides whether that is still
-// valid.
+// GetRequestMetadata implements credentials.PerRPCCredentials.
 func (t *token) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"authorization": "Bearer " + t.current()}, nil
+}
+
+// current returns the token. If the file can't be read any more, it returns the old one:
+// the server decides whether that is still valid.
+func (t *token) current() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.file != "" {
@@ -140,7 +162,7 @@ func (t *token) GetRequestMetadata(context.Context, ...string) (map[string]strin
 		}
 		t.warned = err != nil
 	}
-	return map[string]string{"authorization": "Bearer " + t.value}, nil
+	return t.value
 }
 
 func (t *token) RequireTransportSecurity() bool { return t.secure }

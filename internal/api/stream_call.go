@@ -17,6 +17,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/forward"
 )
 
 // StreamOptions is what a border adds to a call that streams. The zero value works.
@@ -72,7 +73,7 @@ func (s *Tasks) CallStreaming(
 		return nil, err
 	}
 	t.Stream = task.StreamAwaited
-	if o.Once {
+	if o.Once || forward.IsRequest(t.Function, t.Metadata) { // a server gets a request once, by whichever door
 		t.RunAtMostOnce()
 	}
 	held, err := s.takeMemory(ctx, account.Readers, streamBytes)

@@ -266,13 +266,51 @@ paths:
       security: [{}]
       responses:
         "200": {description: OpenAPI 3.1, content: {application/yaml: {}}}
+  /http/{name}/{path}:
+    description: >
+      The HTTP server of the workers with --forward NAME=URL. It gets the request for URL/PATH at most once, with
+      its query and most of its headers; docs/guides/http-servers.md has the rules.
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+      - {name: path, in: path, required: true, schema: {type: string}, description: "It may have slashes, and must not have /.. in any encoding."}
+      - {name: Reparto-Timeout, in: header, schema: {type: string}, description: "The time limit, until the end of the answer. The default is 1h."}
+      - {name: Reparto-Priority, in: header, schema: {type: integer, minimum: 1, maximum: 5}, description: 1 is urgent.}
+      - {name: Reparto-Key, in: header, schema: {type: string, maxLength: 128}, description: "The tenant, user or chat that the request is for."}
+    get:
+      summary: Send a GET to the server.
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    head:
+      summary: Send a HEAD to the server.
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    post:
+      summary: Send a POST to the server.
+      requestBody: {$ref: "#/components/requestBodies/Forwarded"}
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    put:
+      summary: Send a PUT to the server.
+      requestBody: {$ref: "#/components/requestBodies/Forwarded"}
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    patch:
+      summary: Send a PATCH to the server.
+      requestBody: {$ref: "#/components/requestBodies/Forwarded"}
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    delete:
+      summary: Send a DELETE to the server.
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: "Only if the balancer runs with --auth."}
   parameters:
     ID: {name: id, in: path, required: true, schema: {type: string}, description: "The IDs . and .. are written as ~. and ~.."}
     Wait: {name: wait, in: query, schema: {type: string}, description: "How long to wait for the outcome, such as 25s; at most 10m."}
+  requestBodies:
+    Forwarded: {content: {"*/*": {}}}
   responses:
+    Forwarded:
+      description: >
+        The server's answer. If that breaks off, the connection or the stream is aborted. An error of the balancer
+        is a Problem, which repeats its message and its reason as error.message and error.code.
+      content: {"*/*": {}}
     Result:
       description: The result of the task.
       headers: {Reparto-Task-Id: {schema: {type: string}}}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"reparto/internal/wire/forward"
 )
 
 func TestOpenAPI_Paths_AreTheRoutes(t *testing.T) {
@@ -19,13 +21,17 @@ func TestOpenAPI_Paths_AreTheRoutes(t *testing.T) {
 	var described []string
 	for path, methods := range file.Paths {
 		for method := range methods {
-			if method != "parameters" {
-				described = append(described, strings.ToUpper(method)+" "+strings.NewReplacer("{function}", "{function...}", "{name}", "{name...}").Replace(path))
+			if method != "parameters" && method != "description" {
+				described = append(described, strings.ToUpper(method)+" "+strings.NewReplacer("{name}/{path}", "{name}/{path...}", "{function}", "{function...}", "{name}", "{name...}").Replace(path))
 			}
 		}
 	}
 	slices.Sort(described)
-	if routes := slices.Sorted(maps.Keys((&Border{}).plain())); !slices.Equal(routes, described) {
+	routes := slices.Collect(maps.Keys((&Border{}).plain()))
+	for _, method := range forward.Methods {
+		routes = append(routes, method+" "+forwardRoute)
+	}
+	if slices.Sort(routes); !slices.Equal(routes, described) {
 		t.Errorf("the routes are\n%s\nand the description has\n%s", strings.Join(routes, "\n"), strings.Join(described, "\n"))
 	}
 }

@@ -39,7 +39,8 @@ var testedElsewhere = map[string]string{
 	"docs/guides/recipes.md":  "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/river.md":    "repartotest/guide_test.go",
 
-	"docs/start/installing.md": ".ci/install",
+	"docs/guides/http-servers.md": "internal/test/llama/llama_test.go",
+	"docs/start/installing.md":    ".ci/install",
 }
 
 var binaries = testkit.Binaries{Programs: []string{"client"}}

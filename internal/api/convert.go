@@ -208,7 +208,7 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		StopsElsewhere: r.GetStopsElsewhere(), Saves: r.GetSaves(), Pages: r.GetPages(), Repeats: r.GetRepeats(),
 		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(), NoPrefetch: r.GetNoPrefetch(),
 		Forwards: r.GetForwards(),
-		Run: dispatch.Run{ID: r.GetRunId(), Registration: r.GetAttempt()},
+		Run:      dispatch.Run{ID: r.GetRunId(), Registration: r.GetAttempt()},
 	}
 	for _, t := range r.GetRunning() {
 		reg.Running = append(reg.Running, dispatch.Claim{

@@ -1,0 +1,166 @@
+package forward
+
+import (
+	"errors"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+
+	_ "reparto/internal/test/testkit/surroundings" // the same on every machine
+)
+
+func TestCheckPath(t *testing.T) {
+	for _, path := range []string{"", "/", "/a/b", "/a//b", "/./a", "/a..b", "/a%2Fb", "/a%20b", "/100%25", "/%E9", "/a;b=c", "/.a"} {
+		if err := CheckPath(path); err != nil {
+			t.Errorf("%q is refused: %v", path, err)
+		}
+	}
+	for _, path := range []string{
+		"a", "@host/", ":1/", "..", "/..", "/../a", "/a/..", "/..;/a", "/%2e%2E/a", "/.%2e", "/a%2F..%2Fb", "/%252e%252e/", "/%25%32%65",
+		"/a%252F", "/%255C", "/%2525", `/a\b`, "/a%5cb", "/%00", "/.%09./a", "/a%0D%0A", "/%7F", "/%C2%85", "/%", "/%u002e", "/a?b",
+	} {
+		if err := CheckPath(path); !errors.Is(err, ErrPath) {
+			t.Errorf("%q: %v; want ErrPath", path, err)
+		}
+	}
+}
+
+func TestRequest_EncodedAndDecoded_KeepsEachByte(t *testing.T) {
+	sent := Request{Method: "PATCH", Path: "/a%2fb|c", Query: "x=%zz;y=<1>", Header: http.Header{
+		"X-Name": {"Jos\xe9", "José", "a\tb", ""},
+	}}
+	metadata, err := sent.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := DecodeRequest(metadata); err != nil || !reflect.DeepEqual(got, sent) {
+		t.Errorf("got %+q, %v; want %+q", got, err, sent)
+	}
+}
+
+func TestDecodeRequest_UnsendableBytes_AreEscaped(t *testing.T) {
+	got, err := DecodeRequest(map[string]string{methodKey: "GET", pathKey: "/é #", queryKey: "a HTTP/1.1\r\n#"})
+	if err != nil || got.Path != "/%C3%A9%20%23" || got.Query != "a%20HTTP/1.1%0D%0A%23" {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestDecodeRequest_InvalidMetadata_IsRefused(t *testing.T) {
+	for name, metadata := range map[string]map[string]string{
+		"none":            nil,
+		"method":          {methodKey: "CONNECT"},
+		"lower case":      {methodKey: "get"},
+		"path":            {methodKey: "GET", pathKey: "/../a"},
+		"no JSON":         {methodKey: "GET", headersKey: "Accept: */*"},
+		"line break":      {methodKey: "GET", headersKey: `{"A":["1\r\nB: 2"]}`},
+		"wide line break": {methodKey: "GET", headersKey: `{"A":["1\u010d\u010aB: 2"]}`},
+	} {
+		if got, err := DecodeRequest(metadata); err == nil {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestDecodeRequest_Headers_OnlyHarmlessOnesPass(t *testing.T) {
+	all := http.Header{"connection": {"close, X-One", "x-two"}, "accept": {"*/*"}}
+	for name := range strings.FieldsSeq(`Authorization Proxy-Authorization Cookie Origin Referer Expect Host Content-Length
+		Transfer-Encoding TE Trailer Upgrade Keep-Alive Forwarded Via X-Forwarded-For X-Real-IP X-Original-URL X-Rewrite-URL
+		X-HTTP-Method-Override X-Auth-Request-Access-Token Proxy Reparto-Principal Reparto_Principal Reparto.Principal X_Any
+		Sec-Fetch-Site X-One X-Two A:B`) {
+		all[name] = []string{"1"}
+	}
+	got, err := DecodeRequest(map[string]string{methodKey: "GET", headersKey: string(marshal(all))})
+	if want := (http.Header{"Accept": {"*/*"}}); err != nil || !reflect.DeepEqual(got.Header, want) {
+		t.Errorf("got %v, %v; want %v", got.Header, err, want)
+	}
+}
+
+func TestDecodeHead_Headers_OnlyListedOnesPass(t *testing.T) {
+	all := http.Header{"Connection": {"X-Hop"}, "content-type": {"text/html"}, "X-Request-Id": {"\u00e9"}, "Retry-After": {"1"}}
+	for name := range strings.FieldsSeq(`Set-Cookie Location Refresh Link Access-Control-Allow-Origin Clear-Site-Data Alt-Svc
+		Strict-Transport-Security WWW-Authenticate Content-Location Content-Security-Policy Cache-Control Service-Worker-Allowed
+		Transfer-Encoding Trailer X-Accel-Redirect X-Accel-Buffering X-Sendfile X-Frame-Options X-Content-Type-Options
+		X-XSS-Protection X_Accel_Redirect X-Hop Reparto-Task-Id`) {
+		all[name] = []string{"1"}
+	}
+	got, err := DecodeHead(marshal(Head{Status: 302, Header: all}))
+	want := Head{Status: 302, Header: http.Header{
+		"Content-Type": {"text/html"}, "X-Request-Id": {"\xe9"}, "Retry-After": {"1"},
+		"Content-Security-Policy": {"sandbox; default-src 'none'"}, "X-Content-Type-Options": {"nosniff"},
+		"Cache-Control": {"no-store"}, "X-Accel-Buffering": {"no"},
+	}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestDecodeHead_ContentType_IsNeverAScript(t *testing.T) {
+	const inert = "application/octet-stream"
+	for sent, want := range map[string]string{
+		"": inert, "text/javascript": inert, "Application/X-ECMAScript; charset=utf-8": inert, "text/jscript": inert,
+		"text/plain;a=b, text/javascript": inert, "text/plain\ntext/livescript": inert,
+		"application/subscription+json": "application/subscription+json", "text/plain; of=javascript": "text/plain; of=javascript",
+	} {
+		got, err := DecodeHead(marshal(Head{Status: 200, Header: http.Header{"Content-Type": strings.Split(sent, "\n")}}))
+		if kinds := got.Header["Content-Type"]; err != nil || len(kinds) != 1 || kinds[0] != want {
+			t.Errorf("%q becomes %q, %v; want %q", sent, kinds, err, want)
+		}
+	}
+}
+
+func TestDecodeHead_InvalidPiece_IsRefused(t *testing.T) {
+	for _, piece := range []string{
+		``, `hello`, `{}`, `{"status":101}`, `{"status":600}`, `{"status":200,"headers":{"X-A":["\n"]}}`,
+		`{"status":200,"headers":{"Content-Length":["-1"]}}`, `{"status":200,"headers":{"Content-Length":["1"],"content-length":["2"]}}`,
+	} {
+		if got, err := DecodeHead([]byte(piece)); err == nil {
+			t.Errorf("%s: got %v", piece, got)
+		}
+	}
+}
+
+// FuzzDecodeHead: whatever a worker emits, the response has no header with which a server could act as the console.
+func FuzzDecodeHead(f *testing.F) {
+	f.Add("Set-Cookie", "a=b", "X-Request-Id", "7")
+	f.Add("content-type", "text/html", "Content-Type", "text/javascript")
+	f.Add("x-accel-redirect", "/console/", "Content-Security-Policy", "default-src *")
+	f.Add("X-A", "1\r\nSet-Cookie: a=b", "X-A\r\nLocation", "/")
+	f.Fuzz(func(t *testing.T, name1, value1, name2, value2 string) {
+		head, err := DecodeHead(marshal(Head{Status: 200, Header: http.Header{name1: {value1}, name2: {value2}}}))
+		if err != nil {
+			return
+		}
+		var written strings.Builder
+		if err := head.Header.Write(&written); err != nil {
+			t.Fatal(err)
+		}
+		fixed := map[string]int{
+			"content-security-policy: sandbox; default-src 'none'": 0, "x-content-type-options: nosniff": 0,
+			"cache-control: no-store": 0, "x-accel-buffering: no": 0,
+		}
+		for line := range strings.Lines(strings.ToLower(written.String())) {
+			line = strings.TrimSuffix(line, "\r\n")
+			if _, isFixed := fixed[line]; isFixed {
+				fixed[line]++
+			} else if isDangerous(line) {
+				t.Errorf("the response has the line %q", line)
+			}
+		}
+		for line, n := range fixed {
+			if n != 1 {
+				t.Errorf("the response has %q %d times", line, n)
+			}
+		}
+	})
+}
+
+func isDangerous(line string) bool {
+	kind, isType := strings.CutPrefix(line, "content-type: ")
+	if isType {
+		return hasAnyPrefix(kind, "text/javascript", "application/javascript")
+	}
+	isContent := hasAnyPrefix(line, "content-", "accept-ranges:", "etag:", "last-modified:", "retry-after:", "allow:")
+	commands := hasAnyPrefix(line, "content-security-", "content-location", "x-accel-", "x-content-type-", "x-frame-")
+	return commands || !isContent && !strings.HasPrefix(line, "x-")
+}

@@ -46,6 +46,28 @@ func buildBalancer() []string {
 	return []string{"go", "build", "-C", top(), "-o", cached("balancer"), "./cmd/balancer"}
 }
 
+func buildWorker() []string {
+	return []string{"go", "build", "-C", top(), "-o", cached("worker"), "./cmd/worker"}
+}
+
+// ownBuilds returns the commands that build all that the tables need. It returns nil if one of them needs a system
+// that prepare installs.
+func ownBuilds(tables []table) (builds [][]string) {
+	for _, t := range tables {
+		switch t.name {
+		case "inside":
+			builds = append(builds, buildApplications())
+		case "bad-day":
+			builds = append(builds, buildBalancer())
+		case "streams", "requests":
+			builds = append(builds, buildBalancer(), buildWorker())
+		default:
+			return nil
+		}
+	}
+	return builds
+}
+
 func buildApplications() []string {
 	return []string{"go", "build", "-o", cached("applications") + "/", "./application/..."}
 }
@@ -53,7 +75,7 @@ func buildApplications() []string {
 // prepare builds the programs and the SDK, and installs the drivers and what they lack into the cache.
 func prepare(ctx context.Context, withDebian bool) error {
 	commands := [][]string{
-		buildApplications(), buildBalancer(),
+		buildApplications(), buildBalancer(), buildWorker(),
 		{"go", "build", "-o", cached("nats-server"), natsModule},
 		{"cp", "-R", filepath.Join(here(), "drivers"), cached()},
 		{"npm", "install", "--prefix", cached("drivers"), "--no-audit", "--no-fund"},

@@ -36,6 +36,7 @@ func allTables(z scale) []table {
 	return []table{
 		jobsTable(z), loneTable(z), runsTable(z), callsTable(z),
 		outputTable(z), delayTable(z), insideTable(z), costTable(z), badDayTable(z),
+		streamsTable(z), requestsTable(z),
 	}
 }
 
@@ -46,7 +47,7 @@ func main() {
 	}
 	var o options
 	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
-		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, runs, cost, output, delay")
+		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, streams, requests, runs, cost, output, delay")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
@@ -73,11 +74,10 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Alone, these tables need one build, and none of the systems that prepare installs.
-	build := map[string][]string{"inside": buildApplications(), "bad-day": buildBalancer()}[chosen[0].name]
-	standsAlone := len(chosen) == 1 && build != nil && !o.install
+	builds := ownBuilds(chosen)
+	standsAlone := builds != nil && !o.install
 	if standsAlone {
-		err = runAll(ctx, [][]string{build})
+		err = runAll(ctx, builds)
 	} else {
 		err = prepare(ctx, o.install)
 	}

@@ -51,6 +51,7 @@ type line struct {
 var roles = map[string]func(context.Context, config, say) error{
 	"client": runClient, "worker": runWorker, "trial": runTrial, "floor": runFloor,
 	"sdk-pool": runSDKPool, "http-pool": runHTTPPool,
+	"sdk-source": runSDKSource, "http-source": runHTTPSource,
 }
 
 // gcPercent is the same for all clients and workers, so that their garbage collectors

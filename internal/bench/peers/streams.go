@@ -60,7 +60,9 @@ func streamsTable(z scale) table {
 // requestsTable compares small requests whose answers come at once.
 func requestsTable(z scale) table {
 	t := table{name: "requests", head: "in front", columns: []column{replyTime, replyRate, replyCost}}
-	measure := func(ctx context.Context, f front) (cells, error) { return measureReplies(ctx, f, z.time(2*time.Second)) }
+	measure := func(ctx context.Context, f front) (cells, error) {
+		return measureReplies(ctx, f, z.time(2*time.Second))
+	}
 	for _, f := range fronts {
 		t.rows = append(t.rows, frontRow(f.name, f.start, measure))
 	}

@@ -22,6 +22,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/auth"
+	"reparto/internal/engine/account"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
@@ -452,6 +453,21 @@ func TestStreamCall_CallerPauses_BlocksOnlyItsHandler(t *testing.T) {
 			t.Errorf("another stream has waited for %v", time.Since(began))
 		}
 		paused.wantFlood()
+	})
+}
+
+func TestStreamCall_StalledCallerLeaves_FreesTheMemoryOfItsPieces(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{}, smallWindow)
+		b.work(floodHandlers(new(atomic.Int32)), 1)
+		stalled := b.streamCall(t, &pb.SubmitRequest{Function: "flood"})
+		testkit.Eventually(t, "the unread pieces are counted", func() bool { return b.s.Memory()[account.Pieces] > 0 })
+		synctest.Wait()
+		stalled.leave()
+		testkit.Eventually(t, "the call holds no memory", func() bool {
+			held := b.s.Memory()
+			return held[account.Pieces] == 0 && held[account.Readers] == 0
+		})
 	})
 }
 

@@ -363,6 +363,20 @@ func TestByKey_Retries_TakeTurns(t *testing.T) {
 	}
 }
 
+func TestByKey_WorkerIsLostAndRestarts_TheRetryGoesToTheLeastBusy(t *testing.T) {
+	r := poolRig(t, byKey, 4, 4, 4)
+	lost := r.submit("a", 1)
+	home := r.lastWorker()
+	r.s.Leave(r.now, Leaving{Session: r.started[0].ses, Heard: r.now})
+	r.join(home, 4)
+	r.submit("a", 1)
+	r.wantByWorker(r.started, "map["+home+":2]")
+	r.pass(time.Minute)
+	if retry := r.started[len(r.started)-1]; retry.TaskID != lost || retry.ses.WorkerID == home {
+		t.Errorf("%s has started last, at %s; want %s at another worker than %s", retry.TaskID, r.lastWorker(), lost, home)
+	}
+}
+
 func TestByKey_ForeignTask_FollowsItsKeyUnlessItIsARetry(t *testing.T) {
 	for counted, wantWorkers := range map[uint8]int{1: 1, 2: 3} {
 		r := poolRig(t, byKey, 4, 4, 4)

@@ -133,6 +133,19 @@ func TestAnswer_ServerError_PassesAndCountsAgainstTheWorker(t *testing.T) {
 	})
 }
 
+func TestCall_StatusOfTheServer_IsAFailureFrom500(t *testing.T) {
+	for status, wantFailed := range map[int]bool{499: false, 500: true} {
+		t.Run(strconv.Itoa(status), func(t *testing.T) {
+			b := startBalancer(t, server.Options{})
+			b.serve(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", status) })
+			b.do("POST", "/http/llm/", "").want(t, status, "no")
+			if f := b.function(); f.GetSucceeded()+f.GetFailed() != 1 || (f.GetFailed() == 1) != wantFailed {
+				t.Errorf("%d calls have succeeded, and %d have failed", f.GetSucceeded(), f.GetFailed())
+			}
+		})
+	}
+}
+
 func TestAnswer_HeadAbove16KiB_Is502(t *testing.T) {
 	b := startBalancer(t, server.Options{})
 	b.serve(func(w http.ResponseWriter, r *http.Request) {

@@ -120,6 +120,19 @@ func TestDecodeHead_InvalidPiece_IsRefused(t *testing.T) {
 	}
 }
 
+func TestBodyLength_ResponseWithoutABody_IgnoresTheDeclaredLength(t *testing.T) {
+	for _, c := range []struct {
+		method string
+		status int
+		want   int64
+	}{{"GET", 200, 1234}, {"HEAD", 200, 0}, {"DELETE", 204, 0}, {"GET", 304, 0}} {
+		head := Head{Status: c.status, Header: http.Header{"Content-Length": {"1234"}}}
+		if got := head.BodyLength(c.method); got != c.want {
+			t.Errorf("%s with %d has a body of %d bytes, want %d", c.method, c.status, got, c.want)
+		}
+	}
+}
+
 // FuzzDecodeHead: whatever a worker emits, the response has no header with which a server could act as the console.
 func FuzzDecodeHead(f *testing.F) {
 	f.Add("Set-Cookie", "a=b", "X-Request-Id", "7")

@@ -4,8 +4,10 @@ import asyncio
 import gc
 import io
 import threading
+import time
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any
 
 import grpc
@@ -13,6 +15,7 @@ import pytest
 from conftest import PATIENCE, echo, refuse, until
 
 from reparto import Client, Context, NoVerdict, Retry, SyncClient, TaskFailed, Worker, testing
+from reparto._client import stream_calls
 from reparto._transport import following
 from reparto.v1 import task_pb2 as pb
 
@@ -251,6 +254,24 @@ async def test_proxy_without_a_balancer_does_not_get_the_task(fake: Any) -> None
 
     async with Client(fake(Check=check, StreamCall=call)) as client:
         assert await client.stream("f").result() == b"4"
+
+
+async def test_time_in_the_queue_does_not_use_up_the_connect_timeout(
+    fake: Any, monkeypatch: Any
+) -> None:
+    queued = 0
+
+    def call(request: bytes, context: Any) -> Iterator[pb.StreamCallResponse]:
+        nonlocal queued
+        if not queued:
+            queued = 3600
+            refuse(context, "UNAVAILABLE", "DRAINING")
+        yield pb.StreamCallResponse(outcome={"result": b"done"})
+
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + queued)
+    monkeypatch.setattr(stream_calls, "time", clock)
+    async with Client(fake(StreamCall=call)) as client:
+        assert await client.stream("f").result() == b"done"
 
 
 async def test_silent_balancer_ends_the_call(fake: Any, monkeypatch: Any) -> None:

@@ -266,6 +266,7 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.pages": ability, "reparto.v1.Save.page": "it follows a next_page",
 
 	"reparto.v1.Register.repeats":          ability,
+	"reparto.v1.Register.forwards":         "the worker leaves a balancer without the feature",
 	"reparto.v1.Suspend.error_type":        "it is only shown to people",
 	"reparto.v1.Suspend.error_message":     "it is only shown to people",
 	"reparto.v1.Save.handles_children":     "a retry then runs the child again, as it did",

@@ -26,11 +26,11 @@ func TestForwards_SessionBreaks_WaitingCallIsNotBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, Forwards: true})
-		b.accept(t).assignStreaming("g", 1, 2)
+		b.acceptForwarding(t).assignStreaming("g", 1, 2)
 		<-g.entered
 		b.down()
 		b.up()
-		k := b.accept(t)
+		k := b.acceptForwarding(t)
 		wantFailure(t, k.answer(), "NOT_BEGUN")
 		close(g.open)
 		wantResult(t, k.answer(), 1, "done")
@@ -45,7 +45,7 @@ func TestForwards_DrainTimeoutPasses_OnlyTheWaitingCallIsNotBegun(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, Forwards: true, DrainTimeout: time.Second})
-		k := b.accept(t)
+		k := b.acceptForwarding(t)
 		k.assignStreaming("g", 1, 2)
 		<-g.entered
 		w.stop()
@@ -65,7 +65,7 @@ func TestForwards_HandlerHasNotBegun_WorkerLeavesWithoutATimeLimit(t *testing.T)
 			return nil, Fail("NOT_BEGUN", errors.New("no connection"))
 		}
 		w := start(t, b, Handlers{"g": g.handle, "refuse": refuse}, Options{Slots: 2, Forwards: true, DrainTimeout: time.Second})
-		k := b.accept(t)
+		k := b.acceptForwarding(t)
 		k.assignStreaming("g", 1)
 		<-g.entered
 		k.assignStreaming("refuse", 2)
@@ -79,5 +79,50 @@ func TestForwards_HandlerHasNotBegun_WorkerLeavesWithoutATimeLimit(t *testing.T)
 		if err := w.result(); !errors.Is(err, forward.ErrNotReady) {
 			t.Errorf("Run has returned %v", err)
 		}
+	})
+}
+
+// acceptForwarding accepts a worker as a balancer that can forward does.
+func (b *balancer) acceptForwarding(t *testing.T) *fakeSession {
+	t.Helper()
+	k := b.awaitRegistration(t)
+	k.send(&pb.WorkResponse{Ack: &pb.Ack{HeartbeatIntervalMs: 5000, ReconnectWindowMs: 1000, Features: []string{"forward"}}})
+	go k.sendHeartbeats()
+	return k
+}
+
+func TestForwards_BalancerLacksTheFeature_Leaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBalancer(t)
+		w := start(t, b, Handlers{"g": echo}, Options{Forwards: true})
+		k := b.accept(t)
+		k.awaitDrain()
+		k.sendDrain(0)
+		_ = k.awaitEnd()
+		if err := w.result(); !errors.Is(err, forward.ErrNotReady) {
+			t.Errorf("Run has returned %v", err)
+		}
+	})
+}
+
+func TestForwards_BalancerStaysAway_ClosesItsRequestsOnceTheyAreGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, began, closed := newBalancer(t), make(chan struct{}), make(chan time.Time, 1)
+		w := start(t, b, Handlers{"g": func(ctx context.Context, _ Task) ([]byte, error) {
+			close(began)
+			<-ctx.Done()
+			closed <- time.Now()
+			return nil, ctx.Err()
+		}}, Options{Forwards: true, DrainTimeout: time.Second})
+		b.acceptForwarding(t).assignStreaming("g", 1)
+		<-began
+		b.down()
+		lost := time.Now()
+		// The balancer may need three heartbeats to notice, and then waits for its window.
+		if after := (<-closed).Sub(lost); after < 17*time.Second || after > 35*time.Second {
+			t.Errorf("the request was closed after %v", after)
+		}
+		w.stop()
+		_ = w.result()
 	})
 }

@@ -58,9 +58,13 @@ func milliseconds(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), time.Hour.Milliseconds())) * time.Millisecond
 }
 
-// Next returns how long to wait after a session that ended or could not be opened.
-func (d *redialWaits) Next(lasted time.Duration, drained bool) time.Duration {
-	steady := lasted >= steadyAfter
+// Next returns how long to wait after a session that ended or could not be opened. runsTasks says that the worker
+// has tasks to keep, so that even the break of a short session must not outlast the reconnect window.
+func (d *redialWaits) Next(end ending, runsTasks bool) time.Duration {
+	steady, drained := end.lasted >= steadyAfter, end.drained
+	if end.registered && !drained && runsTasks {
+		d.claimBy = time.Now().Add(d.reconnectWindow)
+	}
 	if drained || steady {
 		d.backoff.Reset()
 	}

@@ -60,3 +60,16 @@ func TestRedial_LimitsOfAck_AreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestRedial_ShortSessionsBreak_StaysWithinTheWindowOnlyWhileTasksRun(t *testing.T) {
+	for runsTasks, wantsShort := range map[bool]bool{true: true, false: false} {
+		d, wait := newRedialWaits(), time.Duration(0)
+		for range 8 {
+			d.Accepted(&pb.Ack{ReconnectWindowMs: 1000})
+			wait = d.Next(ending{registered: true, lasted: steadyAfter / 2}, runsTasks)
+		}
+		if isShort := wait <= time.Second/dialsPerWindow; isShort != wantsShort {
+			t.Errorf("with tasks %t, the eighth wait is %v", runsTasks, wait)
+		}
+	}
+}

@@ -123,7 +123,9 @@ func (r *runner) serve(ctx, base context.Context) error {
 		}
 		why, _ := balancerReason(end.err)
 		r.leaveConnection = end.drained || why == string(reason.Draining)
-		r.pause(ctx, base, end, r.redial.Next(end.lasted, end.drained))
+		r.closeUnwanted(end)
+		_, unfinished := r.pool.count()
+		r.pause(ctx, base, end, r.redial.Next(end, unfinished > 0))
 		if base.Err() != nil {
 			return context.Cause(base)
 		}

@@ -3119,7 +3119,7 @@ type GetServerInfoResponse struct {
 	//	begin-again     Save.begin_again
 	//	drop-signal     RetryTaskRequest.drop_signal
 	//	repair          RepairTask
-	//	forward         Register.forwards
+	//	forward         Register.forwards; it depends only on the balancer that answers
 	//	steps           TaskFilter.parent_id and no_parent; see also Ack.saves
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention

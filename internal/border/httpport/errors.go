@@ -61,6 +61,12 @@ var statusOf = map[connect.Code]int{
 	connect.CodeUnimplemented: http.StatusNotImplemented, connect.CodeUnavailable: http.StatusServiceUnavailable, connect.CodeUnauthenticated: http.StatusUnauthorized,
 }
 
+// reachedMaxWait reports whether a call has reached its function's max-wait. That gets 503: unlike after a 504, it is
+// certain that the call has not run.
+func reachedMaxWait(e *connect.Error) bool {
+	return reasonOf(e) == string(reason.TaskExpired) && e.Meta().Get("Retry-After") != ""
+}
+
 // refuse answers a request with an error, in the format that its client expects.
 func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := toConnect(err)
@@ -83,8 +89,7 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		to.Reason == string(reason.InboxClosed), to.Reason == string(reason.InboxFull), to.Reason == string(reason.CleanUpBegun):
 		// The request is right, but too early or too late.
 		code = http.StatusConflict
-	case to.Reason == string(reason.TaskExpired) && e.Meta().Get("Retry-After") != "":
-		// The call has reached its function's max-wait. Unlike after a 504, it is certain that it has not run.
+	case reachedMaxWait(e):
 		code = http.StatusServiceUnavailable
 	case code == 0:
 		code = http.StatusInternalServerError

@@ -11,7 +11,9 @@ import (
 	"unicode/utf8"
 
 	"connectrpc.com/connect"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"reparto/gen/reason"
@@ -59,7 +61,7 @@ func pathAsSent(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.Esc
 
 // forward answers a request with the response of a worker's HTTP server.
 func (b *Border) forward(w http.ResponseWriter, r *http.Request) {
-	answer := &relay{w: w.(*response), method: r.Method}
+	answer := &relay{w: w.(*response), method: r.Method, endsByClose: endsByClose(r)}
 	err := b.callServer(answer, r)
 	switch {
 	case answer.phase == answerWhole:
@@ -100,7 +102,21 @@ func (b *Border) callServer(answer *relay, r *http.Request) error {
 		answer.w.instead = statusOfFailure[why]
 		return api.NewRefusal(codes.Unknown, why, failure.GetMessage())
 	}
+	if wasCutByStop(err) { // a 503 with Retry-After would invite a second effect
+		return api.NewRefusal(codes.Unknown, reason.Draining,
+			"the balancer has stopped before the server answered; the request may have run")
+	}
 	return err
+}
+
+// wasCutByStop reports whether a stopping balancer has ended a call that a worker may have begun.
+func wasCutByStop(err error) bool {
+	for _, detail := range status.Convert(err).Details() {
+		if info, isInfo := detail.(*errdetails.ErrorInfo); isInfo {
+			return info.GetReason() == string(reason.Draining) && cmp.Or(info.GetMetadata()["attempts"], "0") != "0"
+		}
+	}
+	return false
 }
 
 // statusOfFailure has the statuses for failures before the head. All others are 502.
@@ -188,5 +204,9 @@ func refuseForwarded(w http.ResponseWriter, e *connect.Error) {
 	w.Header().Set("Cache-Control", "no-store")
 	p := forwardProblem{problem: problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}}
 	p.Error.Message, p.Error.Code = p.Message, p.Reason
-	writeJSON(w, cmp.Or(statusOf[e.Code()], http.StatusBadGateway), p)
+	code := cmp.Or(statusOf[e.Code()], http.StatusBadGateway)
+	if reachedMaxWait(e) {
+		code = http.StatusServiceUnavailable
+	}
+	writeJSON(w, code, p)
 }

@@ -1,7 +1,6 @@
 package httpport
 
 import (
-	"crypto/tls"
 	"maps"
 	"net"
 	"net/http"
@@ -12,6 +11,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
+	"reparto/internal/host/listen"
 	"reparto/internal/wire/forward"
 )
 
@@ -32,6 +32,8 @@ const (
 type relay struct {
 	w      *response
 	method string
+	// endsByClose is the result of that function for the request.
+	endsByClose bool
 
 	phase   answerPhase
 	head    forward.Head
@@ -112,6 +114,9 @@ func (a *relay) takeBody(piece []byte) error {
 func (a *relay) sendHead() {
 	if !a.hasSent {
 		a.hasSent = true
+		if a.endsByClose {
+			resetOnClose(a.w.socket.conn, true)
+		}
 		maps.Copy(a.w.Header(), a.head.Header)
 		a.w.WriteHeader(a.head.Status)
 	}
@@ -122,6 +127,9 @@ func (a *relay) finish() {
 	a.w.instead = 0 // a failure after the end changes nothing
 	a.w.extend()
 	a.sendHead()
+	if a.endsByClose {
+		resetOnClose(a.w.socket.conn, false)
+	}
 	if len(a.last) > 0 {
 		_, _ = a.w.Write(a.last) // fails if the client has disconnected
 	}
@@ -137,29 +145,29 @@ func (a *relay) breakOff() {
 
 // abort ends a response so that its client gets an error. It does not return.
 func abort(w http.ResponseWriter, r *http.Request) {
-	if !r.ProtoAtLeast(1, 1) { // there, an orderly close of the connection is the end of a body
+	if endsByClose(r) {
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
-			reset(conn)
+			resetOnClose(conn, true)
+			_ = listen.Socket(conn).Close() // first, since TLS would announce a proper end
+			_ = conn.Close()                // so that it no longer counts
 		}
 	}
 	panic(http.ErrAbortHandler)
 }
 
-// reset closes a connection with an error for the peer, if it is one of TCP.
-func reset(conn net.Conn) {
-	if secure, ok := conn.(*tls.Conn); ok { // its Close would announce a proper end
-		conn = secure.NetConn()
+// endsByClose reports whether the client takes an orderly close of its connection for the end of a body.
+func endsByClose(r *http.Request) bool { return !r.ProtoAtLeast(1, 1) }
+
+// resetOnClose sets whether the peer gets an error when a TCP connection is closed, also by the death of this process.
+// conn may be nil.
+func resetOnClose(conn net.Conn, resets bool) {
+	tcp, isTCP := listen.Socket(conn).(*net.TCPConn)
+	if !isTCP {
+		return
 	}
-	inner := conn
-	for {
-		counted, ok := inner.(interface{ Uncounted() net.Conn })
-		if !ok {
-			break
-		}
-		inner = counted.Uncounted()
+	seconds := -1 // the default
+	if resets {
+		seconds = 0
 	}
-	if tcp, ok := inner.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // fails if the connection has ended
-	}
-	_ = conn.Close() // likewise
+	_ = tcp.SetLinger(seconds) // fails if the connection has ended
 }

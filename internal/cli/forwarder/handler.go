@@ -45,6 +45,9 @@ func (h handler) handle(ctx context.Context, t worker.Task) ([]byte, error) {
 }
 
 func (h handler) requestOf(ctx context.Context, t worker.Task) (*http.Request, error) {
+	if !forward.IsRequest(t.Function, t.Metadata) {
+		return nil, fmt.Errorf("send one to the path %s of the balancer's HTTP port", forward.Route(t.Function))
+	}
 	r, err := forward.DecodeRequest(t.Metadata)
 	if err != nil {
 		return nil, err

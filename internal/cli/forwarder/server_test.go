@@ -46,7 +46,7 @@ func sent(t *testing.T, address string, metadata map[string]string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req, err := handler{server: server}.requestOf(t.Context(), worker.Task{Metadata: metadata, Payload: []byte("body"), Owner: "shop"})
+	req, err := handler{server: server}.requestOf(t.Context(), worker.Task{Function: "/http/llm", Metadata: metadata, Payload: []byte("body"), Owner: "shop"})
 	if err != nil {
 		return nil
 	}

@@ -219,13 +219,16 @@ func (s *State) Shutdown(now time.Time) {
 }
 
 func (s *State) cancelForShutdown(now time.Time, e *entry) {
-	message := ErrDraining.Error()
+	message, attempts := ErrDraining.Error(), int(e.attempt)
+	if e.hasNeverBegun() {
+		attempts = 0
+	}
 	if e.task.Stream == task.StreamBegun {
 		message = "the balancer has stopped before the answer was whole; " + afterFirstPiece
 	}
 	s.finish(now, e, task.Outcome{
 		State:   task.Cancelled,
-		Attempt: int(e.attempt),
+		Attempt: attempts,
 		Failure: &task.Failure{Reason: task.CancelShutdown, Message: message},
 	}, task.CancelShutdown)
 }

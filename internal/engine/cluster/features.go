@@ -93,7 +93,8 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 
 // lackedBy returns the features that clients can't use beside a balancer that has the given ones.
 func (c *Cluster) lackedBy(has feature.Set) feature.Set {
-	return c.opt.Features &^ has &^ feature.ClusterViews // a view names the balancers that lack it
+	// A view names the balancers that lack it, and a worker forwards for each balancer that can.
+	return c.opt.Features &^ has &^ (feature.ClusterViews | feature.Forward)
 }
 
 // liveHolders returns the other balancers that beat, each with the number of one of its journals.

@@ -27,15 +27,23 @@ func (l unsentListener) Accept() (net.Conn, error) {
 
 // SetUnsentLimit is LimitUnsent for one connection, which may be wrapped. With 0 bytes, the system's default applies.
 func SetUnsentLimit(c net.Conn, bytes int) {
-	switch c := c.(type) {
-	case interface{ NetConn() net.Conn }:
-		SetUnsentLimit(c.NetConn(), bytes)
-	case interface{ Uncounted() net.Conn }:
-		SetUnsentLimit(c.Uncounted(), bytes)
-	case syscall.Conn:
-		raw, err := c.SyscallConn()
-		if err == nil {
-			_ = raw.Control(func(fd uintptr) { limitUnsent(fd, bytes) }) // the connection also works without the limit
-		}
+	socket, isSocket := Socket(c).(syscall.Conn)
+	if !isSocket {
+		return
 	}
+	raw, err := socket.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { limitUnsent(fd, bytes) }) // the connection also works without the limit
+	}
+}
+
+// Socket returns the connection below TLS and the counting of connections.
+func Socket(c net.Conn) net.Conn {
+	switch wrapper := c.(type) {
+	case interface{ NetConn() net.Conn }:
+		return Socket(wrapper.NetConn())
+	case interface{ Uncounted() net.Conn }:
+		return Socket(wrapper.Uncounted())
+	}
+	return c
 }

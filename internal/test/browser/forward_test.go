@@ -27,17 +27,17 @@ func (s *pageServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/page":
 		w.Header().Set("Content-Type", "text/html")
-		io.WriteString(w, ownPage)
+		_, _ = io.WriteString(w, ownPage)
 	case "/picture":
 		w.Header().Set("Content-Type", "image/svg+xml")
-		io.WriteString(w, `<svg xmlns="http://www.w3.org/2000/svg"><script>window.ran = true</script></svg>`)
+		_, _ = io.WriteString(w, `<svg xmlns="http://www.w3.org/2000/svg"><script>window.ran = true</script></svg>`)
 	case "/script":
 		w.Header()["Content-Type"] = r.URL.Query()["type"]
-		io.WriteString(w, "window.ran = true")
+		_, _ = io.WriteString(w, "window.ran = true")
 	case "/redirect":
 		http.Redirect(w, r, "/http/llm/redirected", http.StatusFound)
 	default:
-		io.WriteString(w, r.Method+" has arrived")
+		_, _ = io.WriteString(w, r.Method+" has arrived")
 	}
 }
 
@@ -100,7 +100,7 @@ func TestForward_AnswersOfAServer_HaveNoRightsOfTheConsole(t *testing.T) {
 }
 
 func TestForward_PagesOfOtherSites_GetThroughOnlyIfAllowed(t *testing.T) {
-	blank := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<!doctype html>") })
+	blank := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>") })
 	allowed, other := httptest.NewServer(blank), httptest.NewServer(blank)
 	t.Cleanup(allowed.Close)
 	t.Cleanup(other.Close)

@@ -20,6 +20,9 @@ func TestForward_OlderBalancer_WorkerWarns(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
 	today(t).start(t, "worker", "--balancer", b.address, "--forward", "llm="+server.URL).WaitLine("too old to forward.*404")
+	if b.Count("worker registered") > 0 {
+		t.Error("the worker has registered, so the balancer would offer it over a link as an ordinary function")
+	}
 	resp := must(http.Get("http://" + b.WaitLine(`listening for HTTP.*address=(\S+)`)[1] + "/http/llm/models"))(t)
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusNotFound {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
@@ -348,4 +350,31 @@ func TestBalancer_Stops_OpenAnswerEndsWhole(t *testing.T) {
 	if err := testkit.Receive(t, "the balancer stops", stopped); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestBalancer_StopsBeforeTheHead_SaysWhetherTheRequestMayHaveRun(t *testing.T) {
+	b := startBalancer(t, server.Options{DrainTimeout: time.Millisecond})
+	arrived := make(chan struct{})
+	b.serve(func(_ http.ResponseWriter, r *http.Request) {
+		close(arrived)
+		await(r, nil)
+	})
+	running := b.later("POST", "/http/llm/pay")
+	testkit.Receive(t, "the server has the request", arrived)
+	_ = b.stop() // it reports the unfinished call
+	testkit.Receive(t, "the answer", running).want(t, 502, "may have run")
+}
+
+func TestMaxWait_Passes_Is503(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	b.serve(echo)
+	admin := pb.NewAdminServiceClient(b.conn)
+	limits := &pb.FunctionLimits{MaxWait: durationpb.New(time.Millisecond)}
+	if _, err := admin.SetFunctionLimits(t.Context(), &pb.SetFunctionLimitsRequest{Function: "/http/llm", Limits: limits}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := admin.PauseFunction(t.Context(), &pb.PauseFunctionRequest{Function: "/http/llm"}); err != nil {
+		t.Fatal(err)
+	}
+	b.do("POST", "/http/llm/", "").want(t, 503, "TASK_EXPIRED")
 }

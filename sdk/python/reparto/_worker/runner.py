@@ -61,7 +61,7 @@ class Redial:
         self._window = 0.0
         self._claim_by = 0.0
 
-    def wait_after(self, session: Session | None) -> float:
+    def wait_after(self, session: Session | None, runs_tasks: bool) -> float:
         now = time.monotonic()
         if session and session.ack and session.registered_at:
             steady = now - session.registered_at >= 1
@@ -71,8 +71,9 @@ class Redial:
             self._window = session.ack.reconnect_window_ms / 1000
             if session.drain:
                 return session.drain.reconnect_after_ms / 1000 + next(self._waits)
-            if steady:
+            if steady or runs_tasks:  # it must not lose them to the backoff after short sessions
                 self._claim_by = now + self._window
+            if steady:
                 return random.uniform(0, min(0.2, self._window / 5 or 0.2))
         wait = next(self._waits)
         return min(wait, self._window / 5) if now < self._claim_by else wait
@@ -195,7 +196,7 @@ class Runner:
             if error.code == Code.RESOURCE_EXHAUSTED and not error.reason:
                 answers = self._pool.answers  # the claims may be too many for this balancer
                 answers.max_message = max(answers.max_message // 2, 64 << 10)
-            wait = redial.wait_after(session)
+            wait = redial.wait_after(session, self._pool.unfinished > 0)
             level = logging.INFO if session and session.closed_at else logging.WARNING
             address = self._settings.endpoint.address
             log.log(level, "no connection to %s: %s; trying again in %.1f s", address, error, wait)

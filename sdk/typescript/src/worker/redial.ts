@@ -12,11 +12,13 @@ export class Redial {
   #reconnectWindow = 0;
   #brokeAt = -Infinity;
 
-  next({ ack, drained, lastedMs }: Ending, now: number): number {
+  /** With `runsTasks`, even the break of a short session must not outlast the reconnect window. */
+  next({ ack, drained, lastedMs }: Ending, now: number, runsTasks: boolean): number {
     if (ack) {
       this.#longest = Math.min(Math.max(Number(ack.claimWindowMs) / 2 || LONGEST_MS, 100), LONGEST_MS);
       this.#reconnectWindow = Number(ack.reconnectWindowMs);
     }
+    if (ack && !drained && runsTasks) this.#brokeAt = now;
     if (drained || lastedMs >= STEADY_MS) this.#failures = 0;
     if (!drained && lastedMs >= STEADY_MS) {
       this.#brokeAt = now;

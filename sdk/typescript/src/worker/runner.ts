@@ -137,7 +137,7 @@ export class Runner {
     const { logger, endpoint } = this.settings;
     const stopping = this.#stopping.signal;
     const wait = Math.min(
-      this.#redial.next(ending, performance.now()),
+      this.#redial.next(ending, performance.now(), this.#pool.unfinished > 0),
       stopping.aborted ? STOPPING_REDIAL_MS : Infinity,
     );
     const ms = Math.ceil(wait + ending.reconnectAfterMs);

@@ -1651,7 +1651,7 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    *   begin-again     Save.begin_again
    *   drop-signal     RetryTaskRequest.drop_signal
    *   repair          RepairTask
-   *   forward         Register.forwards
+   *   forward         Register.forwards; it depends only on the balancer that answers
    *   steps           TaskFilter.parent_id and no_parent; see also Ack.saves
    *   extended-cron   L, #, ? and full names in Schedule.cron
    *   failed-retention  EnqueueTask.failed_retention

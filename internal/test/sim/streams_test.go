@@ -187,7 +187,11 @@ func (f *findings) checkOutlastsCuts(s *story, source *attempt) {
 		}
 		return o.target == source.worker && (!reconnects || cuts > 1) // the next cut may meet the reconnection
 	}
-	if !f.judges(cutCostsNothing, !f.history.calm(span{source.delivery.at, s.sent.to}, worse)) {
+	during := span{source.delivery.at, s.sent.to}
+	drained := slices.ContainsFunc(f.history.sessions, func(o *session) bool { // its drain timeout may cut the answer
+		return o.worker == source.worker && o.leaving <= during.to && o.to >= during.from
+	})
+	if !f.judges(cutCostsNothing, drained || !f.history.calm(during, worse)) {
 		return
 	}
 	broken := []reason.Reason{reason.WorkerLost, reason.StreamBroken}

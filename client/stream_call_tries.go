@@ -140,7 +140,7 @@ func (k *streamCall) try(ctx context.Context) (*pb.SubmitResponse, error) {
 }
 
 // findBalancer returns nil once a balancer has just answered. If the task itself met a proxy without a balancer, or a
-// balancer that hangs, nobody could tell whether it has run.
+// balancer that hangs, the task would have an unknown fate.
 func (k *streamCall) findBalancer(ctx context.Context) error {
 	c := k.client
 	if last := c.answeredAt.Load(); last != nil && time.Since(*last) < failover.Trust {

@@ -22,8 +22,6 @@ import (
 
 // StreamOptions is what a border adds to a call that streams. The zero value works.
 type StreamOptions struct {
-	// Once allows no attempt after one that may have begun. Default: none after the first piece.
-	Once bool
 	// HasStatus says that the first send settles a status, as in HTTP. No sign of life then comes while the function's
 	// max-wait may still end the call, so that a proxy can repeat it.
 	HasStatus bool
@@ -73,7 +71,7 @@ func (s *Tasks) CallStreaming(
 		return nil, err
 	}
 	t.Stream = task.StreamAwaited
-	if o.Once || forward.IsRequest(t.Function, t.Metadata) { // a server gets a request once, by whichever door
+	if forward.IsRequest(t.Function, t.Metadata) { // a server gets a request once, by whichever door
 		t.RunAtMostOnce()
 	}
 	held, err := s.takeMemory(ctx, account.Readers, streamBytes)

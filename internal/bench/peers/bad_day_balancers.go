@@ -28,16 +28,7 @@ func withRetries(start poolStarter) poolStarter {
 // repartoPool returns a poolStarter of a balancer whose function has these limits.
 func repartoPool(limits admin.FunctionLimits) poolStarter {
 	return func(ctx context.Context, s *stage, c config) (string, error) {
-		rpc, _, err := s.newAddress()
-		if err != nil {
-			return "", err
-		}
-		web, _, err := s.newAddress()
-		if err != nil {
-			return "", err
-		}
-		err = s.serve(ctx, nil, balancerProgram(),
-			"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers=")
+		rpc, web, err := s.webBalancer(ctx)
 		if err != nil {
 			return "", err
 		}

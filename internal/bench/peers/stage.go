@@ -99,6 +99,18 @@ func (s *stage) balancer(ctx context.Context) error {
 	return s.serve(ctx, nil, balancerProgram(), append(flags, "--grpc", address, "--http=", "--legacy-clients=", "--legacy-workers=")...)
 }
 
+// webBalancer starts a balancer without a disk, and returns the addresses of its gRPC port and its HTTP port.
+func (s *stage) webBalancer(ctx context.Context) (rpc, web string, err error) {
+	if rpc, _, err = s.newAddress(); err != nil {
+		return "", "", err
+	}
+	if web, _, err = s.newAddress(); err != nil {
+		return "", "", err
+	}
+	return rpc, web, s.serve(ctx, nil, balancerProgram(),
+		"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers=")
+}
+
 // cluster returns a starter of balancers that share a PostgreSQL.
 func cluster(balancers int) starter {
 	return func(s *stage, ctx context.Context) error {

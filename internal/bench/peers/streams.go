@@ -135,18 +135,6 @@ func haproxyFront(ctx context.Context, s *stage) (front, error) {
 	return frontAt("http://"+address, s.serverPID()), nil
 }
 
-// webBalancer starts a balancer without a disk, and returns the addresses of its gRPC port and its HTTP port.
-func (s *stage) webBalancer(ctx context.Context) (rpc, web string, err error) {
-	if rpc, _, err = s.newAddress(); err != nil {
-		return "", "", err
-	}
-	if web, _, err = s.newAddress(); err != nil {
-		return "", "", err
-	}
-	return rpc, web, s.serve(ctx, nil, balancerProgram(),
-		"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers=")
-}
-
 func handlerFront(ctx context.Context, s *stage) (front, error) {
 	rpc, web, err := s.webBalancer(ctx)
 	if err != nil {

@@ -92,9 +92,7 @@ func (b *Border) callServer(answer *relay, r *http.Request) error {
 	}
 	var outcome *pb.SubmitResponse
 	err = b.stream(ctx, func(ctx context.Context) (err error) {
-		options := answer.w.streamOptions(r)
-		options.Once = true
-		outcome, err = b.services.CallStreaming(ctx, req, options, answer.send)
+		outcome, err = b.services.CallStreaming(ctx, req, answer.w.streamOptions(r), answer.send)
 		return err
 	})
 	if failure := outcome.GetFailure(); failure != nil {

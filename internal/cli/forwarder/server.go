@@ -89,7 +89,7 @@ func newTransport() *http.Transport {
 		TLSHandshakeTimeout:    connectTimeout,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		DisableCompression:     true,
-		// If a kept connection fails, nobody knows whether the server has read the request.
+		// If a kept connection fails, the worker can't know whether the server has read the request.
 		DisableKeepAlives: true,
 		Protocols:         new(http.Protocols),
 	}

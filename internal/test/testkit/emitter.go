@@ -24,6 +24,8 @@ type Emitter struct {
 	Disconnect func()
 	// NoRepeats makes Connect register without Register.repeats.
 	NoRepeats bool
+	// Forwards makes Connect offer this function as an HTTP server, instead of "f".
+	Forwards string
 	// RunID and Registration are Register.run_id and attempt. Connect raises Registration by one.
 	RunID        string
 	Registration uint64
@@ -49,6 +51,9 @@ func NewEmitter(t testing.TB, conn grpc.ClientConnInterface, workerID string) *E
 func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	e.t.Helper()
 	r := &pb.Register{WorkerId: e.id, Functions: []string{"f"}, Slots: 1, Notes: true, Saves: true, Pages: true}
+	if e.Forwards != "" {
+		r.Functions, r.Forwards = []string{e.Forwards}, true
+	}
 	e.Registration++
 	r.Repeats, r.RunId, r.Attempt = !e.NoRepeats, e.RunID, e.Registration
 	if a := e.Task; a != nil {

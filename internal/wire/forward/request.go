@@ -17,7 +17,7 @@ const (
 	headersKey = "http:headers"
 )
 
-// PrincipalHeader tells the server who has called.
+// PrincipalHeader has the name of the caller, for the server.
 const PrincipalHeader = "Reparto-Principal"
 
 // Methods are the methods that are forwarded. Do not modify the slice.
